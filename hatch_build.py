@@ -1,11 +1,12 @@
-"""What is made when zetcd is built or installed: protobuf modules, and machine code if possible.
+"""The build hook that generates zetcd's protobuf modules and, if possible, compiles native extensions.
 
-The modules of the .proto files lie beside their sources, in an editable install too, and are not in version control.
-A wheel also holds the busiest modules as machine code, made by mypyc from their types, and the C extensions for ZeroMQ.
-The interpreter prefers them to the sources beside them. An editable install is never compiled: it runs what is edited.
+The protobuf modules are generated next to their .proto files, even in an editable install, and are not under version
+control. A wheel also contains the ZeroMQ C extensions and the performance-critical modules, compiled by mypyc using
+their type annotations. Python imports the compiled modules in preference to their source files. Editable installs are
+never compiled, so that changes to the source take effect.
 
-    ZETCD_COMPILE   1: fail if it cannot be compiled; 0: do not try; not set: try, and say what became of it
-    ZETCD_MACHINE   x86_64 or aarch64: compile with Zig, for every Linux of that kind with glibc 2.28 or newer
+    ZETCD_COMPILE   1: fail if compilation is not possible; 0: do not compile; unset: try and report the result
+    ZETCD_MACHINE   x86_64 or aarch64: use Zig to compile for Linux on that architecture, with glibc 2.28 or newer
 """
 
 from __future__ import annotations
@@ -27,31 +28,35 @@ from typing import Any, Final
 from grpc_tools import protoc
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
-#: Sources of the etcd API, from the root of the repository.
+#: The directory of the etcd API's .proto files, relative to the repository root.
 PROTO_FOLDER: Final = Path("zetcd/gateway/etcd/proto")
-#: The C extensions: their folder from the root of the repository, and the sources of each.
+#: The directory of the C extensions, relative to the repository root, and each extension's source files.
 EXTENSION_FOLDER: Final = "zetcd/runtime/sockets"
 EXTENSIONS: Final = {"_libzmq": ("_libzmq.c",), "_pipes": ("_pipes.c", "pipes.c", "zmtp.c")}
 _MACHINES: Final = ("x86_64", "aarch64")
-#: Minor version of the oldest glibc 2 on which a wheel for other machines runs.
+#: The minor version of the oldest glibc 2.x release that portable wheels support.
 _GLIBC: Final = 28
-#: The compiler's option -O: 2 takes twice as long for no gain that could be measured.
+#: The compiler's optimization level. -O2 takes twice as long to compile and has no measurable benefit.
 _OPTIMISATION: Final = "1"
-#: Beside those of the user, instead of the interpreter's own: counting may wrap, no debug information,
-#: no assertions of Python's headers (ours stay), and direct calls within a library.
+#: Compiler flags that are added to the user's CFLAGS and replace the interpreter's defaults. They make integer overflow
+#: wrap, omit debug information, disable the assertions in Python's headers (but not ours), and allow direct calls
+#: within a library.
 _C_FLAGS: Final = "-fwrapv -g0 -DNDEBUG -fvisibility=hidden"
 
 
 class CustomBuildHook(BuildHookInterface[Any]):
-    """Runs protoc and the compilers before the files of the wheel are collected."""
+    """Runs protoc and the compilers before the wheel's files are collected."""
 
     @cached_property
     def _scratch(self) -> tempfile.TemporaryDirectory[str]:
-        """Return where modules are compiled; each build has its own, as several may run in one checkout."""
+        """Return a private directory for compiling modules, since several builds may share one checkout."""
         return tempfile.TemporaryDirectory(prefix="zetcd-compile-")
 
     def dependencies(self) -> list[str]:
-        """Return what compiling needs; mypyc reads the types of the packages that zetcd imports."""
+        """Return the packages required for compilation.
+
+        These include the packages that zetcd imports, because mypyc reads their type annotations.
+        """
         if obstacle():
             return []
         core = self.metadata.core
@@ -63,13 +68,13 @@ class CustomBuildHook(BuildHookInterface[Any]):
         ]
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
-        """Generate the modules and their type stubs, and take them into the wheel."""
+        """Generate the modules and their type stubs, and add them to the wheel."""
         root = Path(self.root)
         generate(root)
         build_data["artifacts"].append(f"/{PROTO_FOLDER}/*_pb2.py*")
         if version == "editable":
             return
-        # Messages refer to these pages, and `zetcd manual` shows them.
+        # Include the manual, because messages refer to its pages and `zetcd manual` displays them.
         for page in root.glob("docs/*.md"):
             build_data["force_include"][str(page)] = f"zetcd/docs/{page.name}"
         reason = obstacle() or self._compile(root, build_data)
@@ -81,7 +86,7 @@ class CustomBuildHook(BuildHookInterface[Any]):
             _say(f"not compiled, so it needs up to twice the CPU: {reason}")
 
     def _compile(self, root: Path, build_data: dict[str, Any]) -> str:
-        """Add machine code to the wheel; return why that failed, empty = it succeeded."""
+        """Add the compiled modules to the wheel. Return an error message, or an empty string on success."""
         sources = chosen(root, self.config["compile"], self.config["compile-except"])
         target, machine = Path(self._scratch.name), _machine()
         _say("compiling the busiest modules, which takes some minutes; ZETCD_COMPILE=0 skips it")
@@ -96,12 +101,12 @@ class CustomBuildHook(BuildHookInterface[Any]):
         return ""
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
-        """Remove what is in the wheel now: 150 MB of C and objects."""
+        """Remove the 150 MB of intermediate C and object files once the wheel has been built."""
         self._scratch.cleanup()
 
 
 def obstacle() -> str:
-    """Return why compiling is not tried; empty = nothing prevents it."""
+    """Return the reason to skip compilation, or an empty string if there is none."""
     wanted = os.environ.get("ZETCD_COMPILE", "")
     if wanted not in ("", "1"):
         return f"ZETCD_COMPILE is {wanted}"
@@ -114,7 +119,7 @@ def obstacle() -> str:
 
 
 def _machine() -> str:
-    """Return the kind of machine that the wheel is for; empty = for this machine."""
+    """Return the wheel's target architecture, or an empty string when building for this machine."""
     machine = os.environ.get("ZETCD_MACHINE", "")
     if machine and machine not in _MACHINES:
         raise RuntimeError(f"ZETCD_MACHINE is {machine!r}; use {' or '.join(_MACHINES)}")
@@ -122,9 +127,10 @@ def _machine() -> str:
 
 
 def _use_zig(machine: str, target: Path) -> str:
-    """Let setuptools compile for ``machine``; return the tag of the wheel.
+    """Configure setuptools to compile for ``machine`` with Zig, and return the wheel tag.
 
-    The headers of this Python serve for both machines: their C types have the same sizes and byte order.
+    The running interpreter's headers work for both architectures, because their C types have the same sizes and byte
+    order.
     """
     options = ["-target", f"{machine}-linux-gnu.2.{_GLIBC}", f"-I{_own_headers(machine, target)}"]
     zig = shlex.join([str(files("ziglang") / "zig"), "cc", *options])
@@ -138,7 +144,7 @@ def _use_zig(machine: str, target: Path) -> str:
 
 
 def _own_headers(machine: str, target: Path) -> Path:
-    """Return a folder that has this Python's pyconfig.h where Debian's headers look for that of ``machine``."""
+    """Return an include directory with this Python's pyconfig.h at Debian's multiarch path for ``machine``."""
     headers, folder = Path(sysconfig.get_path("include")), target / "include"
     own = headers.parent / (sysconfig.get_config_var("MULTIARCH") or "") / headers.name
     if own.is_dir():
@@ -147,7 +153,7 @@ def _own_headers(machine: str, target: Path) -> Path:
 
 
 def _say(text: str) -> None:
-    """Tell the person who installs. pip hides the output of a build, so the terminal gets it directly."""
+    """Show a message to the user, also writing directly to the terminal because pip hides build output."""
     line = f"zetcd: {text}\n"
     sys.stderr.write(line)
     if not sys.stderr.isatty():
@@ -156,7 +162,10 @@ def _say(text: str) -> None:
 
 
 def generate(root: Path) -> None:
-    """Write the modules beside their sources, each by a rename: a zetcd of this checkout may be importing them."""
+    """Generate the protobuf modules next to their source files.
+
+    Each file is replaced atomically, because a zetcd process running from this checkout may be importing it.
+    """
     with tempfile.TemporaryDirectory(prefix="zetcd-protoc-") as scratch:
         _run_protoc(root, Path(scratch))
         for made in Path(scratch, PROTO_FOLDER).iterdir():
@@ -168,13 +177,13 @@ def generate(root: Path) -> None:
 
 
 def _run_protoc(root: Path, target: Path) -> None:
-    """Write the modules of the sources below ``root`` to the same folder below ``target``.
+    """Compile the .proto files under ``root`` into the corresponding directory under ``target``.
 
     Raises:
-        RuntimeError: protoc found something wrong; it has said what.
+        RuntimeError: protoc failed. It has already printed the details.
     """
     sources = sorted(str(path.relative_to(root)) for path in (root / PROTO_FOLDER).glob("*.proto"))
-    # protoc finds its own well-known types there.
+    # The include directory for protobuf's well-known types.
     known = files("grpc_tools") / "_proto"
     options = [f"-I{root}", f"-I{known}", f"--python_out={target}", f"--pyi_out={target}"]
     if protoc.main(["protoc", *options, *sources]):
@@ -182,10 +191,10 @@ def _run_protoc(root: Path, target: Path) -> None:
 
 
 def chosen(root: Path, patterns: Sequence[str], exceptions: Sequence[str]) -> list[str]:
-    """Return the files below ``root`` that match a pattern and no exception, sorted.
+    """Return a sorted list of the files under ``root`` that match `patterns` but not `exceptions`.
 
     Raises:
-        RuntimeError: a pattern matches nothing.
+        RuntimeError: a pattern does not match any files.
     """
     found: set[str] = set()
     for pattern in patterns:
@@ -205,26 +214,26 @@ def _matching(root: Path, pattern: str) -> set[str]:
 
 
 def _alternatives(pattern: str) -> Iterator[str]:
-    """Yield the patterns that ``a{b,c}d`` stands for; there is at most one pair of braces."""
+    """Yield the expansions of a pattern such as ``a{b,c}d``. Only one pair of braces is supported."""
     braces = re.search(r"\{(.*)\}", pattern)
     for each in braces[1].split(",") if braces else ("",):
         yield pattern[: braces.start()] + each + pattern[braces.end() :] if braces else pattern
 
 
 def compile_modules(root: Path, target: Path, sources: Sequence[str]) -> list[Path]:
-    """Compile ``sources`` into ``target``/lib; returns the libraries, one for each module and one for all.
+    """Compile ``sources`` into ``target``/lib, and return the paths of the per-module and shared libraries.
 
     Raises:
-        SystemExit: mypyc found something wrong; it has said what.
+        SystemExit: mypyc failed. It has already printed the details.
         setuptools.errors.CompileError: there is no C compiler, or Python's headers are missing.
     """
-    # Needed only here: whoever wants no compiled modules needs no mypyc.
+    # Import lazily, so that builds without compiled modules do not require mypyc.
     from mypyc.build import mypycify
     from setuptools import Distribution, Extension
     from setuptools.command.build_ext import build_ext
 
     before = Path.cwd()
-    os.chdir(root)  # mypy finds its configuration and zetcd's packages there
+    os.chdir(root)  # so that mypy finds its configuration and zetcd's packages
     try:
         gateways = [each for each in sources if each.startswith("zetcd/gateway/")]
         others = [each for each in sources if each not in gateways]
@@ -232,7 +241,7 @@ def compile_modules(root: Path, target: Path, sources: Sequence[str]) -> list[Pa
             [f"--cache-dir={target / 'types'}", *sources],
             opt_level=_OPTIMISATION,
             debug_level="0",
-            # Two halves of about the same size, for two cores.
+            # Split the modules into two groups of similar size so that they can be compiled on two cores.
             separate=[(gateways, "zetcd_gateways"), (others, "zetcd_others")],
             target_dir=str(target / "c"),
         )

@@ -1,38 +1,39 @@
-"""The benchmark: zetcd beside etcd on the same machine, in one session, under the same load.
+"""Benchmarks that compare zetcd with etcd on the same machine, in one session and under the same load.
 
 How it works
     ::
 
         __main__ ──► session ──► systems      three members of zetcd, then of etcd, in fresh directories
                         │    ──► drivers      loadgen (Go, for both) and native_driver (ZeroMQ, for zetcd)
-                        │    ──► accounting   CPU, memory and wake-ups by actor, and what others used
+                        │    ──► accounting   CPU, memory and wake-ups per actor, and other programs' CPU use
                         ▼
                      results ──► report       tables, CSV, plots, one HTML page
 
-    A *workload* (`workloads`) is named and seeded. It runs once on each system in a *round*, within a
-    minute or so of each other, on clusters that were started for it. Rounds repeat, with the order turned
-    round each time. What is printed is the median of the rounds, and ratios are formed within each
-    round only: a machine is not the same from one minute to the next, and least of all a shared one.
+    Each *workload* (`workloads`) has a name and a random seed. In one *round*, it runs once on each system, on newly
+    started clusters, with about a minute or less between the runs. The order of the systems is reversed from one round
+    to the next. The report shows the median across rounds. Ratios are only computed within a round, because a machine's
+    performance varies from minute to minute, especially if it is shared.
 
-    The headline is the `curve` of latency against offered load. Its open loops send at random times and count latency
-    from the time when a request was *due* (`schedule`), so that a server which stands still cannot hide it.
+    The main result is the `curve` of latency versus offered load. It is measured with open-loop clients, which send
+    requests at random times and measure latency from the time each request was *due* (`schedule`). This ensures that
+    server stalls show up in the results.
 
-    `trust` says of each run why its figure should not be believed: the client was the limit, other
-    programs used the machine, the leader changed, requests failed. `noise` looks at the machine before, during
-    and after each run, and `repeats` measures a disturbed round once more. CPU is compared beside time, and so are
-    instructions where `counters` can count them.
+    `trust` flags a run as unreliable if the client was the bottleneck, other programs were using the machine, the
+    leader changed or requests failed. `noise` checks the machine for interference before, during and after each run,
+    and `repeats` reruns an affected round. In addition to elapsed time, the benchmark compares CPU usage and, on
+    machines that `counters` supports, instruction counts.
 
 Other programs
-    `experiments` holds the stand-alone benchmarks, such as ``python -m bench tails``; ``python -m bench --help``
-    lists them. Most start a `local_cluster` and send it the closed loops of `load`. `micro` measures single parts
-    without a cluster.
+    `experiments` contains the standalone benchmarks, such as ``python -m bench tails``. Run ``python -m bench --help``
+    to list them. Most of them start a `local_cluster` and drive it with the closed-loop clients in `load`. `micro`
+    measures individual components without a cluster.
 
 Files
-    scenarios, sweep     what `__main__` runs beside sessions: background workloads, and disks of every speed
-    summary, histogram   medians of rounds, and percentiles
-    memory               what a member holds, including files on a tmpfs
-    floor                what sockets and disk alone cost one caller
-    guard, machine       one benchmark at a time, and what it ran on
+    scenarios, sweep     other `__main__` commands: background workloads and a range of disk speeds
+    summary, histogram   medians across rounds, and percentiles
+    memory               a member's memory usage, including files on a tmpfs
+    floor                the baseline cost of socket and disk I/O for a single caller
+    guard, machine       prevent concurrent benchmark runs, and describe the machine
 
 Worked example
     >>> from bench.histogram import Histogram
@@ -42,8 +43,8 @@ Worked example
     >>> latencies.percentile(0.5), latencies.percentile(0.99)
     (500, 992)
 
-    ``python -m bench run put-100 get-100 --rounds 3`` measures two workloads; `make bench` the
-    curve; ``python -m bench sweep`` what slow disks cost.
+    ``python -m bench run put-100 get-100 --rounds 3`` measures two workloads, `make bench` measures the latency curve,
+    and ``python -m bench sweep`` measures the impact of slow disks.
 
 Limits
     The benchmarks run on one machine, over loopback, and the members use neither TLS nor authentication. The native

@@ -1,4 +1,4 @@
-"""The command line: `python -m bench …`."""
+"""The command-line interface for `python -m bench …`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from bench.session import ETCD, NATIVE, ZETCD, Options, new_session, run_rounds
 from bench.sweep import command as sweep_command
 from bench.workloads import WORKLOADS, chosen
 
-#: What the short selection may take on two cores, the report included.
+#: Time budget for the short benchmark suite on two cores, including report generation.
 _SHORT_MINUTES = 9.0
 _SHORT_SECONDS = 2.5
 _SWEEP_SECONDS = 10.0
@@ -49,7 +49,7 @@ def _options(arguments: argparse.Namespace) -> Options:
 def _measure(
     arguments: argparse.Namespace, part: str, run: Callable[[Session, Options], None]
 ) -> int:
-    """Run a part with nothing left behind, and report what was measured even if it was interrupted."""
+    """Run one part of the benchmark, clean up, and report the results even if the run was interrupted."""
     options = _options(arguments)
     code = 0
     try:
@@ -137,7 +137,7 @@ def _clean(arguments: argparse.Namespace) -> int:
 
 
 def parser() -> argparse.ArgumentParser:
-    """Return the parser of the whole command line."""
+    """Build the top-level argument parser."""
     main = argparse.ArgumentParser(prog="python -m bench", description="zetcd beside etcd")
     commands = main.add_subparsers(dest="command", required=True)
     curve = commands.add_parser("curve", help="latency against offered load")

@@ -1,4 +1,4 @@
-"""What processes used: CPU, memory and wake-ups by actor, and what others took meanwhile."""
+"""Measures CPU time, memory and wake-ups per actor, as well as the CPU time used by other programs."""
 
 from __future__ import annotations
 
@@ -16,12 +16,13 @@ from bench.results import Usage
 
 _TICK = os.sysconf("SC_CLK_TCK")
 _KIB = 1024
-#: Fields of the first line of /proc/stat: user, nice, system, irq, softirq, and what the host took (steal).
+#: The fields in the first line of /proc/stat that count as busy time: user, nice, system, irq, softirq and steal (time
+#: taken by the host).
 _BUSY_FIELDS = (1, 2, 3, 6, 7, 8)
 
 
 def role_of(name: str) -> str:
-    """Return the actor of a process from its command line: ``zetcd: node0 raft-0`` is ``raft``."""
+    """Extract the actor name from a command line, for example ``raft`` from ``zetcd: node0 raft-0``."""
     if not name.startswith("zetcd: "):
         return "etcd" if "etcd" in name.partition(" ")[0] else "other"
     last = name.rsplit(maxsplit=1)[-1]
@@ -29,10 +30,10 @@ def role_of(name: str) -> str:
 
 
 class Account:
-    """Two looks at the processes of a system: `start`, then `stop`."""
+    """Measures the resources that a system's processes use between `start` and `stop`."""
 
     def __init__(self, pids: Iterable[int]) -> None:
-        """Account for the processes with these ids and everything below them."""
+        """Track the given processes and all of their descendants."""
         self._roots = tuple(pids)
         self._cpu: dict[int, float] = {}
         self._wakeups: dict[int, int] = {}
@@ -40,7 +41,7 @@ class Account:
         self._busy = self._ours = self._at = 0.0
 
     def start(self) -> None:
-        """Take the first look."""
+        """Record the initial resource usage."""
         for process in self._processes():
             self._cpu[process.pid] = _cpu_seconds(process)
             self._wakeups[process.pid] = _wakeups(process.pid)
@@ -48,7 +49,7 @@ class Account:
         self._busy, self._ours, self._at = _machine_busy(), _own_seconds(), time.monotonic()
 
     def stop(self) -> Usage:
-        """Take the second look, and return the difference; memory is what is held now."""
+        """Return the resources used since `start`, along with the current memory usage."""
         busy = _machine_busy() - self._busy
         wall = time.monotonic() - self._at
         cpu: dict[str, float] = {}
@@ -67,7 +68,7 @@ class Account:
                 if counter is not None and counter.is_counting:
                     instructions[role] = instructions.get(role, 0) + counter.close()
         for counter in self._counters.values():
-            # Of a process that has ended.
+            # Close any counters left over from processes that have exited.
             counter.close()
         ours = _own_seconds() - self._ours + sum(cpu.values())
         foreign = max(0.0, busy - ours)
@@ -92,7 +93,7 @@ def _cpu_seconds(process: psutil.Process) -> float:
 
 
 def _wakeups(pid: int) -> int:
-    """Return the voluntary context switches of all threads."""
+    """Return the number of voluntary context switches across all threads of a process."""
     total = 0
     for task in Path(f"/proc/{pid}/task").glob("*/status"):
         with contextlib.suppress(OSError):
@@ -103,7 +104,7 @@ def _wakeups(pid: int) -> int:
 
 
 def _memory_bytes(process: psutil.Process) -> int:
-    """Return its share of what it uses: forked processes share much, and it must not count twice."""
+    """Return the proportional set size, so that memory shared by forked processes is not counted twice."""
     with contextlib.suppress(OSError):
         for line in Path(f"/proc/{process.pid}/smaps_rollup").read_text().splitlines():
             if line.startswith("Pss:"):
@@ -119,6 +120,6 @@ def _machine_busy() -> float:
 
 
 def _own_seconds() -> float:
-    """Return what this process and the clients that it has waited for spent."""
+    """Return the CPU time used by this process and by the client processes it has reaped."""
     used = [resource.getrusage(who) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)]
     return sum(each.ru_utime + each.ru_stime for each in used)

@@ -1,7 +1,7 @@
-"""Counts the instructions of processes, where the processor counts them for us.
+"""Counts the instructions that processes execute, using hardware performance counters if available.
 
-Instructions hardly depend on what else a machine does; time does. Many virtual machines have no such counters, and
-some systems refuse them: then there are no figures, and the rest of the benchmark goes on.
+Unlike timings, instruction counts are barely affected by other activity on the machine. Many virtual machines have no
+performance counters, and some systems deny access to them. In that case, the benchmark runs without instruction counts.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from io import FileIO
 from pathlib import Path
 from typing import NamedTuple
 
-#: Number of the system call perf_event_open by architecture.
+#: The perf_event_open system call number for each architecture.
 _SYSCALLS = {"x86_64": 298, "aarch64": 241}
-#: struct perf_event_attr as its first version had it: type, size, config, ..., flags, ...
+#: Layout of the first version of struct perf_event_attr: type, size, config, ..., flags, ...
 _ATTRIBUTES = struct.Struct("=IIQQQQQIIQ")
-#: Threads that a thread starts count with it.
+#: Also count events in any threads that the monitored thread starts.
 _INHERIT = 1 << 1
 _EXCLUDE_KERNEL = 1 << 5
 _EXCLUDE_HYPERVISOR = 1 << 6
@@ -29,34 +29,34 @@ _LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 class Event(NamedTuple):
-    """What is counted: type and number as in perf_event_open(2)."""
+    """An event to count, identified by its type and number as defined in perf_event_open(2)."""
 
     type: int
     number: int
 
 
-#: In programs, not in the kernel: that is what an unprivileged user may count, too.
+#: Instructions executed in user space, which even an unprivileged user is allowed to count.
 INSTRUCTIONS = Event(0, 1)
-#: Nanoseconds on a processor; the kernel counts them everywhere.
+#: CPU time in nanoseconds. The kernel provides this counter on every machine.
 TASK_CLOCK = Event(1, 1)
 
 
 class Counter:
-    """Counts an event in the threads that a process has, and in those that they start."""
+    """Counts an event across a process's existing threads and any threads they start."""
 
     def __init__(self, pid: int, event: Event = INSTRUCTIONS) -> None:
-        """Begin to count; `is_counting` says whether this machine can."""
+        """Start counting. Check `is_counting` to find out whether this machine supports the event."""
         threads = _threads(pid)
         opened = (_open(thread, event) for thread in threads)
         self._files = [FileIO(descriptor) for descriptor in opened if descriptor >= 0]
 
     @property
     def is_counting(self) -> bool:
-        """Whether there is anything to read."""
+        """Whether at least one performance counter is open."""
         return bool(self._files)
 
     def close(self) -> int:
-        """Stop, and return what was counted."""
+        """Stop counting and return the total."""
         total = 0
         for file in self._files:
             total += _COUNT.unpack(file.read(_COUNT.size))[0]
@@ -72,7 +72,7 @@ def _threads(pid: int) -> Iterable[int]:
 
 
 def _open(thread: int, event: Event) -> int:
-    """Return a descriptor, or -1."""
+    """Open a counter for a thread and return its file descriptor, or -1 on failure."""
     number = _SYSCALLS.get(platform.machine())
     if number is None:
         return -1

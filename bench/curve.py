@@ -1,7 +1,7 @@
-"""The curve: latency against offered load, with calls that arrive at random.
+"""Measures latency versus offered load, using requests that arrive at random times.
 
-For each set-up, each system is offered ever higher rates of each kind of call, until it is overloaded.
-`bench.report.curve` draws the conclusions.
+For each setup, system and request type, the request rate is increased until the system is overloaded.
+`bench.report.curve` analyzes the results.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from bench.systems.slow_disk import require_slow_disks
 from bench.trust import disturbances_of
 from bench.workloads import BY_NAME, SEED
 
-#: Throughput is the highest rate whose 99th percentile stays below this.
+#: Throughput is defined as the highest rate at which the 99th percentile latency is below this limit.
 LIMIT_MS = 25.0
-#: Calls a second at which the tables compare latencies.
+#: The request rates, per second, at which the tables compare latencies.
 EVERYDAY_RATES = (100, 500, 1500)
-#: The kind of a point without calls.
+#: The `kind` of a data point that is measured on an idle cluster.
 IDLE = "idle"
 _HIGH_RATES = (3000, 4500, 6500, 9000, 13_000, 18_000, 26_000, 36_000, 50_000, 70_000, 100_000)
 RATES = {
@@ -33,19 +33,19 @@ RATES = {
     "kubernetes": (100, 250, 500, 700, 1000, 1500, 2100, *_HIGH_RATES),
     "put": (*EVERYDAY_RATES, *_HIGH_RATES),
 }
-#: A point lasts until about this many calls were made.
+#: Each data point is measured for long enough to include about this many requests.
 _CALLS_MIN = 350
 _IDLE_SECONDS = 8.0
-#: Calls that may be under way, and their connections; the members share both equally.
+#: The maximum number of requests in flight, and the number of connections. Both are divided equally among the members.
 _WORKERS, _CONNECTIONS = 900, 6
 
 
 class Setup(NamedTuple):
-    """A cluster and its disks."""
+    """The size and disk latency of a cluster to benchmark."""
 
     title: str
     members: int = 3
-    #: Added to each sync of this many members. The first one leads.
+    #: Delay added to every disk sync on the first `slow_members` members. The first member is the leader.
     delay_ms: int = 0
     slow_members: int = 0
 
@@ -60,7 +60,7 @@ SETUPS = {
 
 
 def run_curve(session: Session, setups: Sequence[str], options: Options) -> None:
-    """Measure the set-ups with these names, in rounds.
+    """Measure each of the named setups once per round.
 
     Raises:
         Refused: disks cannot be slowed down on this machine.
@@ -74,13 +74,13 @@ def run_curve(session: Session, setups: Sequence[str], options: Options) -> None
             return
         for system in order_of(systems, number):
             with noting_failures(session, options, f"round {number + 1}, {name}, {system}"):
-                # All or none: a curve that was cut off would seem to end at the system's limit.
+                # Record all of the points or none, because a truncated curve would appear to end at the system's limit.
                 session.curve += _points(CurvePoint(system, name, number), options)
 
 
 def _points(blank: CurvePoint, options: Options) -> list[CurvePoint]:
     setup = SETUPS[blank.setup]
-    # Gets alone make no sync. Kubernetes' mix has gets beside writes.
+    # Skip the get workload on slow disks, since it never syncs. The Kubernetes workload covers gets mixed with writes.
     curves: dict[str, list[CurvePoint]] = {k: [] for k in RATES if k != "get" or not setup.delay_ms}
     cluster = start_cluster(blank.system, options, setup.members)
     with cluster.with_slow_disks() if setup.delay_ms else cluster:
@@ -88,7 +88,7 @@ def _points(blank: CurvePoint, options: Options) -> list[CurvePoint]:
         idle = [_idle(cluster, blank)] if blank.setup == "three" else []
         load_keys(_spec(cluster, "kubernetes", 1, options))
         cluster.delay_syncs(setup.delay_ms, range(setup.slow_members))
-        # The low rates of all kinds come first, so that they meet nothing that an overload has left.
+        # Measure the low rates of every request type first, so that they are not affected by an earlier overload.
         for is_low, (kind, points) in product((True, False), curves.items()):
             for rate in RATES[kind][len(points) : len(EVERYDAY_RATES) if is_low else None]:
                 if not is_low and is_overloaded(points):
@@ -102,7 +102,10 @@ def _points(blank: CurvePoint, options: Options) -> list[CurvePoint]:
 
 
 def is_overloaded(points: Sequence[CurvePoint]) -> bool:
-    """Say whether higher rates are pointless. One slow point may come from a pause of the machine."""
+    """Return whether the system is overloaded, so that there is no need to try higher rates.
+
+    A single slow data point may only mean that the machine paused briefly.
+    """
     last = points[-1]
     is_slow = all(each.p99_ms >= LIMIT_MS for each in points[-2:])
     return is_slow or last.p50_ms >= LIMIT_MS or last.failed > 0
@@ -110,7 +113,7 @@ def is_overloaded(points: Sequence[CurvePoint]) -> bool:
 
 def _idle(cluster: Cluster, blank: CurvePoint) -> CurvePoint:
     account = Account(member.pid for member in cluster.members)
-    # What a start leaves to do is not the cost of idling.
+    # Let startup work finish so that it is not counted as idle CPU usage.
     time.sleep(2.0)
     account.start()
     time.sleep(_IDLE_SECONDS)
@@ -122,13 +125,13 @@ def _spec(cluster: Cluster, kind: str, rate: int, options: Options) -> Spec:
     workload = BY_NAME["put-100" if kind == "put" else "kubernetes-20"]
     seconds = max(options.seconds, _CALLS_MIN / rate)
     spec = workload.spec(cluster.endpoints, seconds=seconds, warmup=options.warmup_seconds)
-    # With the same seed, a later point would create the keys of an earlier one.
+    # Vary the seed, or later data points would create the same keys as earlier ones.
     own = {"kind": kind, "rate": float(rate), "seed": SEED + rate}
     return spec | own | {"clients": _WORKERS, "connections": _CONNECTIONS}
 
 
 def measure_point(cluster: Cluster, point: CurvePoint, options: Options) -> CurvePoint:
-    """Offer the point's kind and rate to a cluster that has its keys; return the point with its figures."""
+    """Run a data point's workload against a preloaded cluster, and return the point with its results."""
     account = Account(member.pid for member in cluster.members)
     account.start()
     report = run_go(_spec(cluster, point.kind, point.rate, options) | {"is_loaded": True})

@@ -1,4 +1,4 @@
-"""Runs the clients: a process of its own each time, with a limit in time."""
+"""Runs the benchmark clients, each in a separate process with a timeout."""
 
 from __future__ import annotations
 
@@ -11,23 +11,24 @@ from bench.guard import ROOT
 from bench.peers.build import build_program
 from bench.results import Report, Spec
 
-#: Beyond the time that a run is planned to take: connecting, last answers, writing the report.
+#: Extra time allowed beyond a run's planned duration for connecting, waiting for the final responses and writing the
+#: report.
 _EXTRA_SECONDS = 60.0
 _COMMAND_SECONDS_MAX = 60.0
 
 
 class DriverFailed(Exception):
-    """A client could not do its work."""
+    """Raised when a benchmark client fails."""
 
 
 class MemberView(msgspec.Struct, frozen=True):
-    """What a member says of itself over etcd's API."""
+    """The status that a member reports through the etcd API."""
 
     endpoint: str
-    #: Why it says nothing.
+    #: The error message, if the status request failed.
     error: str = ""
     member_id: str = ""
-    #: Id of the leader; 0: none.
+    #: The leader's id, or 0 if there is no leader.
     leader: str = ""
     version: str = ""
     term: int = 0
@@ -37,17 +38,17 @@ class MemberView(msgspec.Struct, frozen=True):
 
 
 def run_go(spec: Spec, seconds_max: float = 0.0) -> Report:
-    """Run the load generator that speaks etcd's API."""
+    """Run the load generator for the etcd API."""
     return _run([str(build_program("loadgen")), "run"], spec, seconds_max)
 
 
 def load_keys(spec: Spec) -> None:
-    """Load the keys that a workload reads, so that its own run need not."""
+    """Preload the keys that a workload reads, so that the measured run does not have to."""
     run_go({**spec, "kind": "preload", "clients": 16, "connections": 3, "rate": 0.0})
 
 
 def run_native(spec: Spec, seconds_max: float = 0.0) -> Report:
-    """Run the client that speaks zetcd's own protocol."""
+    """Run the load generator for zetcd's native protocol."""
     return _run([sys.executable, "-m", "bench.native_driver"], spec, seconds_max)
 
 
@@ -84,13 +85,13 @@ def _say(*arguments: str) -> bytes:
 
 
 def ask_members(endpoints: list[str]) -> list[MemberView]:
-    """Ask each member how it is."""
+    """Query the status of each member."""
     lines = _say("status", *endpoints).splitlines()
     return [msgspec.json.decode(line, type=MemberView) for line in lines]
 
 
 def move_leader(member_id: str, endpoints: list[str]) -> bool:
-    """Ask the leader to hand over to a member; return whether it did."""
+    """Transfer leadership to the given member, and return whether the transfer succeeded."""
     try:
         _say("move-leader", member_id, *endpoints)
     except DriverFailed:
@@ -99,12 +100,12 @@ def move_leader(member_id: str, endpoints: list[str]) -> bool:
 
 
 class Listed(msgspec.Struct, frozen=True):
-    """A list of everything."""
+    """The result of listing all keys."""
 
     keys: int
     seconds: float
 
 
 def list_all(endpoint: str) -> Listed:
-    """Read all keys in pages."""
+    """Read all keys using pagination."""
     return msgspec.json.decode(_say("list", endpoint), type=Listed)

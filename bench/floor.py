@@ -1,7 +1,7 @@
-"""What sockets and disk alone cost one caller of three members on this machine.
+"""Measures this machine's baseline socket and disk I/O cost for one client of a three-member cluster.
 
-Each member is one process with blocking TCP sockets. It parses nothing, decides nothing and has no store.
-For a put, all three write and sync, and the leader waits for one follower. For a get, it only waits for one follower.
+Each simulated member is a single process with blocking TCP sockets and no parsing, logic or store. For a put, all three
+members write and sync, and the leader waits for one follower. For a get, the leader only waits for one follower.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def _serve(asker: socket.socket, followers: list[socket.socket], kind: str, fold
 
 
 def measure_floor(kind: str, seconds: float, folder: Path) -> Report:
-    """Let one caller put or get for ``seconds``; the logs are on the disk of ``folder``."""
+    """Send puts or gets from a single caller for ``seconds``, with the logs on the same disk as ``folder``."""
     (caller, leader), first, second = _connection(), _connection(), _connection()
     members = [
         multiprocessing.get_context("fork").Process(target=_serve, args=(*each, kind, folder))

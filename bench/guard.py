@@ -1,9 +1,9 @@
-"""Leaves nothing behind: directories with the processes that belong to them, and the end.
+"""Tracks benchmark directories and processes so that they are cleaned up, even after an interruption.
 
-Every cluster has a directory below ``.bench-runs`` at the root of the repository, on the file system of
-the repository itself. It names the processes that were started for it, each with its start time, because
-a number alone may belong to somebody else by now. Whatever is left of an earlier run is refused;
-``python -m bench clean`` ends and removes it.
+Every cluster has a directory under ``.bench-runs`` in the repository root, on the same file system as the repository.
+The directory records the PID of each process started for the cluster, along with its start time, because PIDs can be
+reused. A benchmark refuses to start if an earlier run left anything behind. ``python -m bench clean`` kills the
+leftover processes and removes their directories.
 """
 
 from __future__ import annotations
@@ -23,53 +23,53 @@ import psutil
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
 ROOT = Path(__file__).parents[1]
-#: Ignored by git.
+#: The parent directory of all benchmark clusters. It is ignored by git.
 RUNS_DIR = ROOT / ".bench-runs"
 _PIDS = "pids"
 _END_SECONDS_MAX = 10.0
-#: Not empty: Ctrl-C or SIGTERM came.
+#: Non-empty once Ctrl-C or SIGTERM has been received.
 _interrupted: list[bool] = []
 
 
 class Refused(Exception):
-    """A run must not begin."""
+    """Raised when a benchmark run cannot be allowed to start."""
 
 
 @dataclass(frozen=True)
 class Leftover:
-    """What an earlier run left."""
+    """A directory and any processes left over from an earlier run."""
 
     path: Path
-    #: Processes that still run.
+    #: The PIDs of the processes that are still running.
     pids: tuple[int, ...]
 
     def __str__(self) -> str:
-        """Say what it is."""
+        """Describe the leftover directory and its processes."""
         running = f", with processes {', '.join(map(str, self.pids))}" if self.pids else ""
         return f"{self.path}{running}"
 
 
 class Directory:
-    """A directory of one cluster, and the processes that were started for it."""
+    """A cluster's working directory, which also records the processes started for that cluster."""
 
     def __init__(self, name: str, parent: Path = RUNS_DIR) -> None:
-        """Make it; the parent was locked by `only_one`."""
+        """Create the directory. The parent directory must already be locked with `only_one`."""
         self.path = parent / f"{name}-{os.getpid()}-{time.monotonic_ns()}"
         self.path.mkdir(mode=0o700, parents=True)
 
     def remember(self, pid: int) -> None:
-        """Write down that a process belongs to it."""
+        """Record that a process belongs to this directory's cluster."""
         with contextlib.suppress(psutil.NoSuchProcess), (self.path / _PIDS).open("a") as file:
             file.write(f"{pid} {psutil.Process(pid).create_time()}\n")
 
     def remove(self) -> None:
-        """Remove it with everything in it, and the stores that its members have left in memory."""
+        """Remove the directory, its contents, and any in-memory stores that its members left behind."""
         remove_orphans(abandoned=self.path.resolve())
         shutil.rmtree(self.path, ignore_errors=True)
 
 
 def leftovers(parent: Path = RUNS_DIR) -> list[Leftover]:
-    """Return what earlier runs left."""
+    """Return the directories and processes left over from earlier runs."""
     if not parent.is_dir():
         return []
     return [
@@ -93,10 +93,10 @@ def _running(path: Path) -> list[psutil.Process]:
 
 
 def clean(parent: Path = RUNS_DIR) -> list[Leftover]:
-    """End and remove what earlier runs left; return it.
+    """Kill the processes and remove the directories left over from earlier runs, and return a list of them.
 
     Raises:
-        Refused: a benchmark runs at this moment.
+        Refused: a benchmark is currently running.
     """
     with only_one(parent, refuse_leftovers=False):
         found = leftovers(parent)
@@ -119,10 +119,10 @@ def _tree(process: psutil.Process) -> list[psutil.Process]:
 
 @contextlib.contextmanager
 def only_one(parent: Path = RUNS_DIR, *, refuse_leftovers: bool = True) -> Iterator[None]:
-    """Let one benchmark run at a time, and none beside what an earlier one left.
+    """Ensure that no other benchmark is running and that earlier runs have left nothing behind.
 
     Raises:
-        Refused: another one runs, or something is left.
+        Refused: another benchmark is running, or an earlier run was not cleaned up.
     """
     parent.mkdir(parents=True, exist_ok=True)
     with (parent / "lock").open("w") as lock:
@@ -143,7 +143,7 @@ def only_one(parent: Path = RUNS_DIR, *, refuse_leftovers: bool = True) -> Itera
 
 @contextlib.contextmanager
 def interruptible() -> Iterator[None]:
-    """Let SIGTERM end the benchmark as Ctrl-C does: through every `finally`."""
+    """Handle SIGTERM like Ctrl-C, so that all `finally` blocks run before the benchmark exits."""
 
     def interrupt(_number: int, _frame: object) -> None:
         _interrupted.append(True)
@@ -161,6 +161,9 @@ def interruptible() -> Iterator[None]:
 
 
 def end_if_interrupted() -> None:
-    """Raise the interruption again if it got lost: exceptions in what runs around a fork are ignored."""
+    """Raise KeyboardInterrupt if the benchmark has been interrupted.
+
+    The original exception can be lost, because Python ignores exceptions raised in fork handlers.
+    """
     if _interrupted:
         raise KeyboardInterrupt

@@ -1,7 +1,7 @@
-"""Latencies in a small, mergeable form: counts in buckets of bounded relative width.
+"""A compact, mergeable latency histogram with bounded relative error.
 
-Exact below 256 µs, then 128 buckets for each power of two: no value is off by more than 0.8 %. The rule
-is the same as in ``bench/peers/loadgen/histogram.go``.
+Values below 256 µs are recorded exactly. Larger values use 128 buckets per power of two, which limits the error to
+0.8%. The bucket layout matches ``bench/peers/loadgen/histogram.go``.
 """
 
 from __future__ import annotations
@@ -16,27 +16,27 @@ _PER_DOUBLED = 1 << (_EXACT_BITS - 1)
 
 
 def bucket_of(value: int) -> int:
-    """Return the bucket that counts ``value``."""
+    """Return the index of the bucket that contains ``value``."""
     shift = value.bit_length() - _EXACT_BITS
     return value if shift <= 0 else shift * _PER_DOUBLED + (value >> shift)
 
 
 def bounds_of(bucket: int) -> tuple[int, int]:
-    """Return the least and the greatest value of a bucket."""
+    """Return the inclusive lower and upper bounds of a bucket."""
     shift = max(0, bucket // _PER_DOUBLED - 1)
     low = (bucket - shift * _PER_DOUBLED) << shift
     return low, low + (1 << shift) - 1
 
 
 class Buckets(msgspec.Struct, frozen=True):
-    """A histogram as it is written: pairs of bucket and count, ascending."""
+    """The serialized form of a histogram, as (bucket, count) pairs in ascending order."""
 
     counts: tuple[tuple[int, int], ...] = ()
     max: int = 0
 
 
 class Histogram:
-    """Counts microseconds."""
+    """A histogram of durations in microseconds."""
 
     def __init__(self, buckets: Buckets = Buckets()) -> None:  # noqa: B008 - frozen
         self._counts = dict(buckets.counts)
@@ -44,7 +44,7 @@ class Histogram:
 
     @classmethod
     def merged(cls, parts: Iterable[Buckets]) -> Self:
-        """Return one histogram of all."""
+        """Merge several histograms into a new one."""
         whole = cls()
         for part in parts:
             whole.add(part)
@@ -56,27 +56,27 @@ class Histogram:
         return sum(self._counts.values())
 
     def record(self, microseconds: int) -> None:
-        """Count one value; a negative one counts as 0."""
+        """Record a value. Negative values are recorded as 0."""
         value = max(0, microseconds)
         bucket = bucket_of(value)
         self._counts[bucket] = self._counts.get(bucket, 0) + 1
         self.max = max(self.max, value)
 
     def add(self, other: Buckets) -> None:
-        """Count everything that another has counted."""
+        """Add another histogram's counts to this one."""
         for bucket, count in other.counts:
             self._counts[bucket] = self._counts.get(bucket, 0) + count
         self.max = max(self.max, other.max)
 
     def buckets(self) -> Buckets:
-        """Return what was counted."""
+        """Return the histogram in serializable form."""
         return Buckets(tuple(sorted(self._counts.items())), self.max)
 
     def percentile(self, share: float) -> int | None:
-        """Return the least value that ``share`` of the recorded ones do not exceed; None if it is not known.
+        """Return the value at quantile ``share``, or None if there are too few samples.
 
-        Fewer than ten values beyond it would make it a matter of luck: the median needs 20 values, the
-        99th percentile 1,000, the 99.9th 10,000.
+        A percentile is only reliable if at least ten samples lie above it. The median therefore requires 20 samples,
+        the 99th percentile 1,000, and the 99.9th percentile 10,000.
         """
         count = self.count
         if count * (1 - share) < 10 - 1e-6:
@@ -84,7 +84,7 @@ class Histogram:
         return self.value_at(share)
 
     def value_at(self, share: float) -> int:
-        """Return the same from however few values; 0 if there is none."""
+        """Return the value at quantile ``share`` regardless of the sample count, or 0 if the histogram is empty."""
         rank, seen = max(1, -int(-self.count * share // 1)), 0
         for bucket, count in sorted(self._counts.items()):
             seen += count
@@ -93,6 +93,6 @@ class Histogram:
         return 0
 
     def mean(self) -> float:
-        """Return the mean, from the middle of each bucket."""
+        """Estimate the mean from the bucket midpoints."""
         total = sum(sum(bounds_of(bucket)) / 2 * count for bucket, count in self._counts.items())
         return total / self.count if self._counts else 0.0

@@ -1,4 +1,7 @@
-"""The calls of `python -m bench large_store`, over gRPC. Responses are not decoded unless their content is needed."""
+"""The gRPC requests measured by `python -m bench large_store`.
+
+Responses are only decoded when their contents are needed.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +21,14 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 _PREFIX: Final = b"/events/"
 _END: Final = b"/events0"
 _VALUE: Final = b"v" * 50
-#: Has all keys of a leased store.
+#: The lease that all keys are attached to when the store is built with `is_leased`.
 LEASE: Final = 7
 _LEASE_SECONDS: Final = 30
 _PATIENCE_SECONDS: Final = 1_800
 
 
 class Api:
-    """One connection."""
+    """A minimal etcd API client that uses a single gRPC connection."""
 
     def __init__(self, address: str) -> None:
         options = [("grpc.max_receive_message_length", -1), ("grpc.use_local_subchannel_pool", 1)]
@@ -43,21 +46,21 @@ class Api:
         return bytes(stub(request.SerializeToString(), timeout=_PATIENCE_SECONDS))
 
     def stream(self, method: str, requests: Iterator[bytes]) -> Iterator[bytes]:
-        """Make a call with streams."""
+        """Make a bidirectional streaming call."""
         stub = self.channel.stream_stream(f"/etcdserverpb.{method}")
         return iter(stub(requests, timeout=_PATIENCE_SECONDS))
 
     def put_one(self) -> None:
-        """Put a small key."""
+        """Write a single small key."""
         self.call("KV/Put", pb.PutRequest(key=b"/other", value=b"v"))
 
     def read_one(self) -> int:
-        """Read a small key serializably; return the revision."""
+        """Perform a serializable read of a small key and return the store's revision."""
         body = self.call("KV/Range", pb.RangeRequest(key=b"/other", serializable=True))
         return pb.RangeResponse.FromString(body).header.revision
 
     def grant(self, lease: int, seconds: int = 1_000_000) -> None:
-        """Grant a lease, by default one that outlives the benchmark."""
+        """Grant a lease. The default TTL is long enough to outlast the benchmark."""
         self.call("Lease/LeaseGrant", pb.LeaseGrantRequest(ID=lease, TTL=seconds))
 
     def keep_alive(self, lease: int) -> None:
@@ -67,7 +70,7 @@ class Api:
 
 
 def fill(api: Api, keys: int, *, is_leased: bool) -> None:
-    """Put the keys."""
+    """Populate the store with the given number of keys."""
     lease = LEASE if is_leased else 0
     if lease:
         api.grant(lease, _LEASE_SECONDS)
@@ -82,14 +85,14 @@ def fill(api: Api, keys: int, *, is_leased: bool) -> None:
 
 
 class Call(NamedTuple):
-    """One row of the benchmark."""
+    """A request to benchmark, reported as one row of the results."""
 
     name: str
-    #: Is given the number of keys.
+    #: The function that sends the request. Its second argument is the number of keys in the store.
     make: Callable[[Api, int], object]
     changes_store: bool = False
     needs_lease: bool = False
-    #: Nobody renews the lease, and the time counts from its end.
+    #: If true, the lease is not renewed, and timing starts when it expires.
     is_expiry: bool = False
 
 
@@ -98,7 +101,7 @@ def _unary(method: str, request: Message) -> Callable[[Api, int], object]:
 
 
 def _watched(change: Callable[[Api, int], object], api: Api, keys: int, *, prev_kv: bool) -> None:
-    """Make a change, and wait until a watcher has an event for each key."""
+    """Make a change, and wait until a watcher has received an event for every key."""
     create = pb.WatchCreateRequest(key=_PREFIX, range_end=_END, prev_kv=prev_kv)
     requests: queue.Queue[bytes] = queue.Queue()
     requests.put(pb.WatchRequest(create_request=create).SerializeToString())
@@ -108,7 +111,7 @@ def _watched(change: Callable[[Api, int], object], api: Api, keys: int, *, prev_
         try:
             change(api, keys)
         except grpc.RpcError as error:
-            # The server's own time limit: the change is made all the same.
+            # UNAVAILABLE means that the request timed out on the server, but the change will still be applied.
             if error.code() is not grpc.StatusCode.UNAVAILABLE:
                 raise
         while keys > 0:
@@ -118,7 +121,7 @@ def _watched(change: Callable[[Api, int], object], api: Api, keys: int, *, prev_
 
 
 def _until_empty(change: Callable[[Api, int], object], api: Api, keys: int) -> None:
-    """Make a change that deletes all keys, and wait for that also if the server has given the call up."""
+    """Make a change that deletes all keys, and wait for it to finish even if the request times out."""
     try:
         change(api, keys)
     except grpc.RpcError as error:
@@ -128,7 +131,7 @@ def _until_empty(change: Callable[[Api, int], object], api: Api, keys: int) -> N
 
 
 def _wait_until_empty(api: Api, _: int) -> None:
-    """Return when a linearizable read no longer finds the first key: they all go at once."""
+    """Wait until a linearizable read no longer finds the first key. All keys are deleted atomically."""
     request = pb.RangeRequest(key=b"%s%09d" % (_PREFIX, 0))
     deadline = time.monotonic() + _PATIENCE_SECONDS
     while time.monotonic() < deadline:
@@ -143,7 +146,7 @@ def _wait_until_empty(api: Api, _: int) -> None:
 
 
 def wait_for_end_of_lease(api: Api) -> None:
-    """Renew the lease of the keys for the last time, and return when its time is over."""
+    """Renew the keys' lease one last time, and wait for its TTL to elapse."""
     api.keep_alive(LEASE)
     time.sleep(_LEASE_SECONDS)
 
@@ -162,7 +165,7 @@ def _range(**fields: object) -> pb.RangeRequest:
 
 
 def _txn(*, writes: bool) -> pb.TxnRequest:
-    """Return a transaction that compares every value, and reads the newest key."""
+    """Return a transaction that compares every value and reads the most recently modified key."""
     compare = pb.Compare(key=_PREFIX, range_end=_END, target="VALUE", value=_VALUE)
     newest = pb.RequestOp(request_range=_range(sort_target="MOD", sort_order="DESCEND", limit=1))
     put = pb.RequestOp(request_put=pb.PutRequest(key=b"/txn"))

@@ -1,8 +1,8 @@
-"""A closed-loop load generator over the native protocol: many clients, few sockets, one thread.
+"""A single-threaded, closed-loop load generator that runs many native clients over a few sockets.
 
-Each virtual client has one request in flight and sends its next as soon as the answer is there. The
-clients of one socket are pipelined on it, as those of one application process would be. It speaks the
-wire format directly: what it measures is the server, not a client library.
+Each virtual client has one request in flight and sends the next as soon as the response arrives. Requests from clients
+that share a socket are pipelined, as they would be in an application process. The generator uses the wire format
+directly so that it measures the server rather than a client library.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ from zetcd.messages.kv import PutRequest
 
 _ERROR = decoder_of(ErrorBody)
 
-#: Makes the body of request number ``n`` of virtual client ``c``.
+#: A function that builds the body of request number ``n`` for virtual client ``c``.
 MakeBody = Callable[[int, int], bytes]
-#: Sets a socket up before it connects, for example with keys.
+#: A function that configures a socket before it connects, for example by setting encryption keys.
 Prepare = Callable[[zmq.Socket[bytes]], None]
 
 _VALUE = b"v" * 256
@@ -36,33 +36,33 @@ _KEYS = 100_000
 
 
 def put_body(_client: int, number: int) -> bytes:
-    """Return a put of 256 bytes, which goes through 100,000 keys in turn."""
+    """Return an encoded put with a 256-byte value. Successive requests cycle through 100,000 keys."""
     return encode(PutRequest(b"bench/%010d" % (number % _KEYS), _VALUE))
 
 
 @dataclass(slots=True)
 class LoadResult:
-    """What one run gave."""
+    """The results of one load run."""
 
     seconds: float = 0.0
     latencies_ms: list[float] = field(default_factory=list)
     errors: dict[str, int] = field(default_factory=dict)
-    #: Answers of the whole run, warm-up included.
+    #: Total number of responses received, including during warm-up.
     operations: int = 0
 
     @property
     def rate(self) -> float:
-        """Return answers per second."""
+        """Return the number of responses per second."""
         return len(self.latencies_ms) / self.seconds if self.seconds else 0.0
 
     def percentile(self, share: float) -> float:
-        """Return the latency in ms that ``share`` of the requests did not exceed."""
+        """Return the latency at quantile ``share``, in milliseconds."""
         ordered = sorted(self.latencies_ms)
         return ordered[min(len(ordered) - 1, int(len(ordered) * share))] if ordered else 0.0
 
 
 class LoadSocket:
-    """One session with the virtual clients that share it."""
+    """A native protocol session that is shared by several virtual clients."""
 
     def __init__(
         self, context: zmq.Context[zmq.Socket[bytes]], endpoint: str, prepare: Prepare | None = None
@@ -92,7 +92,7 @@ def run_load(
     warmup_seconds: float = 0.5,
     prepare: Prepare | None = None,
 ) -> LoadResult:
-    """Run ``clients`` closed loops for ``seconds``, spread over one socket per endpoint."""
+    """Run ``clients`` closed-loop clients for ``seconds``, using one socket per endpoint."""
     context = zmq.Context()
     try:
         sockets = [LoadSocket(context, each, prepare) for each in endpoints[: max(1, clients)]]
@@ -102,7 +102,7 @@ def run_load(
 
 
 class _Loop:
-    """The closed loops of one run."""
+    """Drives all of the closed-loop clients in one run."""
 
     def __init__(self, sockets: list[LoadSocket], clients: int, make_body: MakeBody) -> None:
         self.sockets = sockets

@@ -1,4 +1,4 @@
-"""A local cluster for a benchmark: `zetcd local` in a directory of its own, with status per node."""
+"""Runs a benchmark cluster with `zetcd local` in a dedicated directory, and reports each node's status."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ from zetcd.commands.status import local_configs
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import ask
 
-#: Seconds a cluster may take to become ready.
+#: How long to wait for a cluster to become ready, in seconds.
 _START_SECONDS_MAX = 60.0
 
 
 class LocalCluster:
-    """Three nodes (or as many as asked for) on loopback; a context manager that leaves nothing behind."""
+    """A context manager that runs the given number of nodes on loopback and cleans up on exit."""
 
     def __init__(self, *, nodes: int, base_port: int, directory: Path | None = None) -> None:
         self.nodes = nodes
@@ -41,7 +41,10 @@ class LocalCluster:
         return [f"tcp://127.0.0.1:{self.base_port + 10 * each + 2}" for each in range(self.nodes)]
 
     def change_configs(self, changed: Callable[[int, str], str]) -> None:
-        """Let `zetcd local` write the configurations; ``changed`` makes of a node's number and text its new text."""
+        """Generate the node configurations with `zetcd local`, and then modify them.
+
+        ``changed`` takes a node's number and configuration text, and returns the new text.
+        """
         with self:
             pass
         for node in range(self.nodes):
@@ -100,7 +103,7 @@ class LocalCluster:
             shutil.rmtree(self.directory, ignore_errors=True)
 
     def status(self) -> list[NodeStatus]:
-        """Return the status of each node; empty while not all answer."""
+        """Return the status of each node, or an empty list if any node is not responding."""
         try:
             replies = [ask(config) for config in local_configs(self.directory)]
         except FileNotFoundError:
@@ -109,11 +112,11 @@ class LocalCluster:
         return found if len(found) == self.nodes else []
 
     def leader(self) -> int:
-        """Return the number of the node that leads."""
+        """Return the leader's node number."""
         return [node.role for node in self.status()].index("leader")
 
     def let_lead(self, number: int) -> None:
-        """Return once the node ``number`` leads."""
+        """Transfer leadership to node ``number`` and wait until it is the leader."""
         with Client([self.endpoints[number]]) as client:
             deadline = time.monotonic() + 20
             while (leader := client.status().leader) != (target := client.member_id):
@@ -125,6 +128,6 @@ class LocalCluster:
                             other.move_leader(target)
 
     def tick_late_ms(self) -> float:
-        """Return how late heartbeats were: the worst p99.9 of the nodes."""
+        """Return the highest p99.9 heartbeat delay of any node, in milliseconds."""
         texts = [node.fact("raft", "tick_late_ms_p999") for node in self.status()]
         return max((float(text) for text in texts if text), default=0.0)

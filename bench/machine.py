@@ -1,4 +1,4 @@
-"""The facts about this machine and its software that figures depend on."""
+"""Collects the hardware and software details that affect benchmark results."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from zetcd.common.compiled import kind_of_modules
 
 
 def machine_facts(directory: Path) -> dict[str, str]:
-    """Return what the machine is; members keep their files in ``directory``."""
+    """Describe this machine, including the file system of ``directory``, where members store their data."""
     disk = shutil.disk_usage(directory)
     return {
         "processor": _processor(),
@@ -32,7 +32,7 @@ def machine_facts(directory: Path) -> dict[str, str]:
 
 
 def versions() -> dict[str, str]:
-    """Return what was measured and with what."""
+    """Return the versions of the systems under test and of the tools used to measure them."""
     return {
         "zetcd": f"{__version__} {_revision()} {kind_of_modules()}",
         "Python": f"{platform.python_implementation()} {platform.python_version()}",
@@ -44,7 +44,7 @@ def versions() -> dict[str, str]:
 
 
 def name_of_machine() -> str:
-    """Return a short name for a directory of results: architecture and cores, nothing personal."""
+    """Return a short, anonymous name for a results directory, based on the architecture and core count."""
     return f"{platform.machine()}-{os.cpu_count()}cores".lower()
 
 
@@ -60,7 +60,7 @@ def _os_name() -> str:
 
 
 def _file_system(path: Path) -> str:
-    """Return the type of the file system that holds ``path``."""
+    """Return the type of the file system that contains ``path``."""
     mounts = sorted(psutil.disk_partitions(all=True), key=lambda each: -len(each.mountpoint))
     resolved = path.resolve()
     return next((m.fstype for m in mounts if resolved.is_relative_to(m.mountpoint)), "unknown")

@@ -1,4 +1,4 @@
-"""The memory of a member, including the files that it holds on a tmpfs."""
+"""Measures a member's memory usage, including its open files on a tmpfs."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bench.results import Memory
 
 
 def memory_of(pid: int) -> Memory:
-    """Return what a process and its descendants use. Pages and files that they share count once."""
+    """Return the memory usage of a process and its descendants, counting shared pages and files only once."""
     sizes: Counter[str] = Counter()
     files: dict[tuple[int, int], int] = {}
     with suppress(psutil.NoSuchProcess):
@@ -30,7 +30,7 @@ def memory_of(pid: int) -> Memory:
 
 
 def _tmpfs_files(pid: int) -> Iterator[tuple[tuple[int, int], int]]:
-    """Yield the identity and the allocated bytes of each open file on a tmpfs."""
+    """Yield the (device, inode) pair and allocated size of each file that a process has open on a tmpfs."""
     mounts = Path(f"/proc/{pid}/mountinfo").read_text().splitlines()
     in_memory = {line.split()[2] for line in mounts if " - tmpfs " in line}
     for link in Path(f"/proc/{pid}/fd").iterdir():

@@ -1,8 +1,10 @@
-"""`python -m bench.native_driver < SPEC`: load over the native protocol, reported as the Go client reports.
+"""`python -m bench.native_driver < SPEC`: a load generator for the native protocol.
 
-Many virtual clients, one socket for each member, one thread. In a closed loop each client has one request
-in flight; in an open one requests leave when they are due. It speaks the wire format directly: what
-it measures is the server, not a client library.
+Its report has the same format as the Go client's.
+
+Many virtual clients share a single thread and one socket per member. In closed-loop mode, each client has one request
+in flight. In open-loop mode, requests are sent at their scheduled times. The driver uses the wire format directly so
+that it measures the server rather than a client library.
 """
 
 from __future__ import annotations
@@ -32,12 +34,12 @@ from zetcd.messages.kv import PutRequest, RangeRequest
 
 _ERROR = decoder_of(ErrorBody)
 _TIMELINE_STEP = 0.1
-#: Room of one poll; the next due time of an open loop makes it shorter.
+#: Maximum poll timeout. In open-loop mode, the timeout is shorter if the next request is due sooner.
 _POLL_SECONDS_MAX = 0.1
 
 
 class NativeSpec(msgspec.Struct, frozen=True):
-    """What the run shall do; the fields of ``loadgen``'s spec that apply here."""
+    """The parameters of a run, limited to the fields of the ``loadgen`` spec that this driver supports."""
 
     kind: str
     endpoints: list[str]
@@ -56,15 +58,16 @@ class NativeSpec(msgspec.Struct, frozen=True):
     read_share: float = 0.0
 
 
-#: Returns the name for the histograms ("" = none of its own) and the body of a request.
+#: A function that returns a histogram name and a request body. The name is empty if the request has no separate
+#: histogram.
 MakeRequest = Callable[[random.Random], tuple[str, bytes]]
 
 
 def request_maker(spec: NativeSpec) -> MakeRequest:
-    """Return what makes the requests of a kind.
+    """Return a function that generates requests for the spec's workload kind.
 
     Raises:
-        ValueError: this driver does not know the kind.
+        ValueError: this driver does not support the workload kind.
     """
     form = b"bench/%%0%dd" % max(spec.key_bytes - 6, 1)
     value = random.Random(spec.seed).randbytes(spec.value_bytes)
@@ -93,7 +96,7 @@ def request_maker(spec: NativeSpec) -> MakeRequest:
 
 
 class _Run:
-    """The clients of one run."""
+    """Drives the virtual clients in one run and collects their results."""
 
     def __init__(self, spec: NativeSpec, sockets: list[LoadSocket]) -> None:
         self.spec = spec
@@ -106,7 +109,7 @@ class _Run:
         self.errors: dict[str, int] = {}
         self.operations = self.measured = 0
         self.timeline = [0] * (int(spec.seconds / _TIMELINE_STEP) + 1)
-        #: request id → (client, when it was due, name), for each socket.
+        #: For each socket, maps request ids to (client, scheduled time, histogram name).
         self.inflight: list[dict[int, tuple[int, float, str]]] = [{} for _ in sockets]
         self.start = time.monotonic()
         self.measure_from = self.start + spec.warmup_seconds
@@ -137,7 +140,10 @@ class _Run:
         return self._report(max(0.0, (cpu[1] or time.process_time()) - cpu[0]))
 
     def _poll(self, poller: zmq.Poller, seconds: float) -> list[tuple[zmq.Socket[bytes], int]]:
-        """Wait for answers. ZeroMQ waits whole milliseconds, and spinning for the rest would take half a core."""
+        """Wait for responses, using select for timeouts below a millisecond.
+
+        ZeroMQ only supports timeouts in whole milliseconds, and busy-waiting for the remainder would use half a core.
+        """
         ready = poller.poll(int(1000 * seconds))
         if not ready and seconds < 0.001:
             select.select([each.socket for each in self.sockets], [], [], seconds)
@@ -185,7 +191,8 @@ class _Run:
         now = time.monotonic()
         if not is_error:
             self.operations += 1
-            # An open loop counts by the time when it was due, so that what took too long is not lost.
+            # In open-loop mode, use the scheduled time, so that slow requests that finish after the measurement period
+            # are still counted.
             at = due if self.spec.rate else now
             if self.measure_from <= at < self.until:
                 self._count(now, due, name)
@@ -221,7 +228,7 @@ class _Run:
 
 
 def run(spec: NativeSpec) -> Report:
-    """Run the clients of a spec, spread over one socket for each member."""
+    """Run the workload described by a spec, with the clients sharing one socket per member."""
     context = zmq.Context()
     try:
         endpoints = spec.endpoints[: max(1, spec.clients)]
@@ -231,7 +238,7 @@ def run(spec: NativeSpec) -> Report:
 
 
 def main() -> None:
-    """Read a spec, write a report."""
+    """Read a spec from standard input, run it, and write the report to standard output."""
     spec = msgspec.json.decode(sys.stdin.buffer.read(), type=NativeSpec)
     sys.stdout.buffer.write(msgspec.json.encode(run(spec)))
 

@@ -1,8 +1,8 @@
-"""How busy the machine was with other things, before, during and after a run.
+"""Measures interference from other activity on the machine before, during and after a run.
 
-A loop of known work is the measure: if its CPU time grows, the processor is slower than it was, because the host
-gave it to others, a neighbour shares the core, or it is too hot. The kernel adds what it knows: time that the host took
-(steal), and tasks that are ready to run while nothing of ours is.
+The main indicator is a calibration loop that does a fixed amount of work. If its CPU time increases, the processor has
+slowed down because the host is running other guests, another task is sharing the core, or it is overheating. The kernel
+provides two more indicators: steal time, and the number of runnable tasks while the benchmark is idle.
 """
 
 from __future__ import annotations
@@ -19,18 +19,19 @@ from bench.results import Noise
 
 _STEAL_FIELD = 8
 _TICK = os.sysconf("SC_CLK_TCK")
-#: One look: the fastest of a few loops, of a third of a millisecond each. The first ones fill the caches.
+#: Each sample is the fastest of several calibration loops, which take a third of a millisecond each. The first loops
+#: warm up the caches.
 _LOOPS = 5
 _STEPS = 5_000
-#: Between two looks during a run: less than half a percent of a core.
+#: Interval between samples during a run. At this rate, sampling uses less than 0.5% of a core.
 _LOOK_SECONDS = 0.5
-#: Before and after a run, the tasks that are ready are counted this often.
+#: Number of times the runnable task count is sampled before and after a run.
 _TASK_LOOKS = 10
 _TASK_LOOK_SECONDS = 0.01
 
 
 def loop_seconds() -> float:
-    """Return the CPU time of the loop, at its fastest out of a few tries."""
+    """Return the CPU time of the calibration loop, using the best of several runs."""
     return min(_one_loop() for _ in range(_LOOPS))
 
 
@@ -43,13 +44,13 @@ def _one_loop() -> float:
 
 
 def steal_seconds() -> float:
-    """Return the processor time that the host has given to others since it started this machine."""
+    """Return the total steal time since boot, which is the CPU time that the host gave to other guests."""
     fields = Path("/proc/stat").read_text().partition("\n")[0].split()
     return int(fields[_STEAL_FIELD]) / _TICK
 
 
 def others_ready() -> float:
-    """Return how many tasks run or wait for a processor, beside this one: the mean of a tenth of a second."""
+    """Return the number of other running or runnable tasks, averaged over a tenth of a second."""
     seen = []
     for _ in range(_TASK_LOOKS):
         ready = Path("/proc/loadavg").read_text().split()[3].partition("/")[0]
@@ -59,18 +60,18 @@ def others_ready() -> float:
 
 
 class NoiseMeter:
-    """Looks around a run; remembers the fastest loop of the whole session, to which all others are compared."""
+    """Measures noise around each run, relative to the fastest calibration loop seen in the session."""
 
     def __init__(self) -> None:
         self._fastest = loop_seconds()
-        #: Of the last run.
+        #: The noise measured for the most recent run.
         self.noise = Noise()
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Look before, during and after what happens inside; `noise` says what was seen.
+        """Measure noise before, during and after the `with` block, and store the result in `noise`.
 
-        Nothing inside may fork without an exec: a thread of this process looks meanwhile.
+        Sampling runs in a background thread, so code in the block must not fork without calling exec.
         """
         ready_before, before = others_ready(), loop_seconds()
         steal, during = steal_seconds(), [before]
@@ -89,7 +90,7 @@ class NoiseMeter:
             looking.join()
         stolen, after = steal_seconds() - steal, loop_seconds()
         self._fastest = min(self._fastest, after, *during)
-        # The first look was before the run.
+        # Skip the first sample, which was taken before the run.
         meanwhile = statistics.median(during[1:] or [before])
         self.noise = Noise(
             before / self._fastest,

@@ -1,4 +1,4 @@
-"""`python -m bench.put_cost` is another way to type `python -m bench put_cost`."""
+"""`python -m bench.put_cost` is an alias for `python -m bench put_cost`."""
 
 import sys
 

@@ -1,6 +1,6 @@
-"""Measures a round once more if the machine was busy with other things.
+"""Reruns rounds that were affected by other activity on the machine.
 
-A round of a group of workloads is repeated as a whole, on every system: ratios are formed within a round.
+Because ratios are computed within a round, the round's entire workload group is rerun on every system.
 """
 
 from __future__ import annotations
@@ -14,28 +14,28 @@ from bench.workloads import Workload
 
 @dataclass(frozen=True)
 class Round:
-    """The workloads of one group in one round."""
+    """One round of a workload group."""
 
     number: int
     group: tuple[Workload, ...]
 
     def __str__(self) -> str:
-        """Name it as people count."""
+        """Return a display name, with rounds numbered from 1."""
         return f"round {self.number + 1}, {self.group[0].group}"
 
     def measurements(self, session: Session) -> list[Measurement]:
-        """Return its runs."""
+        """Return the session's measurements that belong to this round."""
         names = {workload.name for workload in self.group}
         every = session.measurements
         return [each for each in every if each.round == self.number and each.workload in names]
 
 
-#: Measures a round anew, into a session of its own.
+#: A function that reruns a round and records the results in a separate session.
 Measure = Callable[[Session, Round], None]
 
 
 def disturbed_rounds(session: Session, groups: list[list[Workload]]) -> list[Round]:
-    """Return the rounds with a disturbed run, those with most of them first."""
+    """Return the rounds that contain noisy runs, in descending order of the number of such runs."""
     numbers = sorted({each.round for each in session.measurements})
     rounds = [Round(number, tuple(group)) for number in numbers for group in groups]
     found = [each for each in rounds if _disturbed(each.measurements(session))]
@@ -43,7 +43,7 @@ def disturbed_rounds(session: Session, groups: list[list[Workload]]) -> list[Rou
 
 
 def repeat(session: Session, disturbed: Round, measure: Measure) -> None:
-    """Measure a round again; keep what was measured in more quiet, and note what was done."""
+    """Rerun a round, keep the less noisy set of results, and record the outcome in the session notes."""
     again = Session(session.started, session.command)
     measure(again, disturbed)
     session.notes += again.notes
@@ -58,5 +58,5 @@ def repeat(session: Session, disturbed: Round, measure: Measure) -> None:
 
 
 def _disturbed(measurements: list[Measurement]) -> int:
-    """Return how many runs were disturbed."""
+    """Return the number of runs that were affected by noise."""
     return sum(bool(each.disturbances) for each in measurements)

@@ -1,4 +1,4 @@
-"""The shape of what was measured: what the drivers report and what is kept in JSON."""
+"""Data types for benchmark results, as reported by the drivers and stored in JSON."""
 
 from __future__ import annotations
 
@@ -11,27 +11,27 @@ from bench.sweep.cases import Case
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What a driver says of one run."""
+    """The results that a driver reports for one run."""
 
-    #: Answers, warm-up included, and those of the measured time.
+    #: The total number of responses, including warm-up, and the number received during the measurement period.
     operations: int = 0
     measured: int = 0
-    #: The measured time, and what the client's process spent in it.
+    #: The length of the measurement period, and the client's CPU time during that period.
     seconds: float = 0.0
     cpu_seconds: float = 0.0
-    #: Of the whole run, by text.
+    #: Error counts for the whole run, keyed by error message.
     errors: dict[str, int] = {}
-    #: In microseconds; "all" has every operation.
+    #: Latency histograms in microseconds. The "all" histogram includes every operation.
     latencies: dict[str, Buckets] = {}
-    #: How late an open loop handed out its operations.
+    #: How far behind schedule the operations were dispatched in open-loop mode.
     lateness: Buckets = Buckets()
-    #: Answers in each tenth of a second of the measured time.
+    #: Number of responses in each 100 ms interval of the measurement period.
     timeline: tuple[int, ...] = ()
     figures: dict[str, float] = {}
 
     @property
     def rate(self) -> float:
-        """Return answers per second."""
+        """Return the number of responses per second."""
         return self.measured / self.seconds if self.seconds else 0.0
 
     @property
@@ -41,34 +41,35 @@ class Report(msgspec.Struct, frozen=True):
 
 
 class Noise(msgspec.Struct, frozen=True):
-    """How busy the machine was with other things around one run; all 0: nobody looked."""
+    """Interference from other activity on the machine around one run. All fields are 0 if not measured."""
 
-    #: CPU time of a loop of known work, divided by its least one in the session: 1.0 = as fast as ever.
+    #: CPU time of the calibration loop relative to its fastest time in the session. A value of 1.0 means no slowdown.
     slowness_before: float = 0.0
     slowness_meanwhile: float = 0.0
     slowness_after: float = 0.0
-    #: Tasks that ran or waited for a processor while no load was running.
+    #: Number of running or runnable tasks while the benchmark was not generating load.
     ready_before: float = 0.0
     ready_after: float = 0.0
-    #: Processor time that the host gave to others during the run.
+    #: CPU time that the host gave to other guests during the run.
     steal_seconds: float = 0.0
 
 
 class Usage(msgspec.Struct, frozen=True):
-    """What the processes of a system used during one run, by actor."""
+    """A system's resource usage during one run, broken down by actor."""
 
     cpu_seconds: dict[str, float] = {}
-    #: At the end.
+    #: Memory usage at the end of the run.
     rss_bytes: dict[str, int] = {}
-    #: Times that a process went to sleep and was woken up.
+    #: Number of times each actor went to sleep and was woken up.
     wakeups: dict[str, int] = {}
-    #: CPU seconds of processes that have nothing to do with the benchmark.
+    #: CPU seconds used by processes that are unrelated to the benchmark.
     foreign_cpu_seconds: float = 0.0
     wall_seconds: float = 0.0
     cores: int = 1
-    #: What zetcd's actors counted meanwhile, all members together: ``requests per proposal`` and so on.
+    #: Batch sizes reported by zetcd's actors during the run, such as ``requests per proposal``, combined across all
+    #: members.
     batches: dict[str, float] = {}
-    #: Instructions in programs, without the kernel's; empty: this machine cannot count them.
+    #: Instructions executed in user space. Empty if this machine cannot count instructions.
     instructions: dict[str, int] = {}
     noise: Noise = Noise()
 
@@ -82,30 +83,31 @@ class Measurement(msgspec.Struct, frozen=True):
     round: int
     report: Report = Report()
     usage: Usage = Usage()
-    #: Why the figure may be wrong, and ...
+    #: Reasons why the result may be inaccurate.
     doubts: tuple[str, ...] = ()
-    #: ... why the run must not be used at all.
+    #: The reason why the run must be discarded, or an empty string if it is usable.
     void: str = ""
-    #: Those doubts that are the machine's: measured again, the figure may be right.
+    #: The reasons for inaccuracy that stem from noise on the machine, and that a rerun may eliminate.
     disturbances: tuple[str, ...] = ()
 
 
 class Calls(msgspec.Struct, frozen=True):
-    """The independent calls of one case of the sweep."""
+    """Statistics for the open-loop requests in one sweep case."""
 
     count: int
-    #: Percentiles by name, such as ``put p99``; None if there was no such call.
+    #: Latency percentiles keyed by name, such as ``put p99``. A value is None if there were no requests of that type.
     latency_ms: dict[str, float | None]
-    #: Failures of each client that knows one member, and last of the client that knows all.
+    #: Failure counts for each client that is pinned to one member, followed by the count for the client that can use
+    #: all members.
     failed: tuple[int, ...]
-    #: Failures of that last client after it had time to move.
+    #: Number of failures seen by the client that can use all members, after it had time to fail over.
     failed_late: int
     failed_gets: int
     errors: dict[str, int]
 
 
 class Second(NamedTuple):
-    """The calls that were due in one second, counted from the start of a fault."""
+    """Statistics for the requests scheduled in one second, with time measured from the start of a fault."""
 
     at: int
     calls: int
@@ -114,18 +116,18 @@ class Second(NamedTuple):
 
 
 class Memory(NamedTuple):
-    """The memory of one member."""
+    """The memory usage of one member."""
 
     anonymous_bytes: int = 0
     tmpfs_bytes: int = 0
-    #: Resident pages of mapped files on a disk, which the kernel can reclaim.
+    #: Resident memory of disk-backed file mappings, which the kernel can reclaim.
     mapped_bytes: int = 0
 
 
 class SweepSetup(NamedTuple):
-    """The disks and the load of a sweep."""
+    """The disk and load settings of a sweep."""
 
-    #: Empty if only syncs were delayed.
+    #: The file system on the members' block devices, or an empty string if only syncs were delayed.
     file_system: str = ""
     keys: int = 0
     rate: float = 0.0
@@ -133,40 +135,40 @@ class SweepSetup(NamedTuple):
 
 
 class SweepPoint(msgspec.Struct, frozen=True):
-    """One system in one case."""
+    """The results for one system in one sweep case."""
 
     system: str
     case: Case
     calls: Calls
-    #: What the load saw of terms, leases and watches.
+    #: Statistics on terms, leases and watches, as observed by the load generator.
     observed: dict[str, float] = {}
-    #: How many members ended by themselves.
+    #: Number of members that exited on their own.
     exits: int = 0
-    #: The memory of member 0 at the end of the fault, and the requests that its disk served.
+    #: Member 0's memory usage at the end of the fault, and the rate of I/O requests that its disk served.
     memory: Memory = Memory()
     requests_per_second: float = 0.0
     timeline: tuple[Second, ...] = ()
-    #: The throughput of closed loops; None if the case has none.
+    #: Closed-loop throughput, or None if it is not measured in this case.
     puts_per_second: float | None = None
-    #: How long a member took to stop, and to start.
+    #: The time a member took to stop and the time it took to start.
     restart_seconds: tuple[float, float] | None = None
 
     @property
     def elections(self) -> int:
-        """Return by how much the term grew while the load ran."""
+        """Return how much the Raft term increased while the load was running."""
         return int(self.observed.get("elections", 0))
 
     @property
     def leases_lost(self) -> int:
-        """Return how many leases their clients could not keep alive."""
+        """Return the number of leases that clients failed to keep alive."""
         return int(self.observed.get("leases_lost", 0))
 
 
 class CurvePoint(NamedTuple):
-    """One system at one offered rate, in one round."""
+    """The results for one system at one offered rate in one round."""
 
     system: str
-    #: A key of `bench.curve.SETUPS`.
+    #: A key in `bench.curve.SETUPS`.
     setup: str
     round: int
     kind: str = ""
@@ -174,13 +176,13 @@ class CurvePoint(NamedTuple):
     p50_ms: float = 0.0
     p99_ms: float = 0.0
     failed: int = 0
-    #: CPU of all members.
+    #: Total CPU usage of all members, in cores.
     cores: float = 0.0
     is_disturbed: bool = False
 
 
 class ScenarioRun(msgspec.Struct, frozen=True):
-    """Figures of a scenario of several steps on one system."""
+    """The results of a multi-step scenario on one system."""
 
     scenario: str
     system: str
@@ -190,35 +192,35 @@ class ScenarioRun(msgspec.Struct, frozen=True):
 
 
 class Session(msgspec.Struct):
-    """Everything that one call of the benchmark measured."""
+    """All results from one invocation of the benchmark."""
 
-    #: ISO 8601, UTC.
+    #: The start time in UTC, in ISO 8601 format.
     started: str
     command: str
     machine: dict[str, str] = {}
     versions: dict[str, str] = {}
-    #: Why a system is not there, by its name.
+    #: The reason why each skipped system was not measured, keyed by system name.
     absent: dict[str, str] = {}
-    #: How members were started, and one spec of the load for each workload.
+    #: The commands used to start the members, and one load spec for each workload.
     commands: dict[str, str] = {}
     measurements: list[Measurement] = []
     curve: list[CurvePoint] = []
     sweep: list[SweepPoint] = []
     sweep_setup: SweepSetup = SweepSetup()
     scenarios: list[ScenarioRun] = []
-    #: What did not go as planned.
+    #: Notes about anything that did not go as planned.
     notes: list[str] = []
 
 
 def to_json(session: Session) -> bytes:
-    """Return the text of a session's file."""
+    """Serialize a session to JSON."""
     return msgspec.json.format(msgspec.json.encode(session), indent=1)
 
 
 def from_json(text: bytes) -> Session:
-    """Return the session of a file."""
+    """Deserialize a session from JSON."""
     return msgspec.json.decode(text, type=Session)
 
 
-#: A spec of the load generator; see ``bench/peers/loadgen/spec.go``.
+#: The parameters for a load generator run. See ``bench/peers/loadgen/spec.go``.
 Spec = dict[str, Any]

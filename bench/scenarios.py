@@ -1,4 +1,4 @@
-"""Scenarios of several steps: a large keyspace, and a member that catches up by snapshot."""
+"""Multi-step benchmark scenarios: a large keyspace, and a member catching up from a snapshot."""
 
 from __future__ import annotations
 
@@ -15,13 +15,14 @@ from bench.workloads import SEED
 
 _CATCH_UP_SECONDS_MAX = 300.0
 _CATCH_UP_KEYS_MAX = 100_000
-#: More than the entries that either system keeps for followers: the one that was away needs a snapshot.
+#: The number of entries that the stopped member misses. This is more than either system retains for lagging followers,
+#: so the member has to catch up from a snapshot.
 _ENTRIES_MISSED = 25_000
 
 
 @dataclass(frozen=True)
 class Size:
-    """How large the keyspace is."""
+    """The size of the keyspace."""
 
     keys: int = 1_000_000
     value_bytes: int = 256
@@ -44,7 +45,7 @@ def _spec(cluster: Cluster, endpoints: list[str], size: Size) -> Spec:
 
 
 def large_keyspace(cluster: Cluster, size: Size) -> dict[str, float]:
-    """Load many keys, read them all, and start a member again."""
+    """Load a large number of keys, list all of them, and restart a member."""
     account = Account(member.pid for member in cluster.members)
     account.start()
     started = time.monotonic()
@@ -73,7 +74,7 @@ def large_keyspace(cluster: Cluster, size: Size) -> dict[str, float]:
 
 
 def snapshot_catch_up(cluster: Cluster, size: Size) -> dict[str, float]:
-    """Stop a follower, write more entries than are kept for it, start it and wait until it has them."""
+    """Stop a follower, write more entries than the leader retains, and time the catch-up after a restart."""
     size = Size(min(size.keys, _CATCH_UP_KEYS_MAX), size.value_bytes)
     run_go(_spec(cluster, [], size), seconds_max=600.0)
     if cluster.leader() == 0:
@@ -83,7 +84,7 @@ def snapshot_catch_up(cluster: Cluster, size: Size) -> dict[str, float]:
     written = 0
     started = time.monotonic()
     while written < _ENTRIES_MISSED and time.monotonic() - started < _CATCH_UP_SECONDS_MAX:
-        # One request for each entry as far as it goes: entries count, not requests.
+        # Use few clients so that most requests get their own log entry, since it is the number of entries that matters.
         spec = _spec(cluster, others, size) | {"kind": "put", "is_loaded": True, "keys": size.keys}
         before = ask_members(others)[0].applied
         run_go({**spec, "clients": 4, "connections": 4, "seconds": 10.0})
@@ -99,7 +100,7 @@ def snapshot_catch_up(cluster: Cluster, size: Size) -> dict[str, float]:
 
 
 def _wait_revision(cluster: Cluster, number: int, revision: int) -> None:
-    """Return once a member has applied everything up to a revision."""
+    """Wait until a member has applied the given revision."""
     endpoint = cluster.endpoints[number : number + 1]
 
     def has_it() -> bool:
@@ -115,7 +116,7 @@ SCENARIOS: dict[str, Callable[[Cluster, Size], dict[str, float]]] = {
 
 
 def run_scenarios(session: Session, names: list[str], size: Size, options: Options) -> None:
-    """Run scenarios on every system, one after the other."""
+    """Run the named scenarios on each system in sequence."""
     systems = [name for name in options.systems if name != NATIVE]
     for number in range(options.rounds):
         for name in names:

@@ -1,8 +1,8 @@
-"""When the operations of an open loop are due: at random (a Poisson process), whatever the answers do.
+"""Schedules open-loop operations as a Poisson process, independently of when responses arrive.
 
-Latency counts from the time when an operation was due. If it counted from when it was sent, a server that
-stands still for a second would cost one slow request instead of all those that should have been sent
-meanwhile (coordinated omission).
+Latency is measured from each operation's scheduled time to avoid coordinated omission. If it were measured from the
+actual send time, a one-second server stall would show up as a single slow request, rather than affecting every request
+that should have been sent during the stall.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from random import Random
 
 
 class OpenLoop:
-    """Hands out operations at a mean rate; the distances are the same in every run."""
+    """Schedules operations at a given mean rate, with random intervals that are the same in every run."""
 
     def __init__(self, *, rate: float, start: float, until: float) -> None:
-        """Plan ``rate`` operations a second from ``start`` on; none at ``until`` or later."""
+        """Schedule ``rate`` operations per second from ``start`` up to, but not including, ``until``."""
         if rate <= 0:
             raise ValueError(f"rate must be positive, not {rate}")
         self._rate = rate
@@ -24,11 +24,11 @@ class OpenLoop:
 
     @property
     def next_due(self) -> float | None:
-        """Return when the next operation is due; None: there is none."""
+        """Return the time at which the next operation is due, or None if there are no more operations."""
         return self._due if self._due < self._until else None
 
     def take_due(self, now: float) -> list[float]:
-        """Return the times of all operations that are due by now, each once."""
+        """Remove all operations that are due by `now` from the schedule, and return their scheduled times."""
         taken: list[float] = []
         while (due := self.next_due) is not None and due <= now:
             taken.append(due)

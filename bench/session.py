@@ -1,4 +1,4 @@
-"""A session: rounds of workloads on both systems, each round's order the other way round."""
+"""Runs rounds of workloads on both systems, reversing the order of the systems in each round."""
 
 from __future__ import annotations
 
@@ -36,30 +36,30 @@ ZETCD, NATIVE, ETCD = "zetcd", "zetcd-native", "etcd"
 
 @dataclass
 class Options:
-    """How a session is run."""
+    """The settings for a benchmark session."""
 
     rounds: int = 3
     seconds: float = 4.0
     warmup_seconds: float = 1.0
     base_port: int = 25_000
-    #: Where members keep their files: the file system that is measured.
+    #: The directory in which members store their data. It determines which file system is benchmarked.
     runs_dir: Path = RUNS_DIR
-    #: No new cluster is started later than this after the beginning; 0: no limit.
+    #: No new clusters are started once the session has run for this many minutes. 0 means no limit.
     minutes_max: float = 0.0
     systems: tuple[str, ...] = (ETCD, ZETCD, NATIVE)
     say: Say = print
     begun: float = field(default_factory=time.monotonic)
-    #: Disturbed rounds that are measured once more, at most.
+    #: Maximum number of noisy rounds to rerun.
     repeats: int = 0
     meter: NoiseMeter = field(default_factory=NoiseMeter)
 
     def is_late(self) -> bool:
-        """Say whether the time is used up."""
+        """Return whether the session has exceeded its time limit."""
         return bool(self.minutes_max) and time.monotonic() - self.begun > 60 * self.minutes_max
 
 
 def new_session(options: Options) -> Session:
-    """Return an empty session with everything that figures depend on; Go programs are built first."""
+    """Build the Go programs, and return an empty session that records the machine and software versions."""
     command = shlex.join(["python", "-m", "bench", *sys.argv[1:]])
     session = Session(datetime.now(UTC).isoformat(timespec="seconds"), command)
     for program, needed_by in (("loadgen", (ETCD, ZETCD)), ("etcd", (ETCD,))):
@@ -75,7 +75,7 @@ def new_session(options: Options) -> Session:
 
 
 def start_cluster(system: str, options: Options, members: int = MEMBERS) -> Cluster:
-    """Return a cluster of fresh members; `with` starts it."""
+    """Return a new cluster, which starts when it is entered as a context manager."""
     directory = Directory(system, options.runs_dir)
     if system == ETCD:
         return etcd_cluster(build_program("etcd"), directory, options.base_port, members=members)
@@ -84,7 +84,7 @@ def start_cluster(system: str, options: Options, members: int = MEMBERS) -> Clus
 
 @contextmanager
 def noting_failures(session: Session, options: Options, what: str) -> Iterator[None]:
-    """Go on after a failed cluster or client, and write it down."""
+    """Suppress cluster and client failures, and record them in the session notes."""
     try:
         yield
     except (ClusterFailed, DriverFailed) as error:
@@ -93,7 +93,7 @@ def noting_failures(session: Session, options: Options, what: str) -> Iterator[N
 
 
 def run_rounds(session: Session, workloads: list[Workload], options: Options) -> None:
-    """Measure the workloads in so many rounds; with every round, what was measured is whole."""
+    """Measure the workloads for the configured number of rounds. Each round gives a complete set of results."""
     groups = [list(group) for _, group in groupby(sorted_by_group(workloads), lambda w: w.group)]
     for number in range(options.rounds):
         for group in groups:
@@ -115,26 +115,26 @@ def run_rounds(session: Session, workloads: list[Workload], options: Options) ->
 
 
 def _measure_again(session: Session, disturbed: Round, *, options: Options) -> None:
-    """Measure a round on every system, one after the other."""
+    """Rerun a round on each system in sequence."""
     for system in order_of(options.systems, disturbed.number):
         with noting_failures(session, options, f"{disturbed}, {system}, again"):
             _run_group(session, disturbed.group, system, disturbed.number, options)
 
 
 def sorted_by_group(workloads: list[Workload]) -> list[Workload]:
-    """Return the workloads with each group together, groups in the order of their first one."""
+    """Sort the workloads by group, keeping the groups in order of first appearance."""
     groups = list(dict.fromkeys(workload.group for workload in workloads))
     return sorted(workloads, key=lambda workload: groups.index(workload.group))
 
 
 def order_of(systems: tuple[str, ...], number: int) -> list[str]:
-    """Return the clusters to start in a round; zetcd's two protocols share one."""
+    """Return the clusters to start in a round, in order. Both zetcd protocols use the same cluster."""
     clusters = list(dict.fromkeys(ZETCD if each == NATIVE else each for each in systems))
     return clusters[::-1] if number % 2 else clusters
 
 
 def drop_unpaired(session: Session, options: Options) -> None:
-    """Leave out what has no counterpart in its round, so that nothing one-sided is shown."""
+    """Discard measurements that have no counterpart from the other system in the same round."""
     wanted = set(options.systems) - {NATIVE}
     seen: dict[tuple[str, int], set[str]] = {}
     for each in session.measurements:
@@ -149,7 +149,7 @@ def _run_group(
 ) -> None:
     cluster = start_cluster(system, options)
     with cluster if group[0].sync_delay_ms is None else cluster.with_slow_disks():
-        # Reports are published: they need not say where the repository is.
+        # Strip the local repository path, because reports are published.
         command = shlex.join(cluster.members[0].plan.command).replace(f"{ROOT}/", "")
         session.commands.setdefault(f"{system} member 0", command)
         loaded: set[tuple[int, int]] = set()
@@ -160,7 +160,7 @@ def _run_group(
                 measured = measure(cluster, workload, system, number, options)
                 session.measurements.append(measured)
                 options.say(_told(measured))
-            # Without the Go client nothing loads the keys that reads need.
+            # Read workloads depend on the Go client to preload their keys.
             can_read = system in options.systems or not _preload(workload)
             if system == ZETCD and NATIVE in options.systems and workload.is_native and can_read:
                 measured = measure(cluster, workload, NATIVE, number, options)
@@ -173,7 +173,7 @@ def _preload(workload: Workload) -> int:
 
 
 def _load_keys(cluster: Cluster, workload: Workload, loaded: set[tuple[int, int]]) -> None:
-    """Load the keys that a workload reads, once for a cluster: that work is no part of any figure."""
+    """Preload the keys that a workload reads, once per cluster. This step is not measured."""
     spec = workload.spec(cluster.endpoints, seconds=0.0, warmup=0.0)
     what = (_preload(workload), int(spec["value_bytes"]))
     if what[0] and what not in loaded:
@@ -212,12 +212,12 @@ def measure(
 
 
 def run_driver(spec: Spec, workload: Workload, *, is_native: bool) -> Report:
-    """Run the client."""
+    """Run the load generator for the selected protocol."""
     return (run_native if is_native else run_go)(spec, workload.seconds_max)
 
 
 def _told(measured: Measurement) -> str:
-    """Return the line that is shown while the session runs."""
+    """Format the progress line for a measurement."""
     disturbed = ["DISTURBED"] if measured.disturbances else []
     doubts = "; ".join((*disturbed, *filter(None, [measured.void]), *measured.doubts))
     rate = f"{measured.report.rate:>10,.0f}/s"

@@ -1,4 +1,4 @@
-"""The part of `python -m bench standby` that has two regions 80 ms apart, behind HAProxy."""
+"""The part of `python -m bench standby` that runs two regions 80 ms apart behind HAProxy."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _PREFIX: Final = b"leased/"
 
 
 def exchange(standby: Region, balancer: Balancer) -> float:
-    """Exchange the roles; return when the balancer first had a member of the new primary."""
+    """Swap the regions' roles, and return the time when the load balancer first saw the new primary as up."""
     for _ in range(_CUTOVERS_MAX):
         with standby.run("cutover") as command:
 
@@ -39,7 +39,7 @@ def exchange(standby: Region, balancer: Balancer) -> float:
 async def leased_lags(
     primary: Region, standby: Region, rate: float, seconds: float
 ) -> tuple[Histogram, float]:
-    """Put keys with a new lease each; return how long each took to reach the standby, and the rate achieved."""
+    """Put keys that each have a new lease, and return their replication lags and the achieved write rate."""
     count = int(rate * seconds)
     answered: dict[int, float] = {}
     seen: dict[int, float] = {}

@@ -1,4 +1,4 @@
-"""What the rounds of a workload say together: medians, spread, ratios within rounds."""
+"""Summarizes a workload's results across rounds as medians, ranges and per-round ratios."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from bench.workloads import delayed_name
 
 @dataclass(frozen=True)
 class Spread:
-    """A median with the least and the greatest of the rounds."""
+    """The median, minimum and maximum of a value across rounds."""
 
     median: float
     least: float
@@ -22,7 +22,7 @@ class Spread:
 
     @classmethod
     def of(cls, values: Sequence[float]) -> Spread | None:
-        """Summarise; None if there is nothing."""
+        """Summarize the values, or return None if there are none."""
         if not values:
             return None
         return cls(statistics.median(values), min(values), max(values), len(values))
@@ -30,29 +30,30 @@ class Spread:
 
 @dataclass(frozen=True)
 class Line:
-    """One workload on one system, over all rounds."""
+    """The results of one workload on one system, across all rounds."""
 
     workload: str
     system: str
     rate: Spread | None
-    #: Milliseconds by percentile name, over all rounds together; None: too few operations.
+    #: Latency percentiles in milliseconds for all rounds combined, keyed by name. A value is None if there were too few
+    #: operations.
     latency_ms: dict[str, float | None]
-    #: Rate and p50 against etcd, each formed within its round.
+    #: Throughput and median latency relative to etcd, computed separately for each round.
     rate_ratio: Spread | None
     p50_ratio: Spread | None
-    #: CPU and instructions of the members for one operation against etcd, the same way.
+    #: The members' CPU time and instructions per operation relative to etcd, computed separately for each round.
     cpu_ratio: Spread | None
     instructions_ratio: Spread | None
-    #: CPU microseconds per operation by actor, the sum of all members.
+    #: Each actor's CPU time per operation in microseconds, summed across all members.
     cpu_us: dict[str, float]
-    #: Largest sum of all members, in bytes.
+    #: The highest combined memory usage of all members, in bytes.
     rss_bytes: int
     failed: int
     figures: dict[str, Spread]
-    #: Of parts of the workload: name, and the same percentiles.
+    #: Latency percentiles for each part of the workload, keyed by the part's name.
     parts: dict[str, dict[str, float | None]] = field(default_factory=dict)
     void_rounds: int = 0
-    #: Numbers of the rounds in which the machine was busy with other things, from 1.
+    #: The rounds that were affected by other activity on the machine, numbered from 1.
     disturbed_rounds: tuple[int, ...] = ()
     doubts: tuple[str, ...] = ()
 
@@ -67,7 +68,7 @@ def percentiles(histogram: Histogram) -> dict[str, float | None]:
 
 
 def lines_of(session: Session, *, reference: str = "etcd") -> list[Line]:
-    """Return a line for each workload and system, in the order in which they were first measured."""
+    """Return a summary line for each workload and system, in the order in which they were first measured."""
     pairs = dict.fromkeys((each.workload, each.system) for each in session.measurements)
     order = {workload: at for at, workload in enumerate(dict.fromkeys(w for w, _ in pairs))}
     return [
@@ -79,7 +80,7 @@ def lines_of(session: Session, *, reference: str = "etcd") -> list[Line]:
 def line_of(
     measurements: Sequence[Measurement], workload: str, system: str, reference: str
 ) -> Line:
-    """Summarise one workload on one system."""
+    """Summarize the results of one workload on one system."""
     every = [each for each in measurements if each.workload == workload]
     own = [each for each in every if each.system == system]
     used = [each for each in own if not each.void]
@@ -126,7 +127,11 @@ def line_of(
 
 
 def instrument_costs(session: Session) -> dict[tuple[str, str], Spread]:
-    """Return, by workload and system, the rate on slowed disks with no delay against the rate on untouched ones."""
+    """Return the overhead of the disk delay mechanism for each workload and system.
+
+    The overhead is expressed as the ratio of the throughput with a delay of zero to the throughput without the
+    mechanism.
+    """
     rates = {
         (each.workload, each.system, each.round): each.report.rate
         for each in session.measurements
@@ -155,12 +160,15 @@ def _median(measurement: Measurement) -> float:
 
 
 def _for_one(measurement: Measurement, spent: Mapping[str, float]) -> float:
-    """Return what all actors together spent for one operation."""
+    """Return the cost per operation, summed across all actors."""
     return sum(spent.values()) / max(1, measurement.report.operations)
 
 
 def _cpu_us(measurements: Sequence[Measurement]) -> dict[str, float]:
-    """Return the median over the rounds; operations of the warm-up were worked for too."""
+    """Return each actor's median CPU time per operation across rounds.
+
+    Warm-up operations are counted, because the CPU time includes them.
+    """
     by_actor: dict[str, list[float]] = {}
     for each in measurements:
         for actor, seconds in each.usage.cpu_seconds.items():

@@ -1,30 +1,30 @@
-"""Finds the reasons why a result may be wrong."""
+"""Detects conditions that make a benchmark result unreliable."""
 
 from __future__ import annotations
 
 from bench.histogram import Histogram
 from bench.results import Report, Usage
 
-#: A process with one thread is the limit from here on.
+#: CPU utilization above which a single-threaded client is considered the bottleneck.
 ONE_THREAD_BUSY = 0.9
-#: A client that takes more of the machine than this competes with what it measures.
+#: A client that uses more than this fraction of the machine's CPU is competing with the system under test.
 CLIENT_SHARE_MAX = 0.5
-#: What other programs may use of the machine.
+#: Maximum fraction of the machine's CPU time that other programs may use.
 FOREIGN_SHARE_MAX = 0.1
-#: What the host may give to others.
+#: Maximum fraction of CPU time that the host may give to other guests.
 STEAL_SHARE_MAX = 0.02
-#: A loop of known work may take this many times its least CPU time.
+#: Maximum CPU time of the calibration loop, as a multiple of its fastest time.
 SLOWNESS_MAX = 1.25
-#: Tasks of others that may be ready to run, for each core, while nothing is measured.
+#: Maximum number of other runnable tasks per core while the benchmark is idle.
 READY_MAX = 0.5
-#: An open loop that hands out its operations later than this measures itself.
+#: If an open-loop client falls further behind schedule than this, the results reflect its own delays.
 LATENESS_MS_MAX = 5.0
-#: The least share of the asked rate that must have been answered.
+#: Minimum fraction of the target request rate that must be achieved.
 RATE_SHARE_MIN = 0.95
 
 
 def doubts_of(report: Report, usage: Usage, *, one_thread: bool, rate: float = 0.0) -> list[str]:
-    """Return why the figure may be wrong; empty: it may be believed."""
+    """Return the reasons why a result may be inaccurate, or an empty list if it is reliable."""
     found: list[str] = []
     busy = report.cpu_seconds / report.seconds if report.seconds else 0.0
     if one_thread and busy > ONE_THREAD_BUSY:
@@ -43,7 +43,7 @@ def doubts_of(report: Report, usage: Usage, *, one_thread: bool, rate: float = 0
 
 
 def disturbances_of(usage: Usage) -> list[str]:
-    """Return what else the machine did during a run; empty: it was quiet."""
+    """Describe any interference from the machine during a run. Return an empty list if there was none."""
     found: list[str] = []
     noise, available = usage.noise, usage.wall_seconds * usage.cores
     if available and usage.foreign_cpu_seconds > FOREIGN_SHARE_MAX * available:
@@ -59,7 +59,7 @@ def disturbances_of(usage: Usage) -> list[str]:
 
 
 def void_of(report: Report, *, leader_before: int, leader_after: int) -> str:
-    """Return why the run must not be used at all; empty: it may be."""
+    """Return the reason why a run must be discarded, or an empty string if it is usable."""
     if leader_before != leader_after:
         return "void round: the leader changed"
     if not report.measured:

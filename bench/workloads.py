@@ -1,7 +1,8 @@
-"""The named, seeded workloads and which of them belong together.
+"""Defines the named, reproducible workloads and the groups that they belong to.
 
-A name says the kind and the number of clients: ``put-100``; then what is unusual, ``put-100-4k``. Every
-run of a workload sends the same keys and values in the same order for each client.
+A workload's name consists of the request type and the number of clients, as in ``put-100``, followed by any nondefault
+settings, as in ``put-100-4k``. In every run of a workload, each client sends the same keys and values in the same
+order.
 """
 
 from __future__ import annotations
@@ -16,31 +17,32 @@ _CONNECTIONS_MAX = 100
 
 @dataclass(frozen=True)
 class Workload:
-    """What is done, by how many clients, and what is said about it."""
+    """A benchmark workload, including its request type, number of clients and description."""
 
     name: str
-    #: The cluster that workloads of one group share; it is started anew for each round.
+    #: Workloads in the same group share a cluster, which is recreated for each round.
     group: str
     kind: str
     clients: int
     about: str
     settings: Spec = field(default_factory=dict)
-    #: The native driver can do it too.
+    #: Whether the native driver also supports this workload.
     is_native: bool = False
-    #: One of the short selection.
+    #: Whether this workload is part of the short benchmark suite.
     is_short: bool = False
-    #: Seconds of a run whose length is not asked for, because it ends by itself; 0: as asked.
+    #: The time limit in seconds for a workload that runs to completion, or 0 if it runs for the requested duration.
     seconds_max: float = 0.0
-    #: Added to each fdatasync of all members; None: the members are untouched. A group has one kind or the other.
+    #: Delay added to every fdatasync call on all members, or None to run without the delay mechanism. Within a group,
+    #: this must be None for either all workloads or none.
     sync_delay_ms: int | None = None
 
     @property
     def rate(self) -> float:
-        """Return the operations per second of an open loop; 0: closed loops."""
+        """Return the open-loop rate in operations per second, or 0 for a closed-loop workload."""
         return float(self.settings.get("rate", 0.0))
 
     def spec(self, endpoints: list[str], *, seconds: float, warmup: float) -> Spec:
-        """Return what the driver shall do."""
+        """Return the load generator spec for this workload."""
         return {
             "kind": self.kind,
             "endpoints": endpoints,
@@ -233,15 +235,15 @@ BY_NAME = {workload.name: workload for workload in WORKLOADS}
 
 
 def delayed_name(name: str, delay_ms: int | None) -> str:
-    """Return the name of a workload that has this much added to each fdatasync: ``put-1+5ms``."""
+    """Return the name of a workload variant with an fdatasync delay, such as ``put-1+5ms``."""
     return name if delay_ms is None else f"{name}+{delay_ms}ms"
 
 
 def chosen(names: list[str], *, is_short: bool = False) -> list[Workload]:
-    """Return the workloads with these names, or all (or those of the short selection).
+    """Return the named workloads. If no names are given, return all workloads or the short suite.
 
     Raises:
-        ValueError: there is none of a name.
+        ValueError: a workload name is unknown.
     """
     unknown = [name for name in names if name not in BY_NAME]
     if unknown:

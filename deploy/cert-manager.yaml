@@ -1,5 +1,6 @@
-# The Secrets of `tls.mode: Provided`, for a cluster `main` in the namespace `prod`: docs/platforms.md.
-# There are two authorities, because whoever has a certificate of the members' authority is taken for a member.
+# Creates the Secrets that `tls.mode: Provided` requires, for a cluster named `main` in the `prod` namespace. See
+# docs/platforms.md. Peers and clients use separate CAs, because anyone with a certificate from the peer CA is
+# trusted as a member.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata: {name: main-self-signed, namespace: prod}
@@ -14,7 +15,7 @@ spec:
   isCA: true
   commonName: main-peer-authority
   duration: 87600h
-  # With a new key, nobody would trust the certificates that were issued before.
+  # Reuse the CA key on renewal. With a new key, previously issued certificates would no longer be trusted.
   privateKey: {algorithm: ECDSA, rotationPolicy: Never}
 ---
 apiVersion: cert-manager.io/v1
@@ -31,7 +32,7 @@ spec:
   isCA: true
   commonName: main-client-authority
   duration: 87600h
-  # With a new key, nobody would trust the certificates that were issued before.
+  # Reuse the CA key on renewal. With a new key, previously issued certificates would no longer be trusted.
   privateKey: {algorithm: ECDSA, rotationPolicy: Never}
 ---
 apiVersion: cert-manager.io/v1

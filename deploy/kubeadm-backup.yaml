@@ -1,5 +1,6 @@
-# A static pod that archives the member of a kubeadm node: docs/kubeadm.md.
-# Mount another machine's disk at /var/backups/zetcd, or name a bucket in --to and add its variables.
+# A static pod that continuously backs up the member on a kubeadm node. See docs/kubeadm.md. Either mount storage
+# from another machine at /var/backups/zetcd, or specify a bucket with --to and add the environment variables needed
+# to access it.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -4,7 +4,8 @@ gunicorn --preload --workers 4 --threads 8 live_config:application
 zetcdctl put /config/greeting 'Good morning'
 curl http://127.0.0.1:8000
 
-Without Gunicorn, run `python live_config.py`. In Flask or Django, make `client` and `settings` in the same way.
+To try the example without Gunicorn, run `python live_config.py`. In Flask or Django, create `client` and `settings` in
+the same way.
 """
 
 import json
@@ -13,13 +14,13 @@ from wsgiref.simple_server import make_server
 
 from zetcd.client import Client
 
-# All threads share these two objects, and each forked worker connects again by itself.
+# All threads share these two objects, and each forked worker reconnects automatically.
 client = Client(os.environ.get("ENDPOINTS", "tcp://127.0.0.1:2382"))
 settings = client.cache_prefix("/config/")
 
 
 def application(_environ, start_response):
-    # The reads are local. While the cluster is down, they return the last known settings.
+    # These reads come from the local cache. If the cluster is down, they return the last known settings.
     answer = {
         "greeting": settings.get("/config/greeting", b"Hello").decode(errors="replace"),
         "revision": settings.revision,

@@ -1,4 +1,4 @@
-"""Put, get and watch with pyzmq and msgpack alone: python minimal.py tcp://127.0.0.1:2382."""
+"""Put, get and watch using only pyzmq and msgpack. Usage: python minimal.py tcp://127.0.0.1:2382."""
 
 import struct
 import sys
@@ -8,7 +8,7 @@ import zmq
 
 HELLO, REQ, ERR, WATCH, CREDIT, PING, PONG, GOAWAY = 1, 3, 6, 8, 9, 10, 11, 12
 socket = zmq.Context().socket(zmq.DEALER)
-socket.linger, socket.rcvtimeo = 0, 30_000  # A member pings every 2 s: silence means it is gone.
+socket.linger, socket.rcvtimeo = 0, 30_000  # Members ping every 2 s, so silence means failure.
 socket.connect(sys.argv[1])
 
 
@@ -21,7 +21,7 @@ def receive():
     while (frame := socket.recv())[2] == PING:
         send(PONG, int.from_bytes(frame[4:12], "big"))
     body = msgpack.unpackb(frame[16:])
-    if frame[2] in (ERR, GOAWAY) or (frame[2] == WATCH and body[5]):  # 5: the watch is canceled
+    if frame[2] in (ERR, GOAWAY) or (frame[2] == WATCH and body[5]):  # body[5]: watch canceled
         sys.exit(f"zetcd: {body}")
     return body, len(frame) - 16
 
@@ -37,4 +37,4 @@ while True:
     response, size = receive()
     for kind, kv, *_ in response[9]:  # events
         print(("PUT", "DELETE")[kind], kv[0].decode(), flush=True)
-    send(CREDIT, 3, [23, 3, 1, size])  # Without credit, the member stops after 1,024 responses.
+    send(CREDIT, 3, [23, 3, 1, size])  # Without new credit, the watch pauses after 1,024 responses.

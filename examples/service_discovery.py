@@ -1,4 +1,4 @@
-"""Service discovery: instances register themselves, and their users keep a current list.
+"""Service discovery: instances register themselves, and clients maintain an up-to-date list of them.
 
 python service_discovery.py register 10.0.0.7:80
 python service_discovery.py list
@@ -30,7 +30,7 @@ async def show_instances(client):
     async with await client.cache_prefix(PREFIX) as instances:
         shown = None
         while True:
-            # This read is local, so a real program can do it for every request that it sends.
+            # This reads from the local cache, so a real program can afford to do it for every request that it sends.
             addresses = sorted(each.decode() for each in instances.values())
             if addresses != shown:
                 print("instances:", *addresses, flush=True)

@@ -1,6 +1,6 @@
-"""A job that runs on one machine at a time: start `python singleton_job.py` on each of them.
+"""A job that runs on only one machine at a time. Start `python singleton_job.py` on each machine.
 
-One copy works, and the others wait. If it dies, another one continues after the last recorded step.
+One instance does the work while the others wait. If it dies, another instance resumes after the last recorded step.
 """
 
 import contextlib
@@ -19,8 +19,9 @@ def work(client, lock):
     step = int(found[0].value) if found else 0
     while lock.is_held:
         step += 1
-        time.sleep(0.2)  # A real job works here, and passes lock.fencing_token to other systems.
-        # A process that was paused may have lost the lock, so the cluster checks it with the write.
+        time.sleep(0.2)  # Do the real work here, passing lock.fencing_token to other systems.
+        # The process may have lost the lock while it was paused, so check ownership in the same transaction as the
+        # write.
         if not client.txn().when(lock.is_owner()).then(put(PROGRESS, str(step))).commit().succeeded:
             return
         print("finished step", step, flush=True)

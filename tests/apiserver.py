@@ -1,4 +1,4 @@
-"""A small stand-in for the apiserver on loopback: enough for the operator's calls and for Helm's `lookup`."""
+"""A minimal fake apiserver on loopback that supports the operator's requests and Helm's `lookup`."""
 
 import json
 import threading
@@ -20,7 +20,7 @@ _KIND_OF = {plural: kind for kind, (_, plural) in _KINDS.items()}
 
 
 def _discovery():
-    """Return the documents by which clients learn the kinds, by path."""
+    """Return the API discovery documents, keyed by path."""
     found = {"/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"}}
     groups = {}
     for kind, (version, plural) in _KINDS.items():
@@ -38,19 +38,19 @@ def _discovery():
 
 
 class Apiserver:
-    """The objects of one namespace, and a clock that only a hanging webhook or the test moves."""
+    """Stores the objects in one namespace, with a fake clock that only the test or a hung webhook advances."""
 
     def __init__(self, kubeconfig):
         self.kubeconfig = kubeconfig
         self.objects = {}
         self.now = 1000.0
-        #: Each write waits this long for a webhook whose failure is then ignored.
+        #: How long each write waits for an unresponsive webhook that fails open.
         self.webhook_seconds = 0
-        #: A webhook for new objects is down, and its failure is not ignored.
+        #: If true, an admission webhook for new objects is down and fails closed.
         self.fails_closed = False
-        #: Those that an older definition lacks. They are dropped.
+        #: Status fields that are dropped because an older resource definition does not include them.
         self.unknown_status_fields = ()
-        #: A ResourceQuota requires limits of every container.
+        #: If true, a ResourceQuota requires every container to have resource limits.
         self.requires_limits = False
         self.closing = threading.Event()
         self._version = 0
@@ -68,7 +68,7 @@ class Apiserver:
         return body
 
     def answer(self, method, path, query, body):
-        """Return status and content."""
+        """Handle a request and return the status code and response body."""
         if path in (discovery := _discovery()):
             return 200, discovery[path]
         plural, _, name = path.partition("/namespaces/")[2].partition("/")[2].partition("/")
@@ -136,7 +136,7 @@ class _Handler(BaseHTTPRequestHandler):
         url, apiserver = urlsplit(self.path), self.server.apiserver
         query = dict(parse_qsl(url.query))
         if "watch" in query:
-            # A connection that has died in silence.
+            # Simulate a watch connection that has silently died.
             apiserver.closing.wait()
             return
         body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "null")
@@ -154,7 +154,7 @@ class _Handler(BaseHTTPRequestHandler):
 
 @contextmanager
 def serving(directory):
-    """Give an apiserver; its kubeconfig is in ``directory``."""
+    """Run a fake apiserver and write its kubeconfig to ``directory``."""
     with ThreadingHTTPServer(("127.0.0.1", 0), _Handler) as server:
         server.apiserver = apiserver = Apiserver(directory / "kubeconfig")
         config = {

@@ -1,4 +1,4 @@
-"""Commands of tests that must end, with whatever they start."""
+"""Runs test commands with a timeout that also covers any processes they start."""
 
 from __future__ import annotations
 
@@ -15,9 +15,11 @@ def run_bounded(
     seconds: float,
     environment: Mapping[str, str] | None = None,
 ) -> tuple[int | None, str]:
-    """Return the exit code and what was printed; None: it took too long and was killed, with all that it had started.
+    """Run a command and return its exit code and output.
 
-    ``environment`` is added to that of the tests.
+    If the command times out, it is killed along with its child processes, and the exit code is None.
+
+    The variables in ``environment`` are added to the test process's environment.
     """
     process = subprocess.Popen(
         command,

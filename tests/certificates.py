@@ -1,4 +1,4 @@
-"""An authority for tests: makes certificates, keys and lists of revoked ones."""
+"""A certificate authority for tests that creates certificates, keys and revocation lists."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _USES = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
 
 @dataclass(frozen=True)
 class Issued:
-    """A certificate and its key, in files."""
+    """The paths of an issued certificate and its private key."""
 
     certificate: Path
     key: Path
@@ -40,7 +40,10 @@ def _pem(key: ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey) -> bytes:
 
 
 def client_context(authority: Path) -> ssl.SSLContext:
-    """Return the rules of a client; the certificates made here have no key identifiers, as many have none."""
+    """Return a client TLS context without strict X.509 checks.
+
+    Like many real certificates, the test certificates have no key identifiers.
+    """
     context = ssl.create_default_context(cafile=str(authority))
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
@@ -49,7 +52,7 @@ def client_context(authority: Path) -> ssl.SSLContext:
 def shake_hands(
     server: ssl.SSLContext, client: ssl.SSLContext
 ) -> tuple[ssl.SSLObject, ssl.SSLObject]:
-    """Return both sides after a handshake in memory; raises as either of them does."""
+    """Perform an in-memory TLS handshake and return both sides. Errors from either side are propagated."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     sides = (
         server.wrap_bio(to_server, to_client, server_side=True),
@@ -65,7 +68,7 @@ def shake_hands(
 
 
 class Authority:
-    """Signs certificates; its own is `file`, signed by itself or by a ``parent``."""
+    """A certificate authority whose own certificate, `file`, is self-signed or signed by ``parent``."""
 
     def __init__(
         self, directory: Path, name: str = "authority", parent: Authority | None = None
@@ -102,7 +105,7 @@ class Authority:
         rsa_bits: int = 0,
         days: float = 1,
     ) -> Issued:
-        """Make a certificate for ``name``; it may serve and connect, unless ``uses`` says otherwise."""
+        """Issue a certificate for ``name``, valid for both servers and clients unless ``uses`` is given."""
         if rsa_bits:
             key = rsa.generate_private_key(65537, rsa_bits)
         else:
@@ -131,7 +134,7 @@ class Authority:
         return Issued(certificate, key_file, signed.serial_number)
 
     def revoke(self, path: Path, *serials: int, is_der: bool = False) -> Path:
-        """Write a list of revoked certificates."""
+        """Write a certificate revocation list."""
         now = dt.datetime.now(dt.UTC)
         builder = (
             x509.CertificateRevocationListBuilder()

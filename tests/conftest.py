@@ -1,4 +1,4 @@
-"""What all tests share: Hypothesis profiles, options, their tier and their order."""
+"""Shared pytest configuration: Hypothesis profiles, command-line options, test tiers and test order."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from xdist.scheduler import LoadScopeScheduling  # type: ignore[import-untyped]
 from tests import skips, tiers
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
-# Deadlines would fail on a busy machine and say nothing about the code.
+# Disable deadlines, because they cause spurious failures on a busy machine.
 _SHARED = {"deadline": None, "print_blob": True, "suppress_health_check": [HealthCheck.too_slow]}
 settings.register_profile("dev", max_examples=50, **_SHARED)  # type: ignore[arg-type]
 settings.register_profile("ci", max_examples=200, **_SHARED)  # type: ignore[arg-type]
 settings.register_profile("nightly", max_examples=5_000, **_SHARED)  # type: ignore[arg-type]
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "dev"))
 
-#: A marker, and the word in ``-m`` without which its tests are left out.
+#: Maps each opt-in marker to the word that must appear in ``-m`` for its tests to run.
 _ONLY_IF_ASKED = {
     "built": "clients",
     "charts": "charts",
@@ -29,12 +29,12 @@ _ONLY_IF_ASKED = {
     "sources": "sources",
     "systemd": "systemd",
 }
-#: The default time limit of a test on real processes. It must only end a test that hangs.
+#: The default timeout for tests that use real processes. It is only meant to catch hung tests.
 _INTEGRATION_SECONDS = 300
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Declare the options of our own."""
+    """Add zetcd's custom command-line options."""
     group = parser.getgroup("zetcd")
     group.addoption("--rewrite", action="store_true", help="write the golden files again")
     group.addoption("--seed", type=int, default=None, help="seed of the simulation to replay")
@@ -42,9 +42,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Mark the extended tests before ``-m`` selects, and order the suites.
+    """Mark the extended tests before ``-m`` is applied, and put the test suites in order.
 
-    What needs minutes of building, helm or a Kubernetes is left out unless ``-m`` asks for it.
+    Tests that require a lengthy build, Helm or a Kubernetes cluster are deselected unless ``-m`` requests them.
     """
     for marker, word in _ONLY_IF_ASKED.items():
         if word not in config.option.markexpr:
@@ -63,43 +63,43 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport():
-    """Let no test be skipped that CI should run."""
+    """Ensure that tests that CI is supposed to run are not skipped."""
     return skips.checked((yield))
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_make_collect_report():
-    """Let no file be skipped that CI should run."""
+    """Ensure that test files that CI is supposed to run are not skipped."""
     return skips.checked((yield))
 
 
 class SideBySide(LoadScopeScheduling):  # type: ignore[misc]
-    """Gives each file, or each group of `tests.tiers`, to the next worker that is free."""
+    """Assigns each test file, or each group defined in `tests.tiers`, to the next idle worker."""
 
     def _split_scope(self, nodeid: str) -> str:
         return tiers.group_of(nodeid)
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> SideBySide:
-    """Decide which worker runs which test."""
+    """Return the scheduler that assigns tests to workers."""
     return SideBySide(config, log)
 
 
 @pytest.fixture(autouse=True, scope="module")
 def _free_memory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """Remove the stores that killed members have left in memory: pytest keeps their data directories."""
+    """Remove the in-memory stores of killed members, which persist because pytest keeps their data directories."""
     yield
     remove_orphans(abandoned=tmp_path_factory.getbasetemp())
 
 
 @pytest.fixture
 def rewrite(request: pytest.FixtureRequest) -> bool:
-    """Say whether golden files are to be written again."""
+    """Return whether golden files should be regenerated."""
     return bool(request.config.getoption("--rewrite"))
 
 
 @pytest.fixture
 def seed(request: pytest.FixtureRequest) -> int | None:
-    """Return the seed to replay; None = every seed of the suite."""
+    """Return the seed to replay, or None to run all of the suite's seeds."""
     chosen = request.config.getoption("--seed")
     return None if chosen is None else int(chosen)

@@ -1,4 +1,4 @@
-"""Reading a file to which another process appends."""
+"""Helpers for reading a file while another process is appending to it."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ _DRAIN_SECONDS = 3.0
 
 
 def drain_log_queue(supervisor_pid: int) -> None:
-    """Wait until a supervisor's threads are idle, and have therefore written the lines that its actors sent."""
+    """Wait until a supervisor's threads are idle, which means that its actors' log lines have been written."""
 
     def is_idle() -> bool:
         try:
             threads = [psutil.Process(each.id) for each in psutil.Process(supervisor_pid).threads()]
-            # The second pass finds a line that has moved to another thread during the first one.
+            # Check the threads twice, in case a line was handed to another thread during the first pass.
             return not any(each.status() in _BUSY for each in threads * 2)
         except psutil.NoSuchProcess as error:
             return error.pid == supervisor_pid
@@ -31,11 +31,11 @@ def drain_log_queue(supervisor_pid: int) -> None:
 
 
 def whole_lines(path: Path) -> str:
-    """Return the file without its unfinished line: Linux shows a write to readers page by page."""
+    """Return the file's complete lines. Linux exposes a write page by page, so the last line may be partial."""
     written = path.read_bytes()
     return written[: written.rfind(b"\n") + 1].decode()
 
 
 def json_lines(path: Path) -> list[Any]:
-    """Return the whole lines, each of which must be JSON."""
+    """Parse each complete line in the file as JSON."""
     return [json.loads(line) for line in whole_lines(path).split("\n")[:-1]]

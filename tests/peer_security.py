@@ -1,4 +1,4 @@
-"""Settings of ``[peer-transport-security]`` for tests with members that talk TLS."""
+"""Builds ``[peer-transport-security]`` settings for tests whose members use peer TLS."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def member_certificate(authority: Authority, name: str = "member") -> Issued:
 
 
 def peer_security(authority: Authority, issued: Issued, *more: str) -> str:
-    """Return the section with mutual TLS, and more lines of it."""
+    """Return a configuration section that enables mutual TLS, with any extra lines appended."""
     lines = (
         "[peer-transport-security]",
         f'cert-file = "{issued.certificate}"',
@@ -26,6 +26,6 @@ def peer_security(authority: Authority, issued: Issued, *more: str) -> str:
 
 
 def replace_certificate(old: Issued, new: Issued) -> None:
-    """Put a certificate and its key in the place of others, as a renewal does."""
+    """Overwrite a certificate and its key with new ones, as a renewal does."""
     shutil.copy(new.key, old.key)
     shutil.copy(new.certificate, old.certificate)

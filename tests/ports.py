@@ -1,4 +1,4 @@
-"""Gives each pytest worker a range of ports of its own, so that clusters can run side by side."""
+"""Gives each pytest worker its own port range, so that clusters can run in parallel."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import itertools
 import os
 import socket
 
-#: Below the range from which the kernel chooses the ports of outgoing connections.
+#: These ports are below the ephemeral range that the kernel uses for outgoing connections.
 ALL_PORTS = range(10_000, 32_000)
 
 
@@ -18,14 +18,14 @@ def ports_of(worker: int, workers: int) -> range:
 
 _WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
 _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-#: The replacement of a crashed worker has a number beyond the count.
+#: Wrap around, because a worker that replaces a crashed one is numbered beyond the worker count.
 _OWN = ports_of(_WORKER % _WORKERS, _WORKERS)
 #: Separate runs on one machine start at different ports.
 _NEXT = itertools.islice(itertools.cycle(_OWN), os.getpid() * 97 % len(_OWN), None)
 
 
 def is_free(port: int) -> bool:
-    """Return whether a listener could have ``port`` now."""
+    """Return whether ``port`` is currently available to listen on."""
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
@@ -36,12 +36,12 @@ def is_free(port: int) -> bool:
 
 
 def free_ports(count: int) -> list[int]:
-    """Return ports that nobody listens on; one comes again only after the worker's whole range."""
+    """Return unused ports. A port is not reused until the worker has cycled through its whole range."""
     return list(itertools.islice(filter(is_free, _NEXT), count))
 
 
 def free_port() -> int:
-    """Return one such port."""
+    """Return one unused port."""
     return free_ports(1)[0]
 
 

@@ -1,4 +1,4 @@
-"""A small S3 server on loopback, behind a network that fails, is slow, cuts connections and doubles requests."""
+"""A minimal local S3 server that can simulate errors, delays, dropped connections and duplicate requests."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from typing import NamedTuple
 from urllib.parse import parse_qs, unquote, urlsplit
 from xml.sax.saxutils import escape
 
-#: What can happen to a request.
+#: The faults that can be injected into a request.
 FAULTS = ("refused", "lost", "unanswered", "slow", "doubled")
 _DATE = "Tue, 22 Dec 2026 10:00:00 GMT"
 _PAGE = 5
 
 
 class Answer(NamedTuple):
-    """What the server says."""
+    """An HTTP response from the server."""
 
     status: int
     body: bytes = b""
@@ -27,7 +27,7 @@ class Answer(NamedTuple):
 
 
 class S3Server(ThreadingHTTPServer):
-    """Objects of one bucket, in memory."""
+    """Serves a single bucket from memory."""
 
     daemon_threads = True
 
@@ -35,21 +35,21 @@ class S3Server(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.objects: dict[str, bytes] = {}
         self.uploads: dict[str, dict[int, bytes]] = {}
-        #: For each request to come: one of `FAULTS` or `denied`; None = it works.
+        #: The fault to inject into each upcoming request: one of `FAULTS`, `denied`, or None for no fault.
         self.faults: list[str | None] = []
-        #: Method, path and head of each request.
+        #: The method, path and headers of each request received.
         self.seen: list[tuple[str, str, dict[str, str]]] = []
         self.lock = Lock()
-        #: Status and code with which every request is answered.
+        #: If set, every request fails with this HTTP status and error code.
         self.refusal: tuple[int, str] | None = None
-        #: As a policy that allows only the keys and listings that begin with one of these prefixes.
+        #: Simulates a policy that restricts object access and listings to these prefixes.
         self.allowed: tuple[str, ...] = ("",)
-        #: As a bucket with Object Lock.
+        #: Whether to require checksums, as a bucket with Object Lock does.
         self.needs_checksums = False
         self.ignores_conditions = False
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """Ignore clients that give up."""
+        """Ignore errors caused by clients that disconnect early."""
 
     @property
     def url(self) -> str:
@@ -80,7 +80,7 @@ class S3Server(ThreadingHTTPServer):
             self.objects.pop(key, None)
             return Answer(204)
         if method == "POST" and "delete" in query:
-            # Like some compatible servers, this one lacks DeleteObjects.
+            # Like some S3-compatible servers, this server does not implement DeleteObjects.
             return _error(501, "NotImplemented")
         if "list-type" in query:
             return self._listed(query)
@@ -175,14 +175,14 @@ class _Handler(BaseHTTPRequestHandler):
     do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = _serve  # noqa: N815 - the library's names
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - the library's name
-        """Say nothing."""
+        """Suppress request logging."""
 
 
 @contextmanager
 def s3_server(
     kind: type[S3Server] = S3Server, tls: ssl.SSLContext | None = None
 ) -> Iterator[S3Server]:
-    """Serve an empty bucket until the end."""
+    """Run a server with an empty bucket until the context exits."""
     with kind() as server:
         if tls is not None:
             server.socket = tls.wrap_socket(server.socket, server_side=True)

@@ -1,10 +1,14 @@
-"""Turns a skipped test into a failed one where everything should be installed: `.ci/run` sets ``ZETCD_NO_SKIPS``."""
+"""Treats skipped tests as failures if ``ZETCD_NO_SKIPS`` is set.
+
+`.ci/run` sets this variable because all dependencies should be installed in CI.
+"""
 
 from __future__ import annotations
 
 import os
 
-#: Reasons for which CI may skip a test: no package can remove them, or another command runs the test.
+#: The skip reasons that are allowed in CI, either because installing a package would not help or because another
+#: command runs the test.
 ALLOWED = (
     "needs SeaweedFS: make test-s3",
     "needs the compiled wheel",
@@ -18,7 +22,7 @@ ALLOWED = (
 
 
 def checked(report):
-    """Return pytest's report of a test or a file, as a failure if it was skipped and must not be."""
+    """Return the pytest report for a test or file, converting a disallowed skip into a failure."""
     if report.skipped and os.environ.get("ZETCD_NO_SKIPS") and not hasattr(report, "wasxfail"):
         _, _, reason = report.longrepr
         if not reason.endswith(ALLOWED):

@@ -1,13 +1,14 @@
 """Decides which tests `make test` runs, and which tests must share a worker.
 
-`make test` runs the suites without clusters, except for tests marked ``slow``, and the `STORIES`.
-Every other test gets the marker ``extended``, and `make test-extended` runs it unless it is in `OVERLAPPING`.
+`make test` runs the `STORIES` and the suites that need no cluster, except for tests marked ``slow``. All other tests
+are marked ``extended`` and are run by `make test-extended`, unless they are listed in `OVERLAPPING`.
 """
 
 from __future__ import annotations
 
 QUICK_SUITES = ("tidy", "unit", "datadriven", "property", "fuzz")
-#: The cheap suites first, so that a mistake shows early. Then the longest groups, so that workers end together.
+#: Run the fast suites first to catch mistakes early. The longest groups come next, so that all workers finish at about
+#: the same time.
 _ORDER = (
     *QUICK_SUITES,
     "protocol",
@@ -21,7 +22,7 @@ _ORDER = (
 )
 
 _REAL = "tests/integration"
-#: For each feature, one test on real processes that needs only Python and no root.
+#: One test per feature that uses real processes, requires only Python, and does not need root privileges.
 STORIES = {
     "one member": f"{_REAL}/test_single_node.py::test_the_api_end_to_end",
     "failover": f"{_REAL}/test_cluster_faults.py::test_sigterm_of_the_leader_hands_leadership_over",
@@ -64,7 +65,8 @@ STORIES = {
 _ROUND = "tests/robustness/test_rounds.py::test_every_promise_holds_when"
 _UPGRADE = "tests/compatibility/test_rolling_upgrade.py::test_a_rolling_upgrade_loses_nothing"
 _CASE = "tests/surroundings/test_cases.py::test_that"
-#: Long tests that `make test-overlapping` runs instead of CI: the start of an id, and what covers its subject in CI.
+#: Slow tests that are excluded from CI and run by `make test-overlapping`. Each test id prefix maps to the test that
+#: covers the same area in CI.
 OVERLAPPING = {
     f"{_CASE}[a_quiet_watch": "tests/unit/runtime/test_listening.py",
     f"{_CASE}[writes_and_snapshots": "tests/unit/runtime/peers/test_links.py",
@@ -80,7 +82,7 @@ OVERLAPPING = {
     f"{_ROUND}[network: a follower hears nothing": f"{_REAL}/test_snapshot_transfer.py",
 }
 
-#: Tests that one worker runs in turn, because they share builds, fixed addresses or a cluster.
+#: Groups of tests that must run sequentially on one worker because they share builds, fixed addresses or a cluster.
 _GROUPS = {
     "tests/protocol/": "clients",
     f"{_REAL}/native_clients/": "clients",
@@ -95,24 +97,24 @@ _GROUPS = {
 
 
 def suite_of(node_id: str) -> str:
-    """Return the folder below ``tests`` that a test is in."""
+    """Return the subdirectory of ``tests`` that contains a test."""
     return node_id.removeprefix("tests/").split("/")[0]
 
 
 def position_of(node_id: str) -> int:
-    """Return a number by which tests are sorted; those of one suite keep their order."""
+    """Return a sort key for a test. Tests in the same suite keep their relative order."""
     suite = suite_of(node_id)
     return _ORDER.index(suite) if suite in _ORDER else len(_ORDER)
 
 
 def is_extended(node_id: str, *, is_slow: bool) -> bool:
-    """Return whether a test is left to `make test-extended`."""
+    """Return whether a test belongs to `make test-extended`."""
     if node_id.partition("[")[0] in STORIES.values():
         return False
     return is_slow or suite_of(node_id) not in QUICK_SUITES
 
 
 def group_of(node_id: str) -> str:
-    """Return a name that all tests have in common which must run on one worker; at least those of one file."""
+    """Return the name of a test's worker group. Tests in the same file always run on the same worker."""
     shared = (group for start, group in _GROUPS.items() if node_id.startswith(start))
     return next(shared, node_id.partition("::")[0])

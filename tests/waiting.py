@@ -1,10 +1,10 @@
-"""The polling loop of all tests that wait for a state of real processes."""
+"""Polling helpers for tests that wait for real processes to reach a given state."""
 
 from __future__ import annotations
 
 import time
 
-#: The limit only ends a test that hangs. It asserts nothing about speed.
+#: This timeout exists only to stop a hung test. It is not a performance assertion.
 PATIENCE_SECONDS = 60.0
 
 
@@ -13,7 +13,7 @@ def _nap():
 
 
 def poll(condition, seconds=PATIENCE_SECONDS, *, pause=_nap):
-    """Return the first true value of ``condition()``, or its last value after ``seconds``."""
+    """Poll ``condition()`` and return its first truthy value, or its last value after ``seconds``."""
     deadline = time.monotonic() + seconds
     while not (value := condition()) and time.monotonic() < deadline:
         pause()
@@ -21,7 +21,10 @@ def poll(condition, seconds=PATIENCE_SECONDS, *, pause=_nap):
 
 
 def wait_until(condition, what="the condition", seconds=PATIENCE_SECONDS, *, pause=_nap):
-    """Return the first true value of ``condition()``; fail, naming ``what``, if none comes within ``seconds``."""
+    """Poll ``condition()`` and return its first truthy value.
+
+    If there is none within ``seconds``, fail with a message that includes ``what``.
+    """
     value = poll(condition, seconds, pause=pause)
     assert value, f"not within {seconds} s: {what}"
     return value

@@ -1,4 +1,4 @@
-"""Checks what a message names, so that a test does not depend on the sentence around it."""
+"""Helpers for checking the key details of a message, so that tests do not depend on its exact wording."""
 
 from __future__ import annotations
 
@@ -6,7 +6,10 @@ import re
 
 
 def mentions(text: str, *parts: str) -> bool:
-    """Return whether ``text`` has these parts in this order. A number does not match inside a longer number."""
+    """Return whether ``text`` contains the given parts in order.
+
+    A number does not match part of a longer number.
+    """
     pattern = ".*".join(
         r"(?<!\d)" * part[0].isdigit() + re.escape(part) + r"(?!\d)" * part[-1].isdigit()
         for part in parts

@@ -1,4 +1,6 @@
-"""Generators of files that are kept in git. ``python -m tools`` writes them all; tests/tidy checks them.
+"""Generators for files that are checked into git.
+
+``python -m tools`` regenerates all of the files, and tests/tidy checks that they are up to date.
 
 settings      the reference in docs/configuration.md, from the declarations in zetcd/config
 synchronous   the synchronous Python client, from the asyncio client

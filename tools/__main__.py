@@ -1,4 +1,4 @@
-"""`python -m tools`: writes every generated file again, and names those that changed."""
+"""`python -m tools`: regenerates all generated files and lists the ones that changed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Writes docs/commands.md from the commands of `zetcd` and `zetcdutl`, with the texts of their ``--help``."""
+"""Generates docs/commands.md from the ``--help`` text of the `zetcd` and `zetcdutl` commands."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _HEAD: Final = """# Commands
 Other pages have the client [`zetcdctl`](zetcdctl.md), the flags of [`zetcd etcd`](etcd-flags.md),
 and the [exit codes](troubleshooting.md#exit-codes).
 """
-#: Its flags are etcd's, and have their own page.
+#: This command takes etcd's flags, which are documented on a separate page.
 _WITHOUT_OPTIONS: Final = "zetcd etcd"
 
 
@@ -39,7 +39,7 @@ def text() -> str:
 def _contexts(
     command: click.Command, name: str, parent: click.Context | None = None
 ) -> Iterator[click.Context]:
-    """Yield every command that does something itself."""
+    """Yield a context for every visible leaf command."""
     context = click.Context(command, parent, name, **command.context_settings)
     if not isinstance(command, click.Group):
         yield context

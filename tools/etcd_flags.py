@@ -1,4 +1,4 @@
-"""`docs/etcd-flags.md`, which is made from the table of flags."""
+"""Generates `docs/etcd-flags.md` from the flag table."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def _flags() -> Iterator[str]:
 
 
 def _by_note(treatment: Treatment) -> dict[str, list[Flag]]:
-    """Return the flags that are treated so, those with the same note together."""
+    """Return the flags that have the given treatment, grouped by note."""
     found: dict[str, list[Flag]] = {}
     for flag in FLAGS.values():
         if flag.treatment is treatment:

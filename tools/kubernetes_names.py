@@ -1,9 +1,9 @@
-"""Writes the names of the fields of Kubernetes' stable types, with which the console decodes their protobuf.
+"""Generates the field names that the console uses to decode stable Kubernetes types from protobuf.
 
     go mod download -json k8s.io/api@v0.37.4 k8s.io/apimachinery@v0.37.4    # prints the two folders
     python -m tools.kubernetes_names API_FOLDER APIMACHINERY_FOLDER
 
-zetcd/gateway/console/kubernetes.js describes the format.
+The output format is described in zetcd/gateway/console/kubernetes.js.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def short_name(name: str, package: str) -> str:
 
 
 def json_tags(folder: Path) -> dict[tuple[str, str], tuple[str, str]]:
-    """Return the JSON name and the flags of each field, by struct and number."""
+    """Return each field's JSON name and flags, keyed by struct name and field number."""
     found = {}
     for source in sorted(folder.glob("*.go")):
         for struct, body in _STRUCT.findall(source.read_text()):
@@ -42,7 +42,7 @@ def json_tags(folder: Path) -> dict[tuple[str, str], tuple[str, str]]:
 
 
 def types_of(proto: Path) -> dict[str, dict[str, str]]:
-    """Return the fields of each message of a generated.proto."""
+    """Return the fields of each message in a generated.proto file."""
     package, tags = ".".join(proto.parent.parts[-2:]), json_tags(proto.parent)
     types = {}
     for message, body in _MESSAGE.findall(proto.read_text()):

@@ -1,6 +1,7 @@
-"""`python tools/lowest.py`: prints the requirements of `make test-lowest`.
+"""`python tools/lowest.py`: prints the requirements for `make test-lowest`.
 
-Each dependency has the lowest version that pyproject.toml allows; the test tools have those of the lock file.
+Each dependency is pinned to the lowest version that pyproject.toml allows. The test tools use the versions in the lock
+file.
 """
 
 from __future__ import annotations

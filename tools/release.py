@@ -1,6 +1,6 @@
-"""Builds the files of a release into dist/release, and tries each of them outside the checkout.
+"""Builds the release artifacts in dist/release and smoke tests each one outside the checkout.
 
-`make release` compiles the wheel first, and provides helm.
+`make release` compiles the wheel and makes helm available before running this script.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ with Client(sys.argv[2]) as client:
 
 
 def run(folder: Path, *command: str | Path) -> str:
-    """Return the output of a command; end the release if it fails."""
+    """Run a command and return its output. Abort the release if the command fails."""
     environment = os.environ | {"PYTHONPATH": "", "ZETCD_COMPILE": "0"}
     done = subprocess.run(
         command, cwd=folder, env=environment, capture_output=True, text=True, check=False
@@ -64,14 +64,14 @@ def build() -> list[Path]:
 
 
 def install(file: Path, folder: Path) -> Path:
-    """Install a package into a new environment; return the directory of its programs."""
+    """Install a package into a new virtual environment and return the environment's bin directory."""
     run(folder, sys.executable, "-m", "venv", "venv")
     run(folder, folder / "venv/bin/pip", "install", "--no-compile", file)
     return folder / "venv/bin"
 
 
 def try_file(file: Path, folder: Path) -> None:
-    """Use a file as its user would, in an empty directory."""
+    """Smoke test a release artifact in an empty directory, the way a user would run it."""
     if file.suffix == ".tgz":
         assert "kind:" in run(folder, "helm", "template", "trial", file), "nothing was rendered"
     elif file.name.startswith("zetcd_client"):
@@ -94,7 +94,7 @@ def main() -> None:
         assert __version__ in file.name, f"its version is not {__version__}"
         with tempfile.TemporaryDirectory(prefix="zetcd-release-") as folder:
             try_file(file, Path(folder))
-    # The checksums come last, so that a release that failed has none.
+    # Write the checksums last, so that a failed release has none.
     sums = (f"{hashlib.sha256(each.read_bytes()).hexdigest()}  {each.name}\n" for each in files)
     (TARGET / "SHA256SUMS").write_text("".join(sums))
     print(f"zetcd: release {__version__} is in {TARGET}")

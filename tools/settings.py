@@ -1,7 +1,7 @@
-"""Writes the reference of docs/configuration.md from the declarations of the settings.
+"""Generates the reference section of docs/configuration.md from the setting declarations.
 
-A setting's description is the ``#:`` comment above it. A ``# --- title ---`` comment in `Config` begins a table.
-The text above the mark in the page is written by hand.
+Each setting's description comes from the ``#:`` comment above it. A ``# --- title ---`` comment in `Config` starts a
+new table. The text above the marker line on the page is written by hand.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ _UNITS: Final = (("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1
 
 
 class Comment(NamedTuple):
-    """What the source says about a setting."""
+    """A setting's group and description, taken from source comments."""
 
     group: str
     description: str
 
 
 class Row(NamedTuple):
-    """A setting, as a line of a table."""
+    """A table row that documents one setting."""
 
     group: str
     line: str

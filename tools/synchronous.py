@@ -1,6 +1,6 @@
-"""Makes the synchronous half of the Python client from the asyncio half: one text, two clients.
+"""Generates the synchronous Python client from the asyncio client, so that both share a single source.
 
-``python -m tools`` writes it, and tests/tidy checks that it is current.
+``python -m tools`` regenerates the synchronous client, and tests/tidy checks that it is up to date.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 CLIENT = Path(__file__).parents[1] / "zetcd" / "client"
-#: Each is made from the file with ``async_`` before its name.
+#: Each of these modules is generated from the file of the same name with an ``async_`` prefix.
 MADE = ("base", "calls", "users", "watch", "cache", "registration", "update")
 
 _RULES = (
@@ -26,12 +26,13 @@ _TITLE = "# Made from async_{name}.py by tools/synchronous.py: change that file.
 
 
 def made(name: str) -> str:
-    """Return the text of a synchronous module."""
+    """Return the source code of a synchronous module."""
     text = (CLIENT / f"async_{name}.py").read_text()
     for pattern, replacement in _RULES:
         text = re.sub(pattern, replacement, text, flags=re.MULTILINE)
     text = text.replace("from __future__", _TITLE.format(name=name) + "from __future__", 1)
-    # Shorter names sort and wrap in another way, and only generators of this half may delegate.
+    # Rerun ruff, because the shorter names sort and wrap differently, and only synchronous generators can use "yield
+    # from".
     text = _ruff("check", "--select=I,UP028", "--fix", "--unsafe-fixes", text=text)
     return _ruff("format", text=text)
 

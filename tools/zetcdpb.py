@@ -1,4 +1,4 @@
-"""Writes protocol/zetcdpb.proto: the services that a gateway serves beside etcd's, for users of gRPC."""
+"""Generates protocol/zetcdpb.proto, which defines the gRPC services that zetcd adds to etcd's."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ syntax = "proto3";
 
 package {_SERVED.package};
 """
-#: A field of a struct, with the comment above it.
+#: Matches a struct field and the comment above it.
 _COMMENTED: Final = re.compile(r"((?: {4}#: .*\n)+) {4}(\w+):")
 
 
@@ -58,7 +58,7 @@ def _message(message: DescriptorProto, struct: type[Message]) -> Iterator[str]:
 
 
 def text() -> str:
-    """Return the file, with the comments of the structs."""
+    """Return the contents of the .proto file, including the comments from the structs."""
     lines = [_HEAD, *(f'import "{each}";' for each in _SERVED.dependency)]
     for service in _SERVED.service:
         lines += _service(service)

@@ -1,7 +1,7 @@
-"""Stand-alone benchmarks. Each answers one question, and runs as ``python -m bench NAME``.
+"""Standalone benchmarks, each of which answers one question. Run them with ``python -m bench NAME``.
 
-To add one, put a module here that has a ``main()`` and parses ``sys.argv``. Begin its docstring with
-"`python -m bench NAME`: what it measures."; ``python -m bench --help`` shows that line.
+To add a benchmark, create a module in this package with a ``main()`` function that parses ``sys.argv``. Start its
+docstring with "`python -m bench NAME`: what it measures." That line is shown by ``python -m bench --help``.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from pathlib import Path
 
 
 def summaries() -> dict[str, str]:
-    """Return what each experiment measures, by name. No experiment is imported."""
+    """Return each experiment's one-line summary, keyed by name, without importing the experiments."""
     found = {}
     for file in sorted(Path(__file__).parent.glob("[a-z]*.py")):
         first_line = (ast.get_docstring(ast.parse(file.read_text())) or "").partition("\n")[0]
@@ -22,6 +22,6 @@ def summaries() -> dict[str, str]:
 
 
 def run(name: str, arguments: list[str]) -> int:
-    """Run an experiment with its own command line, and return its exit code."""
+    """Run an experiment with the given command-line arguments and return its exit code."""
     sys.argv = [f"python -m bench {name}", *arguments]
     return import_module(f"{__name__}.{name}").main() or 0

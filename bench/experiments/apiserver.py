@@ -1,12 +1,12 @@
-"""`python -m bench apiserver`: what a real kube-apiserver gets done on zetcd and on etcd.
+"""`python -m bench apiserver`: the performance of a real kube-apiserver on zetcd and on etcd.
 
-In each round, each system gets a new cluster of three members and an apiserver, which then does three things:
+Each round starts a new three-member cluster and an apiserver for each system, and times three tasks:
 
-create  pods, from clients that each wait for their answer
-list    all pods in pages of 500, without the watch cache, so that each page comes from the store
-start   again, until its watch cache has all pods
+create  create pods, using clients that each send one request at a time
+list    list all pods in pages of 500, bypassing the watch cache so that every page comes from the store
+start   restart the apiserver and wait until its watch cache contains all pods
 
-The apiserver shares the cores, and uses most of them.
+The apiserver runs on the same cores as the cluster and uses most of the CPU time.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from bench.systems import Cluster, etcd_cluster, zetcd_cluster
 from bench.systems.apiserver import Apiserver
 
 _PODS: Final = "/api/v1/namespaces/default/pods"
-#: Refused until the watch cache is full, and cheap afterwards.
+#: A request that is rejected until the watch cache has been populated, and is cheap after that.
 _FROM_CACHE: Final = f"{_PODS}?resourceVersion=0&fieldSelector=metadata.name%3Dnone"
 _PAGE_PODS: Final = 500
 _LISTS: Final = 3
@@ -60,7 +60,7 @@ class _Page(msgspec.Struct):
 
 
 def pod(number: int) -> bytes:
-    """Return a pod like those of a deployment."""
+    """Return the manifest of a pod that is typical of a Deployment."""
     container = {
         "name": "server",
         "image": "shop/server:1.4.2",
@@ -86,7 +86,7 @@ def create(apiserver: Apiserver, pods: int, clients: int) -> None:
 
 
 def count_in_pages(apiserver: Apiserver) -> int:
-    """List all pods, and return their number."""
+    """List all pods page by page and return the total count."""
     count, token = 0, ""
     with apiserver.connect() as connection:
         while True:
@@ -104,7 +104,7 @@ def _cpu_seconds(cluster: Cluster) -> float:
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> dict[str, Cost]:
-    """Return what each line costs on a new cluster."""
+    """Measure the cost of each task on a new cluster."""
     costs: dict[str, Cost] = {}
 
     @contextmanager
@@ -131,7 +131,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> dict[str, Cost]:
 
 
 def show(rounds: list[dict[str, dict[str, Cost]]], options: argparse.Namespace) -> None:
-    """Print and save the medians of the rounds."""
+    """Print and save the median results across rounds."""
     tasks = {
         "create": f"create {options.pods:,} pods from {options.clients} clients",
         "list": f"list them {_LISTS} times, without the watch cache",
@@ -152,7 +152,7 @@ def show(rounds: list[dict[str, dict[str, Cost]]], options: argparse.Namespace) 
 
 
 def arguments() -> argparse.Namespace:
-    """Read the command line."""
+    """Parse the command-line arguments."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -170,7 +170,7 @@ def arguments() -> argparse.Namespace:
 
 
 def main() -> None:
-    """Measure, and print a table."""
+    """Run the benchmark and print a table of results."""
     options, etcd = arguments(), build_program("etcd")
     makers: dict[str, Callable[[], Cluster]] = {
         "etcd": lambda: etcd_cluster(etcd, Directory("etcd"), options.base_port),

@@ -1,8 +1,8 @@
-"""`python -m bench archiving`: what continuous backup costs the cluster that is archived.
+"""`python -m bench archiving`: the impact of continuous backup on cluster performance.
 
-Two clusters of three members run side by side; beside a member of one of them runs `zetcd backup run`. Stretches on
-them alternate, because a shared machine is not the same from one minute to the next: the ratio within each pair is
-what counts. After each stretch the archive catches up before the next one begins.
+Two three-member clusters run side by side, and `zetcd backup run` archives the log of a member in one of them. Because
+a shared machine's performance varies from minute to minute, runs alternate between the clusters and are compared in
+pairs. The benchmark waits for the archive to catch up between runs.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _PATIENCE_SECONDS: Final = 120.0
 
 
 class Stretch(NamedTuple):
-    """What one run gave, as in `_FIGURES`."""
+    """The results of one run, in the same order as `_FIGURES`."""
 
     rate: float
     closed_ms: float
@@ -50,7 +50,7 @@ class Stretch(NamedTuple):
 
 
 def stretch(cluster: LocalCluster, seconds: float) -> Stretch:
-    """Put as fast as possible, then at a fixed rate."""
+    """Send puts as fast as possible, and then at a fixed rate."""
 
     def body(_: int, number: int) -> bytes:
         return encode(PutRequest(b"bench/%010d" % (number % 100_000), b"v" * 256))
@@ -65,7 +65,7 @@ def stretch(cluster: LocalCluster, seconds: float) -> Stretch:
 
 @contextmanager
 def archiving(member: Path, archive: Path) -> Iterator[psutil.Process]:
-    """Archive a member's log, as the manual says."""
+    """Archive a member's log as described in the manual."""
     command = [sys.executable, "-m", "zetcd", "backup", "run", str(member / "config.toml")]
     process = subprocess.Popen([*command, "--to", str(archive)])
     try:
@@ -76,7 +76,7 @@ def archiving(member: Path, archive: Path) -> Iterator[psutil.Process]:
 
 
 def wait_for(cluster: LocalCluster) -> None:
-    """Return when everything that is committed is archived."""
+    """Wait until all committed entries have been archived."""
     committed = max(int(node.fact("raft", "committed")) for node in cluster.status())
     until = time.monotonic() + _PATIENCE_SECONDS
     path = str(cluster.directory / "node0" / "data" / "wal" / "archived")
@@ -86,7 +86,7 @@ def wait_for(cluster: LocalCluster) -> None:
 
 
 def main() -> int:
-    """Measure, and print a table."""
+    """Run the benchmark and print a table of results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=5.0, help="length of a stretch")
     parser.add_argument("--rounds", type=int, default=7, help="pairs of stretches")
@@ -103,7 +103,7 @@ def main() -> int:
                     found[each] = stretch(each, options.seconds)
                     wait_for(archived)
                 if number:
-                    # The first one warms up.
+                    # Discard the first round, which is a warm-up.
                     pairs.append((found[plain], found[archived]))
             used, memory = process.cpu_times(), process.memory_info().rss
             with Client(archived.endpoints[0]) as client:
@@ -116,7 +116,7 @@ def main() -> int:
 
 
 def show(pairs: Sequence[tuple[Stretch, Stretch]]) -> None:
-    """Print medians, and the ratios within the pairs."""
+    """Print the median results and the ratios between paired runs."""
     table = Table("figure", "without", "archived", "ratio [least to most]")
     for number, name in enumerate(_FIGURES):
         one, other = ([each[side][number] for each in pairs] for side in (0, 1))

@@ -1,8 +1,8 @@
-"""`python -m bench clients`: the Go and Rust clients against zetcd, beside etcd's clientv3 against etcd.
+"""`python -m bench clients`: the Go and Rust clients on zetcd, compared with clientv3 on etcd.
 
-Two clusters of three members run side by side. The clients take turns, because a shared machine is not the
-same from one minute to the next: the ratio within each round is what counts. All callers of a program share
-one client, which is connected to the leader. It takes about two minutes once the programs are built.
+Two three-member clusters run side by side. Because a shared machine's performance varies from minute to minute, the
+clients take turns and are compared within each round. All callers in a program share one client, which is connected to
+the leader. The benchmark takes about two minutes once the programs are built.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from bench.workloads import SEED
 
 REFERENCE: Final = "clientv3, etcd"
 _FLOOR: Final = "sockets and disk alone"
-#: Client → its directory, the command that builds its program there, and the program.
+#: Maps each client to its directory, its build command and the resulting executable.
 _BUILDS: Final = {
     "Go, zetcd": ("clients/go", "go build -o build/load ./internal/load", "build/load"),
     "Rust, zetcd": (
@@ -55,12 +55,12 @@ _WORK: Final[Spec] = {
     "preload": _KEYS,
 }
 
-#: Kind of call and number of callers → client → its report of each round.
+#: The reports from all rounds, keyed by request type and number of callers, and then by client.
 Results = dict[tuple[str, int], dict[str, list[Report]]]
 
 
 def build_clients() -> dict[str, list[str]]:
-    """Return the command of each client; say which one is left out for want of its compiler."""
+    """Build the clients and return their commands. Warn about and skip any whose compiler is missing."""
     commands = {REFERENCE: [str(build_program("loadgen")), "run"]}
     for name, (directory, build, program) in _BUILDS.items():
         command = build.split()
@@ -74,7 +74,7 @@ def build_clients() -> dict[str, list[str]]:
 
 
 def stretch(command: list[str], cluster: Cluster, spec: Spec) -> Report:
-    """Let one client work with the leader. A run in which a call fails has no figures."""
+    """Run one client against the leader. Raise `DriverFailed` if any request fails."""
     end_if_interrupted()
     cluster.wait_ready()
     endpoint = (cluster.native or cluster.endpoints)[cluster.leader()]
@@ -85,7 +85,7 @@ def stretch(command: list[str], cluster: Cluster, spec: Spec) -> Report:
 
 
 def measure(base_port: int, seconds: float, rounds: int) -> Results:
-    """Start both clusters, and let every client do every kind of work in each round."""
+    """Start both clusters, and run every workload with every client in each round."""
     commands, work = build_clients(), {**_WORK, "seconds": seconds}
     names = list(commands)
     results: Results = {}
@@ -95,7 +95,7 @@ def measure(base_port: int, seconds: float, rounds: int) -> Results:
     ):
         for cluster in (etcd, zetcd):
             load_keys({**work, "endpoints": cluster.endpoints})
-        # Gets come first: after the puts, the faster system has the longer history.
+        # Measure gets first, because the puts leave the faster system with a longer history.
         for kind, callers in itertools.product(("get", "put"), (1, 100)):
             print(f"{kind}-{callers} ...", file=sys.stderr)
             reports = results[kind, callers] = {name: [] for name in names}
@@ -111,7 +111,7 @@ def measure(base_port: int, seconds: float, rounds: int) -> Results:
 
 
 def table(results: Results) -> str:
-    """Return the medians of the rounds as Markdown."""
+    """Return a Markdown table of the median results across rounds."""
     lines = [
         (
             "| Call | Callers | Client, server | Calls/s | Times clientv3 [least to most] "
@@ -135,7 +135,7 @@ def table(results: Results) -> str:
 
 
 def main() -> int:
-    """Measure, and print the table with what it was measured on."""
+    """Run the benchmark and print the results, along with details of the machine and software versions."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=2.5, help="length of a client's turn")
     parser.add_argument("--rounds", type=int, default=3, help="turns of each client in each row")

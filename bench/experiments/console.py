@@ -1,7 +1,8 @@
-"""`python -m bench console`: what the requests of the console cost a member with a million keys.
+"""`python -m bench console`: the cost of console requests on a member with a million keys.
 
-It makes the page's calls over HTTP at one member, and reads the processor time of the gateway from the kernel,
-so other work on the machine matters little. Then it compares the whole member with and without ten open overviews.
+The benchmark sends the console's HTTP requests to one member and reads the gateway's CPU time from the kernel, so other
+activity on the machine has little effect. It then compares the member's total CPU usage with and without ten overview
+pages open.
 """
 
 from __future__ import annotations
@@ -40,7 +41,10 @@ def put_keys(api, keys, lease=0):
 
 
 def fill(api, count):
-    """Put keys in a thousand prefixes, and what is expensive: deleted keys, long keys, large values, leases."""
+    """Write keys under a thousand prefixes, plus data that is expensive for the console to read.
+
+    The expensive data consists of deleted keys, long keys, large values and leases.
+    """
     put_keys(api, [b"gone/%05d" % number for number in range(count // 20)])
     api.call("KV/DeleteRange", pb.DeleteRangeRequest(key=b"gone/", range_end=b"gone0"))
     each = max(1, count // 1000)
@@ -54,7 +58,7 @@ def fill(api, count):
 
 
 def calls():
-    """Return the path and the body of each call, by what it shows."""
+    """Return the path and body of each request, keyed by a description of the data it fetches."""
 
     def children(prefix, separator=b"/", **more):
         names = {"prefix": prefix, "separator": separator}
@@ -97,7 +101,7 @@ def call_table(member, connection):
         for _ in range(_ROUNDS):
             before = cpu_seconds([gateway])
             size = len(post(connection, path, body))
-            # The kernel adds the time up when the gateway next sleeps.
+            # The kernel updates the gateway's CPU time the next time the process sleeps.
             time.sleep(0.05)
             costs.append(1000 * (cpu_seconds([gateway]) - before))
         figures = (statistics.median(costs), max(costs), size / 1000)
@@ -106,7 +110,7 @@ def call_table(member, connection):
 
 
 def percent_of_a_core(member, connection, pages, seconds):
-    """Return what the whole member uses while this many overviews poll."""
+    """Return the member's total CPU usage while the given number of overview pages are polling it."""
     pids, began = member.pids(), time.monotonic()
     before, polls = cpu_seconds(pids), pages * seconds // _POLL_SECONDS
     for number in range(polls):
@@ -134,7 +138,8 @@ def main():
             fill(api, options.keys)
         Console().print(call_table(member, connection))
         for _ in range(3):
-            # The member keeps details for some seconds after the last overview.
+            # The member retains detailed data for several seconds after the last overview request, so wait before
+            # measuring its idle CPU usage.
             time.sleep(15)
             idle, busy = (
                 percent_of_a_core(member, connection, pages, options.seconds)

@@ -1,8 +1,9 @@
-"""`python -m bench distance`: what calls and a catch-up take when members are 80 ms apart, beside etcd.
+"""`python -m bench distance`: latency and catch-up time of zetcd and etcd with members 80 ms apart.
 
-Three members run on machines in network namespaces, with the same flags for both systems. The client is at the site
-of one follower. It calls that follower, and then the distant leader. Watches are opened one after the other on one
-stream, as etcd's Go client does. A ratio above 1 means that zetcd takes longer. Needs root.
+Three members run in separate network namespaces, with the same flags for both systems. The client is at the same site
+as one follower. It sends requests first to that follower and then to the remote leader. Watches are opened sequentially
+on a single stream, as in etcd's Go client. A ratio above 1 means that zetcd is slower. This benchmark must be run as
+root.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 _LEADER, _NEAR, _BEHIND = range(MEMBERS)
 _CLIENT_PORT, _PEER_PORT = 2379, 2380
-#: The first calls open the windows of TCP and HTTP/2, and are not measured.
+#: The first few requests grow the TCP and HTTP/2 windows and are not measured.
 _WARM_UPS, _REPEATS = 3, 7
 _BEHIND_MEGABYTES: Final = 20
 _PATIENCE_SECONDS: Final = 120.0
@@ -86,7 +87,7 @@ def _open_watches(api: Api, count: int) -> None:
 
 
 def measure_calls(endpoint: str, watches: int) -> dict[str, float]:
-    """Return the seconds that each kind of call takes at one member."""
+    """Return the latency in seconds of each type of request to the given member."""
     large = pb.PutRequest(key=b"/large", value=os.urandom(1_000_000))
     client = Client(f"http://{endpoint}", timeout=_PATIENCE_SECONDS)
     with client, LeaseSession(client, ttl=600) as session, Api(endpoint) as api:
@@ -111,7 +112,7 @@ def _wait(condition: Callable[[], object]) -> None:
 
 
 def measure_catch_up(cluster: Cluster, machine: Machine) -> dict[str, float]:
-    """Restart a member that has missed writes. Return the seconds until it listens, and then until it has them."""
+    """Restart a member that has missed writes, and time how long it takes to listen and then to catch up."""
     member = cluster.members[_BEHIND]
     member.stop()
     with Client(f"http://{cluster.endpoints[_LEADER]}", timeout=_PATIENCE_SECONDS) as client:
@@ -137,7 +138,7 @@ def measure_catch_up(cluster: Cluster, machine: Machine) -> dict[str, float]:
 def measure(
     network: Network, system: str, program: Sequence[str], watches: int
 ) -> dict[str, float]:
-    """Return the seconds of each row, on new machines."""
+    """Run all measurements on new simulated machines, and return each duration in seconds."""
     machines = [network.machine() for _ in range(MEMBERS)]
     network.set_line(network.home, machines[_NEAR], PERFECT)
     rows = {}
@@ -152,14 +153,14 @@ def measure(
 
 
 def main() -> None:
-    """Measure, and print a table."""
+    """Run the benchmark and print a table of results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--round-trip", type=int, default=80, metavar="MS")
     parser.add_argument("--watches", type=int, default=300)
     options = parser.parse_args()
     if reason := network_missing():
         parser.error(reason)
-    # Build these now, because the namespaces reach no registry.
+    # Build the programs now, because package registries are unreachable from inside the network namespaces.
     etcd, _ = build_program("etcd"), build_program("loadgen")
     line = Line(round_trip_ms=options.round_trip)
     with only_one(), interruptible(), Network(line, home_line=line) as network:

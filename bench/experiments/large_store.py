@@ -1,10 +1,11 @@
-"""`python -m bench large_store`: what each kind of call costs on a large store, and what it costs others.
+"""`python -m bench large_store`: the cost of requests on a large store, and their impact on other clients.
 
-One member of zetcd, and one of etcd if ``--etcd`` names the program, holds the keys. Each of its processes has a cap on
-its heap. Every call is made over gRPC, beside two other clients. The first puts ten times a second. The second asks
-for `/health`, renews a lease and reads serializably. A call that changes the store gets a fresh copy of it.
+The keys are stored on a single zetcd member, and also on a single etcd member if ``--etcd`` specifies the etcd binary.
+Each member process has a heap limit. Every request is sent over gRPC while two other clients are active. One sends ten
+puts per second. The other polls `/health`, renews a lease and performs serializable reads. Each request that modifies
+the store runs against a fresh copy.
 
-Memory is the anonymous memory of all processes of the member: the page cache is left out.
+The reported memory usage is the anonymous memory of all of the member's processes. It excludes the page cache.
 """
 
 from __future__ import annotations
@@ -34,19 +35,19 @@ _MIB: Final = 1024 * 1024
 
 
 class Result(NamedTuple):
-    """One call on one store."""
+    """The measurements for one request against one store."""
 
     seconds: float
     peak_bytes: int
     put_seconds: float
     probe_seconds: float
-    #: Processes of the member that have ended.
+    #: Number of the member's processes that exited during the request.
     replaced: int
-    #: Empty = the call has succeeded.
+    #: The error message, or an empty string if the request succeeded.
     error: str
 
     def cells(self) -> list[str]:
-        """Return what the table shows."""
+        """Format this result as table cells."""
         waits = [f"{1000 * each:.0f}" for each in (self.put_seconds, self.probe_seconds)]
         outcome = f"{self.replaced} replaced; {self.error}" if self.replaced else self.error
         return [f"{self.seconds:.2f}", str(self.peak_bytes // _MIB), *waits, outcome or "ok"]
@@ -54,7 +55,7 @@ class Result(NamedTuple):
 
 @contextlib.contextmanager
 def longest_wait(action: Callable[[], object]) -> Iterator[list[float]]:
-    """Repeat an action meanwhile; the list then holds the longest time until a success."""
+    """Repeat an action in the background, and yield a list that records the longest wait for it to succeed."""
     longest, is_over = [0.0], threading.Event()
 
     def repeat() -> None:
@@ -78,7 +79,7 @@ def longest_wait(action: Callable[[], object]) -> Iterator[list[float]]:
 
 
 def measure(member: LoneMember, call: Call, keys: int) -> Result:
-    """Make one call beside the other clients."""
+    """Measure one request while the other clients are active."""
     peak, pids, error = [0], member.pids(), ""
     with Api(member.address) as api, Api(member.address) as writer, Api(member.address) as prober:
 
@@ -88,7 +89,7 @@ def measure(member: LoneMember, call: Call, keys: int) -> Result:
             prober.read_one()
 
         member.wait_until_healthy()
-        # The first renewal of a lease that was checkpointed goes through the log.
+        # The first renewal of a checkpointed lease goes through the Raft log.
         probe()
         writer.put_one()
         if call.is_expiry:
@@ -110,7 +111,7 @@ def measure(member: LoneMember, call: Call, keys: int) -> Result:
 
 
 def built_store(options: argparse.Namespace, system: str, keys: int, *, is_leased: bool) -> Path:
-    """Return the data directory of a stopped member with the keys; build it unless it is there."""
+    """Return a stopped member's data directory with the given number of keys, building it if necessary."""
     store: Path = options.stores / f"{system}-{keys}{'-leased' if is_leased else ''}"
     if not store.exists():
         print(f"building {store}", file=sys.stderr)
@@ -129,7 +130,7 @@ def _member(options: argparse.Namespace, system: str, data: Path) -> LoneMember:
 
 
 def results(options: argparse.Namespace, system: str, keys: int) -> Iterator[tuple[Call, Result]]:
-    """Yield the result of each chosen call."""
+    """Measure each selected request and yield its result."""
     calls = [each for each in CALLS if not options.calls or each.name in options.calls]
     reads = [each for each in calls if not each.changes_store]
     for group in [reads, *[[each] for each in calls if each.changes_store]]:
@@ -137,7 +138,7 @@ def results(options: argparse.Namespace, system: str, keys: int) -> Iterator[tup
             store = built_store(options, system, keys, is_leased=group[0].needs_lease)
             with tempfile.TemporaryDirectory(dir=options.stores) as directory:
                 data = shutil.copytree(store, Path(directory) / "data")
-                # Otherwise the member's fdatasync waits while the copy is written back.
+                # Flush the copy to disk now, or its writeback would delay the member's fdatasync calls.
                 os.sync()
                 with _member(options, system, data) as member:
                     while group and member.is_running:
@@ -146,7 +147,7 @@ def results(options: argparse.Namespace, system: str, keys: int) -> Iterator[tup
 
 
 def arguments() -> argparse.Namespace:
-    """Read the command line."""
+    """Parse the command-line arguments."""
     parser = argparse.ArgumentParser(prog="python -m bench large_store", description=__doc__)
     parser.add_argument("--keys", type=int, nargs="+", default=[500_000, 5_000_000])
     parser.add_argument("--calls", nargs="+", choices=[each.name for each in CALLS], metavar="CALL")
@@ -158,7 +159,7 @@ def arguments() -> argparse.Namespace:
 
 
 def main() -> None:
-    """Measure, and print a table."""
+    """Run the benchmark and print a table of results."""
     options = arguments()
     table = Table(
         "call", "keys", "system", "s", "MiB", "put waits, ms", "probe waits, ms", "outcome"

@@ -1,9 +1,10 @@
-"""`python -m bench native_encryption`: what keys cost native clients, beside clear text in the same run.
+"""`python -m bench native_encryption`: the overhead of encrypting native client connections.
 
-With ``--disk`` it is the cost of encrypting what goes to disk instead, while clients speak clear text.
+With ``--disk``, the benchmark measures the overhead of encryption at rest instead, and client connections are
+unencrypted.
 
-Two clusters of one member run side by side, one of them with keys. Stretches on them alternate, because a shared
-machine is not the same from one minute to the next: the ratio within each pair is what counts.
+Two single-member clusters run side by side, one with encryption and one without. Because a shared machine's performance
+varies from minute to minute, runs alternate between the clusters and are compared in pairs.
 """
 
 from __future__ import annotations
@@ -39,15 +40,15 @@ _BODIES: Final[dict[str, MakeBody]] = {
 
 
 class Stretch(NamedTuple):
-    """What one run gave."""
+    """The results of one run."""
 
     rate: float
-    #: CPU of the gateway, or of the whole member, for each request; its encryption included.
+    #: CPU time per request, including encryption, for either the gateway or the whole member.
     microseconds: float
 
 
 def encrypt(cluster: LocalCluster, directory: Path) -> Callable[[zmq.Socket[bytes]], None]:
-    """Give the member a key; return what prepares a client's socket."""
+    """Configure the member with a key, and return a function that enables encryption on a client socket."""
     secret, clients = write_keys(directory, "bench")
     member, client = read_pair(str(secret)), KeyPair.new()
     settings = {"native-key-file": str(secret), "native-client-keys-file": str(clients)}
@@ -64,7 +65,7 @@ def encrypt(cluster: LocalCluster, directory: Path) -> Callable[[zmq.Socket[byte
 
 
 def encrypt_disk(cluster: LocalCluster, directory: Path) -> None:
-    """Let the member encrypt its log and its store."""
+    """Configure the member to encrypt its log and store."""
     file = directory / "disk.keys"
     file.write_bytes(base64.b64encode(os.urandom(32)))
     setting = f"encryption-key-file = {json.dumps(str(file))}\n"
@@ -72,7 +73,7 @@ def encrypt_disk(cluster: LocalCluster, directory: Path) -> None:
 
 
 def cpu_seconds(cluster: LocalCluster, *, of_member: bool) -> float:
-    """Return the CPU time that the gateway has used, or all processes of the member."""
+    """Return the CPU time used by the gateway, or by the whole member if `of_member` is true."""
     actors = [each for node in cluster.status() for each in node.actors]
     pids = [each.pid for each in actors if of_member or each.actor == "gateway-0"]
     times = [psutil.Process(pid).cpu_times() for pid in pids]
@@ -80,7 +81,7 @@ def cpu_seconds(cluster: LocalCluster, *, of_member: bool) -> float:
 
 
 def stretch(cluster: LocalCluster, *, of_member: bool, **load: Any) -> Stretch:
-    """Send requests; return how many were answered in a second, and the CPU time that each cost."""
+    """Generate load, and return the throughput and the CPU time per request."""
     before = cpu_seconds(cluster, of_member=of_member)
     result = run_load(cluster.endpoints, **load)
     used = cpu_seconds(cluster, of_member=of_member) - before
@@ -88,7 +89,7 @@ def stretch(cluster: LocalCluster, *, of_member: bool, **load: Any) -> Stretch:
 
 
 def main() -> int:
-    """Measure, and print a table."""
+    """Run the benchmark and print a table of results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=1.5, help="length of a stretch")
     parser.add_argument("--rounds", type=int, default=5, help="pairs of stretches")

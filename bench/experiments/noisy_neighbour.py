@@ -1,9 +1,9 @@
-"""`python -m bench noisy_neighbour`: how long one team waits while another floods the store, without and with a limit.
+"""`python -m bench noisy_neighbour`: how well a rate limit protects a team when another floods the store.
 
-The quiet team has a few clients below ``/quiet/``. The noisy one has many below ``/noisy/``, which ask again as soon as
-they are answered or refused. Two stretches make a round: the quiet team alone, and beside its neighbour under a limit.
-What counts is their ratio within a round. The flood without a limit comes once, at the end: it leaves checkpoints and
-unwritten pages behind, which would slow down the next stretch.
+The quiet team has a few clients that write under ``/quiet/``. The noisy team has many clients that write under
+``/noisy/``, and each sends a new request as soon as the previous one completes or is rejected. Each round compares two
+runs: one with only the quiet team, and one that adds the rate-limited noisy team. The run without a limit happens only
+once, at the end, because it leaves behind checkpoints and dirty pages that would slow down the next run.
 """
 
 from __future__ import annotations
@@ -26,25 +26,25 @@ from zetcd.messages.kv import PutRequest
 from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
 
 _QUIET_CLIENTS: Final = 4
-#: Longer than the burst that a limit allows, and than the first refusals wait.
+#: Long enough to outlast both the burst that a limit allows and the delay before the first rejections.
 _WARMUP_SECONDS: Final = 1.5
 
-#: What the quiet team and its neighbour saw.
+#: The results of one run for the quiet team and the noisy team.
 Stretch = tuple[LoadResult, LoadResult]
 
 
 def quiet_body(client: int, number: int) -> bytes:
-    """Return a small put."""
+    """Return an encoded put request with a small value."""
     return encode(PutRequest(b"/quiet/%d/%d" % (client, number % 1_000), b"v" * 256))
 
 
 def noisy_body(client: int, number: int) -> bytes:
-    """Return a large put."""
+    """Return an encoded put request with a large value."""
     return encode(PutRequest(b"/noisy/%d/%d" % (client, number % 10), b"v" * 4_096))
 
 
 def make_noise(endpoints: Sequence[str], clients: int, seconds: float) -> LoadResult:
-    """Flood the store for some seconds."""
+    """Flood the store with writes for the given duration."""
     return run_load(
         endpoints,
         clients=clients,
@@ -55,7 +55,7 @@ def make_noise(endpoints: Sequence[str], clients: int, seconds: float) -> LoadRe
 
 
 def limit(cluster: LocalCluster, requests: int) -> None:
-    """Set the limit of the noisy team; 0 removes it."""
+    """Set the noisy team's rate limit, or remove it if `requests` is 0."""
     with Client(cluster.endpoints[0]) as client:
         wanted = Limit(prefix=b"/noisy/", requests=requests)
         client.call(LimitSetRequest(wanted), LimitSetResponse)
@@ -64,7 +64,7 @@ def limit(cluster: LocalCluster, requests: int) -> None:
 def stretch(
     cluster: LocalCluster, others: ProcessPoolExecutor, noisy_clients: int, seconds: float
 ) -> Stretch:
-    """Measure the quiet team; the noise begins before the measurement, and ends after it."""
+    """Measure the quiet team, with the noisy team's load running throughout the measurement."""
     noise = others.submit(make_noise, cluster.endpoints, noisy_clients, seconds + 0.2)
     quiet = run_load(
         cluster.endpoints,
@@ -77,7 +77,7 @@ def stretch(
 
 
 def main() -> int:
-    """Measure, and print a table."""
+    """Run the benchmark and print a table of results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=2.5, help="length of a stretch")
     parser.add_argument("--rounds", type=int, default=5)
@@ -92,7 +92,7 @@ def main() -> int:
         LocalCluster(nodes=options.nodes, base_port=options.base_port) as cluster,
         ProcessPoolExecutor(1, get_context("spawn")) as others,
     ):
-        # The other process starts, and the keys are made.
+        # Do a warm-up run to start the worker process and create the keys.
         stretch(cluster, others, 0, 1.0)
         limit(cluster, options.limit)
         for _ in range(options.rounds):
@@ -112,14 +112,14 @@ def main() -> int:
 
 
 def latency(alone: list[Stretch], stretches: list[Stretch], share: float) -> tuple[str, str]:
-    """Return a percentile of the quiet team, and its ratio to that of the team alone."""
+    """Return a latency percentile for the quiet team, and its ratio to the baseline without noise."""
     times = [quiet.percentile(share) for quiet, _ in stretches]
     ratios = [each / quiet.percentile(share) for each, (quiet, _) in zip(times, alone, strict=True)]
     return f"{median(times):.1f}", f"{median(ratios):.2f} [{min(ratios):.2f} to {max(ratios):.2f}]"
 
 
 def show(alone: list[Stretch], found: dict[str, list[Stretch]]) -> None:
-    """Print the medians of the rounds."""
+    """Print the median results across rounds."""
     table = Table(
         "the quiet team",
         "puts/s",

@@ -1,7 +1,9 @@
-"""`python -m bench put_cost`: instructions and system calls of one client's put and get, by actor, over three members.
+"""`python -m bench put_cost`: each actor's instructions and system calls per put and get.
 
-Members run below callgrind, which counts whatever else the machine does. They are some forty times slower there,
-so timers would count too often: ticks are rare, and what an idle cluster does in the same time is subtracted.
+One client sends requests to three members that run under callgrind, whose counts are not affected by other activity on
+the machine. The members run about forty times slower under callgrind, which would exaggerate the cost of timers. To
+compensate, the benchmark uses a long tick interval and subtracts the work that an idle cluster does in the same amount
+of time.
 """
 
 from __future__ import annotations
@@ -32,15 +34,16 @@ _SETTINGS = (
 _START_SECONDS_MAX = 600.0
 _WARM_UP_CALLS = 50
 
-#: By actor and event.
+#: Counts keyed by actor and event.
 Counts = Counter[tuple[str, str]]
 
 
 def counted_cluster(directory: Directory, base_port: int) -> ZetcdCluster:
-    """Return a cluster whose members run below callgrind, which does not count yet."""
+    """Return a cluster whose members run under callgrind, with instrumentation initially disabled."""
     cluster = zetcd_cluster(directory, base_port)
     callgrind = (
-        # It writes into the current directory, and cannot map as much as the store would like.
+        # Callgrind writes its output to the current directory, and cannot map as much memory as the store normally
+        # requests.
         *("env", f"--chdir={directory.path}", "prlimit", f"--as={32 << 30}"),
         *("valgrind", "--quiet", "--tool=callgrind", "--instr-atstart=no", "--collect-systime=yes"),
         "--trace-children=yes",
@@ -53,7 +56,10 @@ def counted_cluster(directory: Directory, base_port: int) -> ZetcdCluster:
 
 
 def _actors(cluster: ZetcdCluster) -> dict[int, str]:
-    """Return the actors on the way of a put, by process. The kernel keeps 15 characters of a name."""
+    """Return the actors involved in a put, keyed by PID.
+
+    The kernel truncates process names to 15 characters.
+    """
     return {
         process.pid: actor
         for member in cluster.members
@@ -64,7 +70,7 @@ def _actors(cluster: ZetcdCluster) -> dict[int, str]:
 
 
 def _tell(actors: dict[int, str], *command: str) -> None:
-    """Give callgrind a command in all processes at once."""
+    """Send a callgrind command to all of the processes in parallel."""
     told = [
         subprocess.Popen(["vgdb", f"--pid={pid}", *command], stderr=subprocess.DEVNULL)
         for pid in actors
@@ -74,7 +80,7 @@ def _tell(actors: dict[int, str], *command: str) -> None:
 
 
 def _dump(actors: dict[int, str], folder: Path, number: int) -> Counts:
-    """Return what was counted since the dump before."""
+    """Return the counts collected since the previous dump."""
     _tell(actors, "dump")
     counts: Counts = Counter()
     for pid, actor in actors.items():
@@ -86,7 +92,7 @@ def _dump(actors: dict[int, str], folder: Path, number: int) -> Counts:
 
 
 def measure(cluster: ZetcdCluster, count: int, *, is_native: bool = False) -> dict[str, Counts]:
-    """Return what this many puts, and as many linearizable gets, cost at the leader."""
+    """Measure the cost of sending `count` puts and `count` linearizable gets to the leader."""
     actors, folder = _actors(cluster), cluster.directory.path
     leader = cluster.leader()
     endpoint = cluster.native[leader] if is_native else f"http://{cluster.endpoints[leader]}"
@@ -108,7 +114,7 @@ def measure(cluster: ZetcdCluster, count: int, *, is_native: bool = False) -> di
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--puts", type=int, default=500, help="and as many gets")
     parser.add_argument("--native", action="store_true", help="use the native protocol")

@@ -1,8 +1,8 @@
-"""`python -m bench quick`: three nodes and the clients on this machine, a table in a few minutes.
+"""`python -m bench quick`: a benchmark of a local three-node cluster that finishes in a few minutes.
 
-It needs no etcd and no Go. Puts of 256-byte values with 1, 100 and 1,000 clients, linearizable gets with 1 and 100,
-and how late heartbeats were meanwhile. CPU per operation and actor is the sum over all nodes.
-`python -m bench slow_disk` measures slow disks.
+This benchmark does not require etcd or Go. It measures puts of 256-byte values with 1, 100 and 1,000 clients,
+linearizable gets with 1 and 100 clients, and heartbeat delays under each load. Each actor's CPU time per operation is
+summed across all nodes. To measure the impact of slow disks, use `python -m bench slow_disk`.
 """
 
 from __future__ import annotations
@@ -23,18 +23,18 @@ from zetcd.messages.kv import RangeRequest
 
 @dataclass(frozen=True)
 class Workload:
-    """One line of the table."""
+    """A workload that produces one row of the results table."""
 
     name: str
     clients: int
     make_body: MakeBody
-    #: Use the leader's endpoint only; else the clients are spread over all nodes.
+    #: If true, all clients connect to the leader. Otherwise, they are spread across all nodes.
     at_leader: bool = False
 
 
 @dataclass
 class Row:
-    """What one workload gave."""
+    """The results of one workload."""
 
     workload: str
     clients: int
@@ -43,7 +43,7 @@ class Row:
     p99_ms: float
     p999_ms: float
     errors: dict[str, int]
-    #: Microseconds of CPU per operation, by kind of actor, all nodes together.
+    #: CPU time per operation in microseconds for each type of actor, summed across all nodes.
     cpu_us: dict[str, float] = field(default_factory=dict)
     tick_late_ms_p999: float = 0.0
 
@@ -63,7 +63,7 @@ WORKLOADS = (
 
 
 def _cpu_seconds(cluster: LocalCluster) -> dict[str, float]:
-    """Return the CPU seconds spent so far, by kind of actor."""
+    """Return the CPU time in seconds that each type of actor has used so far."""
     seconds: dict[str, float] = {}
     for node in cluster.status():
         for actor in node.actors:
@@ -82,7 +82,7 @@ def measure(cluster: LocalCluster, workload: Workload, seconds: float) -> Row:
         make_body=workload.make_body,
     )
     after = _cpu_seconds(cluster)
-    # The load also runs while warming up: count every operation, not the measured ones alone.
+    # The CPU time includes the warm-up period, so count the warm-up operations as well.
     operations = max(1, result.operations)
     cpu = {kind: 1e6 * (after[kind] - before.get(kind, 0.0)) / operations for kind in after}
     return Row(
@@ -99,7 +99,7 @@ def measure(cluster: LocalCluster, workload: Workload, seconds: float) -> Row:
 
 
 def print_row(row: Row) -> None:
-    """Print one line of the table."""
+    """Print one row of the results table."""
     cpu = " ".join(f"{kind}={us:.1f}" for kind, us in row.cpu_us.items())
     errors = f"  ERRORS {row.errors}" if row.errors else ""
     print(
@@ -110,7 +110,7 @@ def print_row(row: Row) -> None:
 
 
 def main() -> None:
-    """Run the table."""
+    """Run the workloads and print a table of results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=5.0, help="of each workload")
     parser.add_argument("--base-port", type=int, default=23_900)

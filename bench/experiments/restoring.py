@@ -1,7 +1,8 @@
-"""`python -m bench restoring`: how long it takes from an archive to a member that serves.
+"""`python -m bench restoring`: the time it takes to restore a member from an archive and start serving.
 
-A cluster of one gets a million keys of 1 KiB, and its log goes into an archive. Then a new member is restored and
-started, as the manual says. Memory is what the restoring process has allocated, without files that it maps.
+The benchmark writes a million keys with 1 KiB values to a single-member cluster and archives its log. It then restores
+and starts a new member as described in the manual. The reported memory usage is the memory allocated by the restore
+process, excluding memory-mapped files.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ _QUOTA_BYTES: Final = 8 << 30
 
 
 def fill(endpoint: str, keys: int, value_bytes: int) -> None:
-    """Put keys, many in a transaction."""
+    """Write the keys in batches, using one transaction per batch."""
     value = bytes(range(256)) * (value_bytes // 256)
     with Client(endpoint, timeout=60.0) as client:
         for first in range(0, keys, _KEYS_AT_ONCE):
@@ -34,7 +35,7 @@ def fill(endpoint: str, keys: int, value_bytes: int) -> None:
 
 
 def run(*arguments: str | Path) -> str:
-    """Run a command; return its seconds, those of CPU, and the most memory that it had allocated."""
+    """Run a command and return a summary of its elapsed time, CPU time and peak allocated memory."""
     begun, used, most = time.monotonic(), children_seconds(), 0
     process = subprocess.Popen([*_ZETCD, *map(str, arguments)], stdout=subprocess.DEVNULL)
     status = Path(f"/proc/{process.pid}/status")
@@ -48,13 +49,13 @@ def run(*arguments: str | Path) -> str:
 
 
 def children_seconds() -> float:
-    """Return the CPU time of all processes that have ended."""
+    """Return the total CPU time of all child processes that have exited."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime
 
 
 def main() -> int:
-    """Measure and print."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--value-bytes", type=int, default=1024)

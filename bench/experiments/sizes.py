@@ -1,7 +1,7 @@
-"""`python -m bench sizes`: what `zetcdctl du` and a search cost a gateway with 1.5 million keys.
+"""`python -m bench sizes`: the gateway's CPU cost for `zetcdctl du` and a search over 1.5 million keys.
 
-It fills a store directly and runs the gateway's steps on it. Times are processor times, so other work on the machine
-matters little.
+The benchmark populates a store directly and runs the gateway's read steps against it. It measures CPU time, so other
+activity on the machine has little effect.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _TRANSACTION_KEYS = 100_000
 
 
 def fill(backend, count):
-    """Put keys in a thousand prefixes, in random order, with values of up to 200 bytes."""
+    """Write keys under a thousand prefixes, in random order, with values of up to 200 bytes."""
     chance, state, numbers = random.Random(1), StoreState(), list(range(count))
     chance.shuffle(numbers)
     for first in range(0, count, _TRANSACTION_KEYS):
@@ -46,7 +46,7 @@ def fill(backend, count):
 
 
 def page_of(backend, read, request, times):
-    """Return one page, and append the seconds of each of its steps."""
+    """Return one page of results, and append the CPU time of each step to `times`."""
     turn = Turn(GatewayConfig())
     steps = read(turn, request, Meter(Budget()), [(b"\0", None)])
     while True:

@@ -1,11 +1,12 @@
-"""`python -m bench slow_disk`: what slow disks cost, each case against the healthy cluster beside it.
+"""`python -m bench slow_disk`: the performance of a cluster with slow disks, relative to healthy disks.
 
-Three nodes and the clients on this machine, puts of 256-byte values. In each row the disks named there take so
-much longer for every fdatasync. Slow and healthy stretches alternate within one cluster, because a
-shared machine is not the same from one minute to the next: the ratio of the two is what counts.
+Three nodes and their clients run on this machine, and the clients put 256-byte values. Each row shows which disks are
+slow and how much delay is added to every fdatasync call. Because a shared machine's performance varies from minute to
+minute, slow and healthy runs alternate on the same cluster and are compared as a ratio.
 
-What must hold: no election below ``unstable-seconds-max`` (10 s), one orderly hand-over beyond it; at least
-90 % of the healthy throughput with one slow disk; heartbeats not late; memory bounded.
+Delays below ``unstable-seconds-max`` (10 s) must not cause an election, and longer delays must cause exactly one
+orderly leadership transfer. With one slow disk, throughput must be at least 90% of the healthy throughput. Heartbeats
+must be sent on time, and memory usage must remain bounded.
 """
 
 from __future__ import annotations
@@ -27,29 +28,29 @@ from bench.load import LoadResult, put_body, run_load
 from bench.local_cluster import LocalCluster
 
 _MEMBERS = 3
-#: A stretch with a delay is at least so many delays long, and one healthy stretch at most this.
+#: The minimum duration of a slow run, as a multiple of the disk delay, and the maximum duration of a healthy run.
 _DELAYS_PER_STRETCH = 4
 _HEALTHY_SECONDS_MAX = 10.0
 
 
 @dataclass(frozen=True)
 class Case:
-    """One row."""
+    """A slow-disk scenario and its pass criteria, reported as one table row."""
 
-    #: Nodes with a slow disk: "leader", "follower", or "all".
+    #: Which nodes have a slow disk: "leader", "follower" or "all".
     who: str
     delay_ms: int
     clients: int = 100
-    #: Least share of the healthy throughput; 0 = see ``rate_min``.
+    #: Minimum acceptable fraction of the healthy throughput, or 0 to use ``rate_min`` instead.
     ratio_min: float = 0.9
     rate_min: float = 0.0
     p50_ms_max: float = 0.0
-    #: Changes of the leader that are right.
+    #: Expected number of leader changes.
     elections: int = 0
 
     @property
     def name(self) -> str:
-        """Return for example ``leader-1000``."""
+        """Return the name of this case, for example ``leader-1000``."""
         suffix = f"-{self.clients}" if self.clients != 100 else ""
         return f"{self.who}-{self.delay_ms}{suffix}"
 
@@ -68,7 +69,7 @@ CASES = (
 
 @dataclass
 class Row:
-    """What one case gave."""
+    """The results of one case."""
 
     name: str
     clients: int
@@ -77,14 +78,14 @@ class Row:
     p50_ms: float
     p99_ms: float
     healthy_p50_ms: float
-    #: Of each pair of stretches.
+    #: The ratio of slow to healthy throughput for each pair of runs.
     ratios: list[float]
     elections: int
-    #: How late ticks were, from which heartbeats leave: the worst member, the healthy part included, ...
+    #: The p99.9 delay of the ticks that trigger heartbeats, on the worst member, across both slow and healthy runs.
     tick_late_ms_p999: float
-    #: ... and after the first healthy stretch alone.
+    #: The p99.9 tick delay on the worst member, measured right after the first healthy run.
     healthy_tick_late_ms_p999: float
-    #: Resident memory at the end, of the raft and of the wal that have most.
+    #: Resident memory of the largest raft actor and the largest wal actor at the end of the run.
     raft_mb: float
     wal_mb: float
     errors: dict[str, int]
@@ -92,15 +93,15 @@ class Row:
 
     @property
     def ratio(self) -> float:
-        """Return the share of the healthy throughput."""
+        """Return the throughput as a fraction of the healthy throughput."""
         return self.rate / self.healthy_rate if self.healthy_rate else 0.0
 
 
 class SlowableCluster:
-    """A local cluster whose disks become slow, and quick again, on request."""
+    """A local cluster whose disk latency can be changed while it is running."""
 
     def __init__(self, base_port: int, directory: Path) -> None:
-        """Write the configurations into ``directory``, with the names of the delay files."""
+        """Write the node configurations to ``directory``, giving each node a file that controls its disk delay."""
         self.cluster = LocalCluster(nodes=_MEMBERS, base_port=base_port, directory=directory)
         self.cluster.change_configs(self._with_delay_file)
 
@@ -109,11 +110,11 @@ class SlowableCluster:
         return f"{config}\n[wal]\ntest-fdatasync-delay-file = {delay}\n"
 
     def delay_file(self, node: int) -> Path:
-        """Return the file that says how slow the disk of a node is."""
+        """Return the path of the file that controls a node's disk delay."""
         return self.cluster.directory / f"node{node}-delay-ms"
 
     def set_delay(self, nodes: range, delay_ms: int) -> None:
-        """Make the disks of ``nodes`` slow, or quick with 0."""
+        """Set the disk delay for ``nodes``. A delay of 0 restores normal speed."""
         for node in nodes:
             new = self.delay_file(node).with_suffix(".new")
             new.write_text(str(delay_ms))
@@ -121,7 +122,7 @@ class SlowableCluster:
 
 
 def _slow_nodes(who: str) -> range:
-    """Return the nodes of a case; node 0 leads."""
+    """Return the nodes whose disks should be slow, given that node 0 is the leader."""
     return {"leader": range(1), "follower": range(1, 2), "all": range(_MEMBERS)}[who]
 
 
@@ -136,7 +137,7 @@ def _load(cluster: LocalCluster, case: Case, seconds: float) -> LoadResult:
 
 
 def measure(case: Case, *, base_port: int, seconds: float, rounds: int) -> Row:
-    """Run one case in a cluster of its own."""
+    """Run one case on a new cluster."""
     with tempfile.TemporaryDirectory(prefix="zetcd-bench-") as directory:
         slowable = SlowableCluster(base_port, Path(directory))
         return _measure(case, slowable, seconds=seconds, rounds=rounds)
@@ -158,7 +159,7 @@ def _measure(case: Case, slowable: SlowableCluster, *, seconds: float, rounds: i
             other = _load(cluster, case, slow_seconds)
             elections += max(node.term for node in cluster.status()) - term
             slowable.set_delay(nodes, 0)
-            # What waits for the last slow fdatasync is no part of the next healthy stretch.
+            # Let the last slow fdatasync finish so that it does not affect the next healthy run.
             time.sleep(2 * case.delay_ms / 1000)
             _add(one, _load(cluster, case, healthy_seconds))
             ratios.append(other.rate / one.rate if one.rate else 0.0)
@@ -197,7 +198,7 @@ def _add(total: LoadResult, one: LoadResult) -> None:
 
 
 def _problems(case: Case, row: Row) -> list[str]:
-    """Return what does not hold."""
+    """Return a description of each pass criterion that was not met."""
     found: list[str] = []
     if row.elections != case.elections:
         found.append(f"{row.elections} elections, not {case.elections}")
@@ -211,7 +212,7 @@ def _problems(case: Case, row: Row) -> list[str]:
 
 
 def print_table(rows: list[Row]) -> None:
-    """Print the table for people."""
+    """Print the results as a human-readable table."""
     table = Table(title="puts with slow disks, against the healthy cluster in the same session")
     for column in (
         *("slow disk, ms", "clients", "puts/s", "healthy", "ratio", "of each pair"),
@@ -234,7 +235,7 @@ def print_table(rows: list[Row]) -> None:
 
 
 def main() -> None:
-    """Run the table."""
+    """Run the selected cases and report the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=4.0, help="of each stretch")
     parser.add_argument("--rounds", type=int, default=3, help="pairs of stretches")

@@ -1,8 +1,9 @@
-"""`python -m bench soak`: what grows in hours of churn and faults, under a real kube-apiserver.
+"""`python -m bench soak`: resource growth over hours of churn and faults, with a real kube-apiserver.
 
-Three members serve an apiserver and clients that come and go, while one of them is archived. A fault strikes every few
-minutes. Failed calls are counted, and a program that exits is started again. The first member is never restarted.
-Samples and logs are written as the run goes, and --report shows them at any time.
+Three members serve an apiserver and a changing set of clients, while one member's log is being archived. A fault is
+injected every few minutes. Failed requests are counted, and any program that exits is restarted. The first member is
+never restarted. Samples and logs are written continuously, so you can use --report at any time to see the results so
+far.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from bench.soak.samples import FILE_NAME
 
 
 def positive(text: str) -> float:
-    """Parse a number above zero."""
+    """Parse a positive number."""
     if not 0 < float(text) < math.inf:
         raise argparse.ArgumentTypeError(f"must be a number above 0, not {text}")
     return float(text)
@@ -42,7 +43,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def main() -> None:
-    """Run the soak test, and report on it even if it was interrupted."""
+    """Run the soak test and print a report, even if the test was interrupted."""
     parser = _parser()
     chosen = vars(parser.parse_args())
     directory = chosen.pop("report")

@@ -1,18 +1,19 @@
-"""`python -m bench standby`: a standby's lag and rate, the cost of passing through, and a cutover's pause.
+"""`python -m bench standby`: a standby's lag, replication rate, forwarding overhead and cutover pause.
 
-Three members of zetcd stand in front of three of etcd, all on this machine.
+A three-member zetcd standby runs in front of a three-member etcd cluster, all on this machine.
 
-call    the median serializable get of one client, at etcd and through zetcd
-rate    etcd's puts from 500 clients while no replicator runs, how fast the standby catches up, and whether it keeps up
-lag     from etcd's answer to a put until a watcher of the standby has it, while a kube-apiserver creates ConfigMaps
-pause   the longest time between two successful writes of any one client of that apiserver, around a cutover
+call    median latency of one client's serializable gets, sent directly to etcd and through zetcd
+rate    etcd's put rate (500 clients, no replicator), the standby's catch-up rate, and whether it keeps up
+lag     time from etcd's put response to the standby's watch event, while a kube-apiserver creates ConfigMaps
+pause   longest gap between two successful writes by any one apiserver client during a cutover
 
-Lag and pause are measured again on new clusters with ten times the keys.
+The lag and pause measurements are repeated on new clusters with ten times as many keys.
 
-Then a zetcd and its standby run 80 ms apart, behind HAProxy with the manual's configuration. That needs root.
+Finally, a zetcd primary and its standby run 80 ms apart behind HAProxy, configured as described in the manual. This
+part requires root privileges.
 
-exchange   from the balancer's turn to the new primary until the last client of an apiserver has written again
-far lag    from the answer to a put until a watcher of the standby has it, when each put brings a new lease
+exchange   time from the load balancer's switch to the new primary until all apiserver clients have written again
+far lag    time from a put response to the standby's watch event, when each put uses a new lease
 """
 
 from __future__ import annotations
@@ -50,10 +51,10 @@ _WRITERS: Final = 25
 _PROBE: Final = b"probe"
 _PROBE_SECONDS: Final = 0.02
 _PATIENCE_SECONDS: Final = 120.0
-#: Writers run for this time before anything is measured, and after a cutover.
+#: How long the writers run before measurement starts and after a cutover.
 _MARGIN_SECONDS: Final = 2.0
 _CUTOVERS_MAX: Final = 5
-#: The apiserver's writes a second during an exchange of regions.
+#: The apiserver's writes per second while the two regions swap roles.
 _EXCHANGE_RATE: Final = 100.0
 
 
@@ -64,7 +65,7 @@ def _spec(kind: str, endpoints: list[str], seconds: float = 0.0, **more: object)
 
 @contextmanager
 def _standby(keys: int, options: argparse.Namespace) -> Iterator[Standby]:
-    """Run an etcd with this many keys of 1 KiB, and a standby without replicators."""
+    """Run an etcd cluster with the given number of 1 KiB values, and a standby with no replicators running."""
     port = options.base_port
     with etcd_cluster(build_program("etcd"), Directory("etcd"), port + 100, port) as etcd:
         load_keys(_spec("preload", etcd.endpoints, preload=keys))
@@ -75,7 +76,7 @@ def _standby(keys: int, options: argparse.Namespace) -> Iterator[Standby]:
 
 
 def measure_call(standby: Standby, seconds: float) -> str:
-    """Return what passing through adds to a call."""
+    """Measure the latency added by forwarding a request through the standby."""
 
     def get(endpoint: str) -> float:
         spec = _spec("get", [endpoint], seconds / 6, preload=100, is_loaded=True, serializable=True)
@@ -88,14 +89,14 @@ def measure_call(standby: Standby, seconds: float) -> str:
 
 
 def _flood(standby: Standby, seconds: float) -> tuple[float, int]:
-    """Let etcd write as fast as it can; return its rate and its last revision."""
+    """Write to etcd as fast as possible, and return the write rate and the latest revision."""
     settings = {"clients": 500, "connections": 6, "keys": 100_000, "value_bytes": 256}
     rate = run_go(_spec("put", standby.etcd.endpoints, seconds, **settings)).rate
     return rate, max(each.revision for each in standby.etcd.view())
 
 
 def _reached(client: Client, goal: int) -> tuple[int, float]:
-    """Wait until the standby has a revision; return the one that it has, and the time."""
+    """Wait until the standby reaches revision `goal`, and return its actual revision and the current time."""
     end = time.monotonic() + _PATIENCE_SECONDS
     while (revision := client.get(_PROBE, serializable=True).header.revision) < goal:
         if time.monotonic() > end:
@@ -105,7 +106,7 @@ def _reached(client: Client, goal: int) -> tuple[int, float]:
 
 
 def measure_rate(standby: Standby, seconds: float) -> str:
-    """Return how fast etcd writes, how fast the standby catches up, and whether it then keeps up."""
+    """Measure etcd's write rate, the standby's catch-up rate, and whether the standby then keeps up."""
     alone, last = _flood(standby, seconds)
     with Client(standby.cluster.native[0], timeout=_PATIENCE_SECONDS) as client:
         seeded, _ = _reached(client, 0)
@@ -123,19 +124,19 @@ def measure_rate(standby: Standby, seconds: float) -> str:
 
 
 class Writers:
-    """Clients of an apiserver. Each waits for its answer, and does not make up for a pause."""
+    """A group of apiserver clients that each send one write at a time, without bursting after a pause."""
 
     def __init__(self, apiserver: Apiserver, rate: float) -> None:
-        """Start none yet."""
+        """Set up the clients without starting them."""
         self._apiserver, self._interval = apiserver, _WRITERS / rate
         self._stop = threading.Event()
-        #: When each client's writes have succeeded.
+        #: The timestamps of each client's successful writes.
         self._times: list[list[float]] = [[] for _ in range(_WRITERS)]
         self.failures: list[str] = []
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Let them write, from a little before the block until a little after it."""
+        """Run the clients from shortly before the `with` block until shortly after it."""
         with ThreadPoolExecutor(_WRITERS) as pool:
             clients = [pool.submit(self._write, each) for each in range(_WRITERS)]
             try:
@@ -160,19 +161,19 @@ class Writers:
                 except Refusal as error:
                     self.failures.append(str(error))
                 due = max(due + self._interval, time.monotonic() - self._interval)
-        # A client that is never served again has paused until now.
+        # Record the end time, so that a client whose writes never resumed counts as paused until now.
         self._times[client].append(time.monotonic())
 
     def rate(self, began: float, ended: float) -> float:
-        """Return the writes a second between two times."""
+        """Return the number of writes per second between `began` and `ended`."""
         return sum(began <= at < ended for each in self._times for at in each) / (ended - began)
 
     def all_written_after(self, since: float) -> float:
-        """Return how long it took from ``since`` until every client had written."""
+        """Return how long after ``since`` it took for every client to complete a write."""
         return max(next(at for at in each if at >= since) for each in self._times) - since
 
     def longest_pause(self, since: float) -> float:
-        """Return the longest time between two writes of one client."""
+        """Return the longest gap between consecutive writes by the same client."""
         pairs = (pair for each in self._times for pair in itertools.pairwise(each))
         return max(later - earlier for earlier, later in pairs if later >= since)
 
@@ -197,7 +198,7 @@ def _lags(standby: Standby, seconds: float) -> Histogram:
 
 
 def _cut_over(standby: Standby) -> int:
-    """Return how many commands that took."""
+    """Retry the cutover until it succeeds, and return the number of attempts."""
     for count in range(1, _CUTOVERS_MAX + 1):
         done = standby.cut_over()
         print(done.stdout, end="", file=sys.stderr)
@@ -207,7 +208,7 @@ def _cut_over(standby: Standby) -> int:
 
 
 def measure_move(standby: Standby, options: argparse.Namespace) -> tuple[str, str]:
-    """Return the lag, and the pause of the cutover that follows."""
+    """Measure the replication lag, and then the write pause during a cutover."""
     apiserver = Apiserver(options.program, standby.cluster, options.base_port + 50)
     writers = Writers(apiserver, options.rate)
     with standby.replicators(), apiserver.running(until="/api/v1/namespaces/default"):
@@ -232,7 +233,7 @@ def _lag_text(lags: Histogram, rate: float) -> str:
 
 
 def measure_regions(options: argparse.Namespace) -> Iterator[tuple[str, str]]:
-    """Yield the results of two regions, each with its name."""
+    """Run the two-region benchmark and yield (name, result) pairs."""
     if reason := regions_missing():
         yield "regions", f"not measured: {reason}"
         return
@@ -259,7 +260,7 @@ def measure_regions(options: argparse.Namespace) -> Iterator[tuple[str, str]]:
 
 
 def arguments() -> argparse.Namespace:
-    """Read the command line."""
+    """Parse the command-line arguments."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -279,7 +280,7 @@ def arguments() -> argparse.Namespace:
 
 
 def measure_etcd(options: argparse.Namespace) -> Iterator[tuple[str, str]]:
-    """Yield the results of a move from etcd, each with its name."""
+    """Benchmark a migration from etcd and yield (name, result) pairs."""
     with _standby(100, options) as standby:
         yield "call", measure_call(standby, options.seconds)
         yield "rate", measure_rate(standby, options.seconds)
@@ -291,7 +292,7 @@ def measure_etcd(options: argparse.Namespace) -> Iterator[tuple[str, str]]:
 
 
 def main() -> None:
-    """Measure, and print a line for each result."""
+    """Run the benchmarks and print one line per result."""
     options = arguments()
     with only_one(), interruptible():
         first = () if options.only_regions else measure_etcd(options)

@@ -1,9 +1,10 @@
-"""`python -m bench tails`: what the slowest puts wait for while a member does background work.
+"""`python -m bench tails`: the causes of tail latency for puts while members do background work.
 
-Three nodes and the client on this machine. 500 puts a second come at fixed times, and latency counts from the time when
-a put was due. Each task is measured beside a quiet time just before it, round after round. Below each line stands
-what members say of their own waits in both times: fdatasync, batches, slices of background work, ticks of raft's clock.
-The work "nothing" shows how much two quiet times differ on this machine.
+Three nodes and one client run on this machine. The client sends 500 puts per second on a fixed schedule and measures
+latency from the time each put was due. In every round, each background task is compared with a quiet period immediately
+before it. For both periods, the output also shows the members' own timings for fdatasync calls, batches, background
+work slices and Raft ticks. The task named "nothing" is a control that shows how much two quiet periods differ on this
+machine.
 """
 
 from __future__ import annotations
@@ -30,17 +31,17 @@ from zetcd.client import Client
 from zetcd.client.requests import put
 
 _VALUE = b"v" * 400
-#: Puts of one transaction, while nothing is measured.
+#: Number of puts per transaction during setup, which is not measured.
 _PUTS = 100
 _WORK_SECONDS_MAX = 120.0
-#: The work begins when the client has started and warmed up.
+#: Delay before the background task begins, so that the client can start and warm up.
 _LEAD_SECONDS = 1.0
-#: More log than the steady puts write in a second, and less than they write in two.
+#: An overestimate of the log bytes that the steady put load writes per second. It is less than twice the actual rate.
 _LOG_BYTES_PER_SECOND = 260_000
 _FILLER = b"f" * 50_000
-#: Nodes say how long their logs are within this time.
+#: The longest it takes for a node's status to reflect its current log size.
 _STATUS_SECONDS = 2.1
-#: What a put may have waited for.
+#: The possible causes of put latency, and the metric that measures each one.
 WAITS = {
     "fdatasync": "etcd_disk_wal_fsync_duration_seconds",
     "batch": "zetcd_apply_batch_duration_seconds",
@@ -50,13 +51,13 @@ WAITS = {
 _BUCKET = re.compile(r'^(\w+)_bucket\{.*?le="([^"]+)"\} (\d+)$', re.MULTILINE)
 _PERCENTILES = {"p50": 0.5, "p99": 0.99, "p99.9": 0.999}
 
-#: Observations at or below each bound, by metric; all members and labels together.
+#: Cumulative histogram bucket counts for each metric, summed across all members and labels.
 Waits = dict[str, Counter[float]]
 
 
 @dataclass(frozen=True)
 class Work:
-    """Something long that members do beside puts."""
+    """A long-running background task that members perform while serving puts."""
 
     name: str
     prepare: Callable[[LocalCluster, argparse.Namespace], None]
@@ -64,22 +65,22 @@ class Work:
 
 
 def fill(cluster: LocalCluster, numbers: Sequence[int]) -> None:
-    """Put the keys with these numbers."""
+    """Write one key for each of the given numbers."""
     with Client(cluster.endpoints) as client:
         for at in range(0, len(numbers), _PUTS):
-            # A transaction may put each key once.
+            # Remove duplicates, because a transaction cannot put the same key twice.
             once = dict.fromkeys(numbers[at : at + _PUTS])
             puts = [put(b"tails/%08d" % number, _VALUE) for number in once]
             client.txn().then(*puts).commit()
 
 
 def _log_bytes(arguments: argparse.Namespace) -> int:
-    """Return the bytes of log at which a checkpoint is due. No other work writes so many."""
+    """Return the log size that triggers a checkpoint. Only the checkpoint task writes this much data."""
     return int(arguments.keys * 2 * len(_VALUE) + 3 * arguments.seconds * _LOG_BYTES_PER_SECOND)
 
 
 def _await_line(cluster: LocalCluster, line: str) -> None:
-    """Return when every member has logged it."""
+    """Wait until every member has logged the given line."""
     deadline = time.monotonic() + _WORK_SECONDS_MAX
     while (cluster.directory / "log").read_text().count(line) < cluster.nodes:
         if time.monotonic() > deadline:
@@ -88,7 +89,7 @@ def _await_line(cluster: LocalCluster, line: str) -> None:
 
 
 def _lengthen_log(cluster: LocalCluster, arguments: argparse.Namespace) -> None:
-    """Put so much that all members make a checkpoint soon after the quiet time."""
+    """Write enough data that every member creates a checkpoint shortly after the quiet period."""
     wanted = _log_bytes(arguments) - int((arguments.seconds + 1) * _LOG_BYTES_PER_SECOND)
     time.sleep(_STATUS_SECONDS)
     written = int(cluster.status()[0].fact("snapshot", "log_bytes_since_mark") or "0")
@@ -104,14 +105,14 @@ def _await_checkpoints(cluster: LocalCluster) -> None:
 
 
 def _overwrite(cluster: LocalCluster, arguments: argparse.Namespace) -> None:
-    """Make history: more than half of the keys are put again, in any order."""
+    """Build up history by overwriting random keys, with two puts for every three keys in the store."""
     keys = arguments.keys
     rng = Random(keys)
     fill(cluster, [rng.randrange(keys) for _ in range(keys * 2 // 3)])
 
 
 def _compact(cluster: LocalCluster) -> None:
-    """Compact as Kubernetes does: the members remove the history after the answer."""
+    """Compact the way Kubernetes does, so that the members delete the history after responding."""
     with Client(cluster.endpoints) as client:
         client.compact(client.get(b"tails/").header.revision)
     _await_line(cluster, "finished scheduled compaction")
@@ -144,13 +145,13 @@ WORKS = (
 
 @dataclass
 class Side:
-    """What was measured with a work, or without."""
+    """The measurements from one period, either with or without a background task."""
 
     latencies: Histogram = field(default_factory=Histogram)
     waits: Waits = field(default_factory=dict)
 
     def shown(self) -> str:
-        """Return percentiles in milliseconds."""
+        """Format the latency percentiles in milliseconds."""
         found = {name: self.latencies.percentile(share) for name, share in _PERCENTILES.items()}
         return "  ".join(
             f"{name} {'-' if value is None else f'{value / 1000:.1f}':>6}"
@@ -158,7 +159,7 @@ class Side:
         )
 
     def longest(self) -> str:
-        """Return the bound that nearly all waits of each kind kept to, and the longest one."""
+        """Format the p99 and maximum duration of each type of wait, as histogram bucket upper bounds."""
         parts = []
         for name, metric in WAITS.items():
             counts = self.waits.get(metric, Counter())
@@ -171,7 +172,7 @@ class Side:
 
 
 def waits_of(text: str) -> Waits:
-    """Return the histograms of a page of metrics that say what a put may wait for."""
+    """Parse the histograms listed in `WAITS` from a metrics page."""
     found: Waits = {metric: Counter() for metric in WAITS.values()}
     for metric, bound, count in _BUCKET.findall(text):
         if metric in found:
@@ -190,11 +191,11 @@ def _waits(cluster: LocalCluster) -> Waits:
 
 
 def _put_steadily(cluster: LocalCluster, seconds: float) -> Side:
-    """Put 500 times a second, and return what was seen."""
+    """Send 500 puts per second and return the measurements."""
     (workload,) = chosen(["put-open-500"])
     before = _waits(cluster)
     report = run_native(workload.spec(cluster.endpoints, seconds=seconds, warmup=0.5))
-    # Members send their figures twice a second.
+    # Wait for the metrics to update. Members publish them twice per second.
     time.sleep(1.0)
     waits = _waits(cluster)
     for metric, counts in waits.items():
@@ -203,7 +204,10 @@ def _put_steadily(cluster: LocalCluster, seconds: float) -> Side:
 
 
 def measure(work: Work, arguments: argparse.Namespace) -> tuple[Side, Side, float]:
-    """Return a quiet time of a new cluster, one with the work, and how long the work took."""
+    """Return the results of a quiet period and of a period with the task, plus the task's duration.
+
+    Both periods are measured on the same newly started cluster.
+    """
     with tempfile.TemporaryDirectory(prefix="zetcd-bench-", dir=arguments.dir) as directory:
         cluster = LocalCluster(nodes=3, base_port=arguments.base_port, directory=Path(directory))
         limits = f"[snapshot]\nlog-bytes-min = {_log_bytes(arguments)}\n"
@@ -211,7 +215,7 @@ def measure(work: Work, arguments: argparse.Namespace) -> tuple[Side, Side, floa
         with cluster, ThreadPoolExecutor(1) as others:
             fill(cluster, range(arguments.keys))
             work.prepare(cluster, arguments)
-            # The kernel must not write what was prepared during the quiet time.
+            # Flush the setup data now, so that the kernel does not write it back during the quiet period.
             os.sync()
             quiet = _put_steadily(cluster, arguments.seconds)
             done = others.submit(_timed, work, cluster)
@@ -226,7 +230,7 @@ def _timed(work: Work, cluster: LocalCluster) -> float:
 
 
 def run(arguments: argparse.Namespace) -> None:
-    """Print a block for each work of each round, then the ratios of all rounds."""
+    """Print each task's results in each round, followed by a summary of the ratios across rounds."""
     works = [each for each in WORKS if not arguments.works or each.name in arguments.works]
     ratios: dict[str, list[float]] = {each.name: [] for each in works}
     print("milliseconds; of waits what 99 % kept to, and the longest")
@@ -243,7 +247,7 @@ def run(arguments: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("works", nargs="*", help=", ".join(f'"{each.name}"' for each in WORKS))
     parser.add_argument("--rounds", type=int, default=3)

@@ -1,7 +1,9 @@
-"""What a large store costs beside etcd's: files, memory, and the CPU time of start, catch-up, snapshot and restore.
+"""Compares the resource usage of large stores in zetcd and etcd.
+
+The benchmark measures disk usage, memory usage, and the CPU time for startup, catch-up, snapshot and restore.
 
 Files
-    member       one process group of either system, and what it has used
-    steps        the values, and what is done with one store
-    __main__     the command, and the table with the targets
+    member       runs a zetcd or etcd member as a process group and tracks its resource usage
+    steps        the test data and the steps performed on each store
+    __main__     the command line and the table that compares the results with their targets
 """

@@ -1,4 +1,4 @@
-"""Measures large stores of zetcd and etcd, and prints a table with the targets."""
+"""Benchmarks zetcd and etcd with large stores, and prints a table of the results and their targets."""
 
 from __future__ import annotations
 
@@ -22,7 +22,8 @@ from zetcd.health.verdict.text import table
 
 _PROGRAM: Final = "python -m bench.large_store"
 _MB: Final = 1e6
-#: For each field of `Costs`: its name, its unit, and how many times etcd's it may be; 0 = no target.
+#: The label, unit and target for each field of `Costs`. The target is the maximum allowed ratio of zetcd's cost to
+#: etcd's, or 0 if there is no target.
 _ROWS: Final = (
     ("counted by the quota after loading, MB", _MB, 1),
     ("files after the overwrites, MB", _MB, 2),
@@ -33,7 +34,8 @@ _ROWS: Final = (
     ("snapshot, CPU s", 1, 2),
     ("restore and start, CPU s", 1, 2),
 )
-#: Ten times the data may take twelve times as long; the same memory is at most this much more, too.
+#: Tolerance for the scaling targets. Ten times as much data may take twelve times as long, and memory usage, which
+#: should be constant, may grow by at most this factor.
 _SLACK: Final = 1.2
 
 
@@ -44,14 +46,14 @@ def _row(name: str, unit: float, value: float, base: float, target: float) -> tu
 
 
 def beside_etcd(keys: int, ours: Costs, theirs: Costs) -> Iterator[tuple[str, ...]]:
-    """Yield the rows for one size."""
+    """Yield the table rows that compare zetcd with etcd for one store size."""
     yield (f"{keys:,} values", "zetcd", "etcd", "ratio", "target", "")
     for (name, unit, target), value, base in zip(_ROWS, ours, theirs, strict=True):
         yield _row(name, unit, value, base, target)
 
 
 def growth(sizes: tuple[int, int], small: Costs, large: Costs) -> Iterator[tuple[str, ...]]:
-    """Yield how zetcd's memory and times grow from one size to the other."""
+    """Yield the table rows that show how zetcd's memory usage and CPU times grow between two store sizes."""
     yield ("growth of zetcd", f"{sizes[1]:,}", f"{sizes[0]:,}", "ratio", "target", "")
     first = Costs._fields.index("memory_bytes")
     for at, (name, unit, _) in enumerate(_ROWS[first:], first):
@@ -60,7 +62,7 @@ def growth(sizes: tuple[int, int], small: Costs, large: Costs) -> Iterator[tuple
 
 
 def manual_table(ours: Mapping[int, Costs], theirs: Mapping[int, Costs]) -> str:
-    """Return the table for the manual, from the costs of both systems by the size of the store."""
+    """Build the table for the manual from each system's costs, which are keyed by store size."""
     costs = [each[keys] for keys in ours for each in (theirs, ours)]
     rows = (
         (name, *(number(each[at] / unit) for each in costs))
@@ -92,7 +94,7 @@ def _compare(systems: Sequence[System], sizes: Sequence[int], plan: Plan, direct
 
 
 def main() -> int:
-    """Run what the command line says."""
+    """Parse the command-line arguments and run the benchmark."""
     parser = argparse.ArgumentParser(prog=_PROGRAM, description=__doc__)
     parser.add_argument("--values", type=int, nargs="+", default=[150_000, 1_500_000])
     parser.add_argument("--churn-seconds", type=float, default=1_800.0)

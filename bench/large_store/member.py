@@ -1,4 +1,4 @@
-"""One member of zetcd or etcd on loopback, started with etcd's flags, and what it has used."""
+"""Runs a zetcd or etcd member on loopback using etcd's flags, and tracks its resource usage."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ from zetcd.client import Client
 from zetcd.errors import ZetcdError
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
-#: No step of a run takes longer.
+#: Timeout for each step of a run.
 STEP_SECONDS_MAX: Final = 7_200.0
 _SAMPLE_SECONDS: Final = 1.0
-#: For this the kernel walks all mapped pages.
+#: Interval between memory samples. Each sample makes the kernel walk all mapped pages.
 _MEMORY_SECONDS: Final = 15.0
 
 
 class System(NamedTuple):
-    """The commands of one system."""
+    """The commands that run a system's server and its offline utility."""
 
     name: str
     server: Sequence[str]
@@ -42,20 +42,20 @@ def _free_urls() -> list[str]:
 
 
 class Member:
-    """A member; its processes and files are sampled while it runs."""
+    """A cluster member whose resource and disk usage are sampled while it runs."""
 
     def __init__(self, system: System, directory: Path, name: str, quota_bytes: int) -> None:
-        """Choose ports; nothing runs yet."""
+        """Choose the member's ports without starting it."""
         self.system, self.name, self.quota_bytes = system, name, quota_bytes
         self.data_dir, self._log = directory / name, directory / f"{name}.log"
         self.client_url, self.peer_url = _free_urls()
-        #: The most that was seen of all files, and of memory apart from the page cache.
+        #: The peak total file size, and the peak memory usage excluding the page cache.
         self.file_bytes_max = self.memory_bytes_max = 0
         self._cpu_seconds: dict[int, float] = {}
         self._process: subprocess.Popen[bytes] | None = None
 
     def identity(self, *others: Member) -> list[str]:
-        """Return the flags that a start and a restore share."""
+        """Return the flags that are used both to start and to restore this member."""
         cluster = ",".join(f"{each.name}={each.peer_url}" for each in (self, *others))
         return [
             f"--name={self.name}",
@@ -65,7 +65,7 @@ class Member:
         ]
 
     def start(self, *others: Member) -> None:
-        """Start alone, or join ``others``."""
+        """Start the member as a new single-member cluster, or join ``others`` if any are given."""
         flags = [
             f"--listen-client-urls={self.client_url}",
             f"--advertise-client-urls={self.client_url}",
@@ -79,11 +79,11 @@ class Member:
         threading.Thread(target=self._keep_sampling, args=(self._process,), daemon=True).start()
 
     def client(self, timeout: float = 600.0) -> Client:
-        """Return a client of the etcd API."""
+        """Return a client for this member's etcd API."""
         return Client(self.client_url, timeout=timeout)
 
     def wait(self, condition: Callable[[Client], object]) -> None:
-        """Wait until the member answers so that ``condition`` holds."""
+        """Poll the member until ``condition`` is true."""
         deadline = time.monotonic() + STEP_SECONDS_MAX
         while self._process and self._process.poll() is None and time.monotonic() < deadline:
             with suppress(ZetcdError), self.client(5.0) as client:
@@ -93,7 +93,7 @@ class Member:
         raise RuntimeError(f"{self.name} does not serve:\n{self._log.read_text()[-2000:]}")
 
     def kill(self) -> None:
-        """End all its processes at once, and drop a store in memory, as a crash of the machine does."""
+        """Simulate a machine crash by killing all of the member's processes and discarding any in-memory store."""
         if self._process is not None:
             processes = self._sample()
             with suppress(ProcessLookupError):
@@ -104,12 +104,12 @@ class Member:
             remove_orphans(abandoned=self.data_dir.resolve())
 
     def cpu_seconds(self) -> float:
-        """Return what all its processes have used so far, those that have ended included."""
+        """Return the total CPU time of the member's processes, including those that have exited."""
         self._sample()
         return sum(list(self._cpu_seconds.values()))
 
     def file_bytes(self) -> int:
-        """Return the room that its files take on the disk."""
+        """Return the disk space used by the member's files."""
         total = 0
         for folder, _, names in os.walk(self.data_dir):
             for name in names:

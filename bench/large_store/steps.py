@@ -1,4 +1,4 @@
-"""Fills one store with values like pods, churns it, and measures what follows."""
+"""Fills a store with pod-like values, overwrites them repeatedly, and measures the resulting costs."""
 
 from __future__ import annotations
 
@@ -22,21 +22,22 @@ from zetcd.client.requests import Request, Response
 from zetcd.errors import Compacted, Timeout, TimeoutDueToConnectionLost, UnknownOutcome
 from zetcd.messages.kv import CompactionRequest, PutRequest, TxnRequest
 
-#: Puts in one transaction while loading.
+#: Number of puts per transaction during the initial load.
 _LOAD_PUTS: Final = 50
-#: Puts that are sent together during churn.
+#: Number of puts sent concurrently during the churn phase.
 _CHURN_PUTS: Final = 10
 _REPEATS_MAX: Final = 20
 _PROGRESS_SECONDS: Final = 10.0
-#: Kubernetes compacts six times in half an hour, each time at the revision of the time before.
+#: Kubernetes compacts six times in half an hour, each time up to the revision that was current at the previous
+#: compaction.
 _COMPACTIONS: Final = 6
-#: Different values; more than fit into a compressor's window.
+#: Number of distinct values, chosen so that they do not all fit in a compressor's window.
 _VALUES: Final = 2_003
 _FIELDS: Final = ("name", "image", "mountPath", "reason", "lastTransitionTime", "resources")
 
 
 class Plan(NamedTuple):
-    """What is done with each store."""
+    """The benchmark settings that apply to every store."""
 
     churn_seconds: float
     puts_per_second: int
@@ -44,7 +45,7 @@ class Plan(NamedTuple):
 
 
 class Costs(NamedTuple):
-    """What one store has cost; times are CPU seconds."""
+    """The measured costs of one store. Times are in CPU seconds."""
 
     quota_bytes: float
     file_bytes: float
@@ -57,7 +58,7 @@ class Costs(NamedTuple):
 
 
 def pods() -> list[bytes]:
-    """Return values of 2 to 10 KB that zstd shrinks about four times, as it does real pods."""
+    """Return values of 2 to 10 KB that, like real pods, compress by a factor of about four with zstd."""
     rng, values = Random(1), []
     for _ in range(_VALUES):
         parts = [
@@ -79,10 +80,10 @@ def _key(number: int) -> bytes:
 
 
 class Run:
-    """The steps for one system and one size."""
+    """Runs the benchmark steps for one system and one store size."""
 
     def __init__(self, system: System, keys: int, plan: Plan, directory: Path) -> None:
-        """Prepare to work in an empty ``directory``."""
+        """Set up a run in ``directory``, which must be empty."""
         self._system, self._keys, self._plan, self._directory = system, keys, plan, directory
         self._values = pods()
         self._members = ExitStack()
@@ -96,7 +97,7 @@ class Run:
         self._first.wait(lambda client: client.put(b"/serving", b""))
 
     def close(self) -> None:
-        """End every member."""
+        """Stop all members."""
         self._members.close()
 
     async def load(self) -> None:
@@ -110,7 +111,7 @@ class Run:
             self._quota_bytes = (await client.status()).db_size_in_use
 
     async def churn(self) -> None:
-        """Overwrite values and compact; then kill the member."""
+        """Repeatedly overwrite values and compact the store, and then kill the member."""
         rng, plan = Random(2), self._plan
         pause = _CHURN_PUTS / plan.puts_per_second
         total = max(_COMPACTIONS, int(plan.churn_seconds / pause))
@@ -123,7 +124,7 @@ class Run:
                 await asyncio.gather(*(self._write(client, each) for each in puts))
                 if done % (total // _COMPACTIONS) == 0:
                     if earlier:
-                        # An attempt that timed out may have compacted.
+                        # An earlier attempt may have succeeded even though it timed out.
                         with suppress(Compacted):
                             await self._write(client, CompactionRequest(earlier))
                     earlier = (await client.status()).header.revision
@@ -132,7 +133,7 @@ class Run:
         await asyncio.to_thread(self._first.kill)
 
     def measure(self) -> Costs:
-        """Do the steps that follow the churn, and remove all files."""
+        """Measure the steps that follow the churn phase, and then remove all files."""
         first = self._first
         sizes = (self._quota_bytes, first.file_bytes(), first.file_bytes_max)
         start, snapshot, catch_up = self._crash(first), self._save(first), self._join(first)
@@ -157,7 +158,7 @@ class Run:
             sys.stderr.write(f"{self._system.name}, {self._keys:,} values: {text}\n")
 
     async def _write(self, client: AsyncClient, request: Request) -> Response:
-        """Repeat a write that times out, as either system's may beside a compaction."""
+        """Send a write and retry it on timeout, which can happen on either system during a compaction."""
         for _ in range(_REPEATS_MAX):
             try:
                 return await client.call_any(request)
@@ -166,7 +167,7 @@ class Run:
         return await client.call_any(request)
 
     def _crash(self, member: Member) -> float:
-        """Return the cost of a start as after a crash of the operating system."""
+        """Return the CPU time needed to start the member after a simulated operating system crash."""
         self._say("start after a crash")
         marker = member.data_dir / "db" / "trust"
         if marker.exists():
@@ -181,7 +182,7 @@ class Run:
         return client.get_prefix(b"/registry/", count_only=True).count == self._keys
 
     def _save(self, member: Member) -> float:
-        """Return what a snapshot costs the member; the client is the same for both systems."""
+        """Return the member's CPU time for saving a snapshot. Both systems use the same client."""
         self._say("snapshot")
         before = member.cpu_seconds()
         flags = [f"--endpoints={member.client_url}", f"--command-timeout={STEP_SECONDS_MAX:.0f}s"]
@@ -189,7 +190,7 @@ class Run:
         return member.cpu_seconds() - before
 
     def _join(self, leader: Member) -> float:
-        """Return what the catch-up of a learner costs both members."""
+        """Return the combined CPU time that the leader and a new learner use while the learner catches up."""
         self._say("catch-up")
         learner, before = self._member("learner"), leader.cpu_seconds()
         leader.wait(lambda client: client.member_add([learner.peer_url], is_learner=True))
@@ -203,7 +204,7 @@ class Run:
         return seconds
 
     def _restore(self) -> float:
-        """Return the cost of a restore and of the start that follows."""
+        """Return the CPU time needed to restore a snapshot and start the restored member."""
         self._say("restore")
         member, saved = self._member("restored"), str(self._directory / "saved")
         seconds = _run([*self._system.utl, "snapshot", "restore", saved, *member.identity()])
@@ -213,13 +214,13 @@ class Run:
 
 
 async def prepare(runs: Sequence[Run]) -> None:
-    """Load and churn all stores at once. No time is measured here, so they may share the machine."""
+    """Run the load and churn phases for all stores concurrently, since these phases are not timed."""
     await asyncio.gather(*(run.load() for run in runs))
     await asyncio.gather(*(run.churn() for run in runs))
 
 
 def _evict(paths: Iterable[Path]) -> None:
-    """Take files out of the page cache."""
+    """Evict files from the page cache."""
     for path in filter(Path.is_file, paths):
         with path.open("rb") as file:
             os.fsync(file.fileno())
@@ -227,7 +228,7 @@ def _evict(paths: Iterable[Path]) -> None:
 
 
 def _run(command: Sequence[str]) -> float:
-    """Run a command; return its CPU seconds."""
+    """Run a command and return its CPU time in seconds."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     done = subprocess.run(
         command, capture_output=True, text=True, check=False, timeout=STEP_SECONDS_MAX

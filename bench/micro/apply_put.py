@@ -1,8 +1,9 @@
-"""What one 256-byte put costs the applier: decode, execute on LMDB, commit, encode.
+"""Measures the applier's cost per 256-byte put: decoding, executing on LMDB, committing and encoding.
 
 python bench/micro/apply_put.py [--puts 100000] [--keys 20000] [--batch 64] [--profile] [--encrypted]
 
-With --encrypted, entries and store are encrypted, as with ``encryption-key-file``; the gateway's part is not in it.
+With --encrypted, the log entries and the store are encrypted, as they are with ``encryption-key-file``. The gateway's
+share of the encryption cost is not included.
 """
 
 from __future__ import annotations
@@ -32,14 +33,14 @@ NODE_ID = 1
 
 
 def disk_keys() -> EncryptionKeys:
-    """Return a key that encrypts at once."""
+    """Return a key set whose only key is already active for encryption."""
     keys = EncryptionKeys([bytes(32)])
     keys.use(keys.ids[0])
     return keys
 
 
 def log_entries(puts: int, keys: int, batch: int, *, origin: int) -> list[LogEntry]:
-    """Return entries of ``batch`` puts each, of keys in random order."""
+    """Return log entries that each contain ``batch`` puts to random keys."""
     rng = random.Random(1)
     value = b"v" * 256
     entries = []
@@ -54,7 +55,7 @@ def log_entries(puts: int, keys: int, batch: int, *, origin: int) -> list[LogEnt
 
 
 def run(entries: list[LogEntry], directory: Path, keys: EncryptionKeys | None = None) -> float:
-    """Apply the entries, one transaction each; return the CPU seconds."""
+    """Apply each entry in a separate transaction, and return the total CPU time in seconds."""
     if keys is not None:
         entries = [replace(entry, data=keys.encrypt(entry.data, LOG)) for entry in entries]
     backend = LmdbBackend(directory, map_bytes=1 << 32, keys=keys)
@@ -71,7 +72,7 @@ def run(entries: list[LogEntry], directory: Path, keys: EncryptionKeys | None = 
 
 
 def main() -> None:
-    """Print microseconds per put for a node that answers and for one that does not."""
+    """Print the microseconds per put for a node that responds to the client and for one that does not."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--puts", type=int, default=100_000)
     parser.add_argument("--keys", type=int, default=20_000)

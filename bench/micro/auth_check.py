@@ -1,4 +1,6 @@
-"""CPU of a gateway for knowing who asks and whether he may: one key, a user with 100 permissions.
+"""Measures a gateway's CPU time to authenticate and authorize a read by a user with 100 permissions.
+
+The request reads a single key.
 
 python -m bench.micro.auth_check
 """
@@ -25,7 +27,7 @@ _STEPS = {
 
 
 def store() -> MemoryBackend:
-    """Return a store with the user al."""
+    """Return a store that contains a user named "al"."""
     backend = MemoryBackend()
     ranges = (
         Permission(PermissionType.READ, b"/%02d/" % each, b"/%02d0" % each) for each in range(100)
@@ -39,7 +41,7 @@ def store() -> MemoryBackend:
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the benchmark and print the results."""
     backend = store()
     identity = Authenticator(SimpleTokens(300, lambda: 0, lambda: bytes(8)), lambda: 0)
     identity.set_backend(backend)

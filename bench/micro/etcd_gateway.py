@@ -1,10 +1,13 @@
-"""CPU of the gRPC gateway for each call: transport, protobuf, batching, reading; without mailbox hops.
+"""Measures the gRPC gateway's CPU time per request.
+
+This covers the transport, protobuf encoding, batching and reads, but not message passing between actors.
 
     python -m bench.micro.etcd_gateway [--seconds 3] [WORKLOAD …]
 
-The client is bench's own (Go's clientv3), in processes of its own. What raft and apply would do happens here too, at
-once, on a store without a log; it is timed, and taken off the result. Compiled modules:
-``PYTHONSAFEPATH=1 PYTHONPATH=build/release:. python -m bench.micro.etcd_gateway`` after ``make wheel``.
+The load comes from the benchmark's Go clientv3 client, which runs in separate processes. The work of the raft and apply
+actors is done synchronously in this process, on a store without a log, and its time is subtracted from the result. To
+measure the compiled modules, run ``make wheel`` and then
+``PYTHONSAFEPATH=1 PYTHONPATH=build/release:. python -m bench.micro.etcd_gateway``.
 """
 
 from __future__ import annotations
@@ -46,7 +49,7 @@ NODE_ID = 1
 
 
 class Member1:
-    """The gateway, and raft and apply in one: what is proposed is committed and applied at once."""
+    """A gateway with stand-ins for the raft and apply actors that commit and apply proposals immediately."""
 
     def __init__(self, directory: Path) -> None:
         """Start with an empty store."""
@@ -60,11 +63,11 @@ class Member1:
         for told in (MemberTable(members), LeaderInfo(1, NODE_ID, Role.LEADER)):
             self.core.step_node(told, 0.0)
         self.turns = self.calls = 0
-        #: What raft and apply cost.
+        #: CPU time spent on work that belongs to the raft and apply actors.
         self.elsewhere_seconds = 0.0
 
     def handle(self, events: Sequence[HttpEvent], now: float) -> None:
-        """Do a turn: calls in, messages of the node out and back, answers to the transport."""
+        """Process a batch of calls, simulate the other actors' replies, and pass the responses to the transport."""
         self.turns += 1
         self.calls += len(events)
         self.core.step_calls(events, now)
@@ -88,7 +91,7 @@ class Member1:
 
 
 async def measure(member: Member1, names: Sequence[str], seconds: float) -> None:
-    """Serve one workload after the other, and print what each cost."""
+    """Serve each workload in sequence and print its CPU cost."""
     loop = asyncio.get_running_loop()
     server = GrpcServer(member.core.transport, member, loop=loop)
     listener = socket.socket()
@@ -113,13 +116,13 @@ async def measure(member: Member1, names: Sequence[str], seconds: float) -> None
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", default=WORKLOADS, metavar="WORKLOAD")
     parser.add_argument("--seconds", type=float, default=3.0)
     arguments = parser.parse_args()
     print(kind_of_modules())
-    # As the gateway does, but for the client, which is a child of this process.
+    # Use the same scheduling policy as the gateway, but do not let the client child process inherit it.
     os.sched_setscheduler(0, os.SCHED_BATCH | os.SCHED_RESET_ON_FORK, os.sched_param(0))
     with tempfile.TemporaryDirectory() as directory:
         uvloop.run(measure(Member1(Path(directory)), arguments.names, arguments.seconds))

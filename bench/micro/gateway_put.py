@@ -1,9 +1,11 @@
-"""CPU of the gateway for each put: ROUTER receive and send, core, encoding; without mailbox hops.
+"""Measures the native gateway's CPU time per put.
+
+This covers ROUTER socket I/O, the core and encoding, but not message passing between actors.
 
     python bench/micro/gateway_put.py [--clients 100] [--seconds 3]
 
-The clients run in a process of their own, each with one put on its way. What raft and apply would
-do (answering a batch) happens here too, is timed, and is taken off the result.
+The clients run in a separate process, and each has one put in flight. This process responds to each batch in place of
+the raft and apply actors, and the time that takes is subtracted from the result.
 """
 
 from __future__ import annotations
@@ -34,7 +36,7 @@ _decode_batch = decoder_of(ProposalBatch).decode
 
 
 def options() -> GatewayOptions:
-    """Return a gateway with default limits."""
+    """Return gateway options with the default limits."""
     return GatewayOptions(
         cluster_id=1,
         node_id=1,
@@ -52,7 +54,7 @@ def options() -> GatewayOptions:
 
 
 def run_clients(url: str, count: int, seconds: float) -> None:
-    """Put in closed loops until time is up."""
+    """Run closed-loop clients that send puts for the given duration."""
     context = zmq.Context()
     poller = zmq.Poller()
     body = encode(PutRequest(b"k" * 16, b"v" * 256))
@@ -73,7 +75,7 @@ def run_clients(url: str, count: int, seconds: float) -> None:
 
 
 def answer(gateway: NativeGateway, proposal: Propose, now: float) -> int:
-    """Answer a batch as raft and apply would; returns its requests."""
+    """Respond to a batch as the raft and apply actors would, and return the number of requests in it."""
     batch = _decode_batch(proposal.data)
     body = msgspec.Raw(encode(PutResponse(ResponseHeader(2, 1))))
     results = ApplyResults(proposal.batch_id, (body,) * len(batch.requests))
@@ -82,7 +84,7 @@ def answer(gateway: NativeGateway, proposal: Propose, now: float) -> int:
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--clients", type=int, default=100)
     parser.add_argument("--seconds", type=float, default=3.0)
@@ -90,7 +92,7 @@ def main() -> None:
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context(io_threads=1)
     socket = ZmqClientSocket(context, ["tcp://127.0.0.1:0"], frame_bytes_max=2 * 1024 * 1024)
     gateway = NativeGateway(options(), time.monotonic())
-    # As if there were a store: without one, requests take a slower path.
+    # Pretend that a store exists, because requests take a slower path without one.
     gateway.service.standing.note_store(0)
     gateway.step_node(LeaderInfo(1, 1, Role.LEADER), 0.0)
     clients = multiprocessing.get_context("spawn").Process(
@@ -111,7 +113,7 @@ def main() -> None:
             if isinstance(proposal, Propose):
                 before = time.thread_time()
                 decoded = answer(gateway, proposal, now)
-                stub_seconds += (time.thread_time() - before) / 2  # half of it is the core's
+                stub_seconds += (time.thread_time() - before) / 2  # half of this is core time
                 puts += decoded
         for routing_id, frame in ready.frames + gateway.ready(now).frames:
             result = socket.send(routing_id, frame)

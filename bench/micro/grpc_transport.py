@@ -1,10 +1,10 @@
-"""CPU of the gRPC transport for each call, with a stub that answers at once; grpc-go is the client.
+"""Measures the gRPC transport's CPU time per call, using a grpc-go client and a stub that responds instantly.
 
     python bench/micro/grpc_transport.py [--seconds 3] [--timeout 5s] [--streams]
 
-Prints microseconds of user and system time of the serving process for each call (or for each message
-of a bidi stream) at 1 client, 100 clients on 100 connections, and 1,000 clients on 100 connections.
-Needs `go`, which builds the client from ``tests/clients/grpc_transport``.
+The output is the server's user and system time in microseconds per call (or per message on a bidirectional stream) for
+1 client, 100 clients on 100 connections, and 1,000 clients on 100 connections. `go` must be installed to build the
+client from ``tests/clients/grpc_transport``.
 """
 
 from __future__ import annotations
@@ -31,15 +31,15 @@ METHODS = (
 
 
 class Stub:
-    """Answers every message with itself."""
+    """A stub service that echoes every message."""
 
     def __init__(self, transport: Transport) -> None:
-        """Answer on ``transport``."""
+        """Create a stub that responds through ``transport``."""
         self._transport = transport
         self.turns = 0
 
     def handle(self, events: Sequence[Event], now: float) -> None:
-        """Answer what came in a turn."""
+        """Echo the messages received in one event loop iteration."""
         self.turns += 1
         for event in events:
             if type(event) is Call:
@@ -49,7 +49,7 @@ class Stub:
 
 
 async def measure(client: Path, clients: int, connections: int, options: list[str]) -> None:
-    """Serve one run of the client, and print what it cost."""
+    """Serve one client run and print its CPU cost."""
     loop = asyncio.get_running_loop()
     transport = Transport(METHODS)
     stub = Stub(transport)
@@ -75,7 +75,7 @@ async def measure(client: Path, clients: int, connections: int, options: list[st
 
 
 async def main() -> None:
-    """Build the client, measure and print."""
+    """Build the client, run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=3.0)
     parser.add_argument("--timeout", default="0s", help="deadline of each call; 0s: none")

@@ -1,6 +1,6 @@
-"""`python -m bench.micro.lists`: what reading a page costs, by the number of keys that there are.
+"""`python -m bench.micro.lists`: how the cost of reading a page of keys grows with the size of the store.
 
-One process reads from LMDB what `RangeRequest` asks for and writes the answer as gRPC has it, without sockets.
+A single process executes a `RangeRequest` against LMDB and encodes the gRPC response. No sockets are involved.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def filled(directory: Path) -> tuple[LmdbBackend, Applier]:
 
 
 def put(applier: Applier, numbers: range) -> None:
-    """Write these keys."""
+    """Write one key for each of the given numbers."""
     for low in range(numbers.start, numbers.stop, _BATCH):
         index = applier.state.consistent_index + 1
         requests = tuple(
@@ -54,16 +54,16 @@ def put(applier: Applier, numbers: range) -> None:
 
 
 class Reader:
-    """Answers ranges as a gateway does."""
+    """Serves range requests the same way a gateway does."""
 
     def __init__(self, backend: LmdbBackend) -> None:
-        """Know nothing yet."""
+        """Start with empty caches."""
         self._backend = backend
         self._blocks, self._encoded = KeyBlocks(), EncodedKeys(encoded_kv)
         self._responses = Responses(1, 1)
 
     def read(self, request: RangeRequest) -> bytes:
-        """Return the answer as gRPC has it."""
+        """Execute a range request and return the encoded gRPC response."""
         cursor, keys_max = RangeCursor(request, encoded=self._encoded), 64
         encoded_kvs: list[bytes] = []
         while True:
@@ -82,7 +82,7 @@ class Reader:
 
 
 def cpu_us(call: Callable[[], object]) -> float:
-    """Return the CPU microseconds of one call, the least of five stretches."""
+    """Return the CPU time per call in microseconds, using the best of five runs."""
     found = []
     for _ in range(5):
         calls, started = 0, time.process_time()
@@ -94,7 +94,7 @@ def cpu_us(call: Callable[[], object]) -> float:
 
 
 def main() -> None:
-    """Print a line for each number of keys."""
+    """Print one line of results for each store size."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--keys", type=int, nargs="*", default=[1_000, 10_000, 100_000, 1_000_000])
     arguments = parser.parse_args()

@@ -1,7 +1,7 @@
-"""`python -m bench.micro.parts`: what the parts of a put cost alone, without processes, disks or sockets.
+"""`python -m bench.micro.parts`: the cost of each stage of a put, without processes, disks or sockets.
 
-The codec of messages, a batch of the log, a step of a follower's raft, the matching of watchers, and the authorizing
-of users.
+The stages are encoding and decoding messages, building a log batch, processing an entry on a Raft follower, matching
+watchers and authorizing users.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _RANGES = 100
 
 
 def cpu_us(call: Callable[[], object]) -> float:
-    """Return the CPU microseconds of one call: the least of five stretches, as the others were disturbed."""
+    """Return the CPU time per call in microseconds, using the best of five runs to filter out noise."""
     found = []
     for _ in range(5):
         calls, started = 0, time.process_time()
@@ -48,13 +48,13 @@ def cpu_us(call: Callable[[], object]) -> float:
 
 
 def proposal(puts: int) -> ProposalBatch:
-    """Return a batch of puts of 256-byte values."""
+    """Return a batch of puts with 256-byte values."""
     requests = tuple(PutRequest(b"bench/%010d" % each, b"v" * 256) for each in range(puts))
     return ProposalBatch(Origin(1, ActorRole.GATEWAY, 0, 1), 1, requests)
 
 
 def codec(puts: int) -> dict[str, float]:
-    """Encode and decode a batch, for each put."""
+    """Measure the per-put cost of encoding and decoding a batch."""
     batch = proposal(puts)
     raw, decode = encode(batch), decoder_of(ProposalBatch).decode
     return {
@@ -64,7 +64,7 @@ def codec(puts: int) -> dict[str, float]:
 
 
 def log(puts: int) -> dict[str, float]:
-    """Make the bytes of a log batch with one entry."""
+    """Measure the per-put cost of serializing a log batch that contains one entry."""
     entry = LogEntry(EntryType.NORMAL, 1, 1, encode(proposal(puts)))
     cursor = Cursor(4096, 1, 0)
 
@@ -76,7 +76,7 @@ def log(puts: int) -> dict[str, float]:
 
 
 def follower(puts: int) -> dict[str, float]:
-    """Step a follower's raft through one entry after the other."""
+    """Measure the per-put cost of processing entries one at a time on a Raft follower."""
     conf = ConfState((1, 2, 3), ())
     snapshot = SnapshotMetadata(0, 0, conf)
     start = RaftStart(hard_state=HardState(1, 0, 0), snapshot=snapshot, conf_state=conf)
@@ -99,7 +99,10 @@ def follower(puts: int) -> dict[str, float]:
 
 
 def watchers() -> dict[str, float]:
-    """Find the watchers of a key among many: of keys, of prefixes, and all of one prefix."""
+    """Measure the cost of matching a key against many watchers.
+
+    The three cases are watchers on distinct keys, on distinct prefixes and on a single shared prefix.
+    """
     stream = Stream(Session(Gateway(0), 1), 1, (1, 1))
     keys, prefixes, same = WatcherGroup(), WatcherGroup(), WatcherGroup()
     for number in range(_WATCHERS):
@@ -117,7 +120,10 @@ def watchers() -> dict[str, float]:
 
 
 def authorizing() -> dict[str, float]:
-    """Judge a user with many ranges who reads one key, and ask whether anybody is authorized at all."""
+    """Measure the cost of checking whether authentication is enabled and of authorizing a single-key read.
+
+    The user has permissions on many ranges.
+    """
     tables = WritableAuthTables(MemoryBackend().write())
     ranges = [
         Permission(PermissionType.READWRITE, b"/%03d/" % each, b"/%03d0" % each)
@@ -136,12 +142,12 @@ def authorizing() -> dict[str, float]:
 
 
 def no_keys(_lease: int) -> tuple[bytes, ...]:
-    """Return the keys of a lease that has none."""
+    """Return an empty tuple of keys for any lease."""
     return ()
 
 
 def main() -> None:
-    """Print microseconds of CPU: by put and size of the batch, then by key."""
+    """Print the CPU time in microseconds per put for each batch size, followed by the per-key costs."""
     rows: dict[str, list[float]] = {}
     for puts in _BATCHES:
         for name, us in (codec(puts) | log(puts) | follower(puts)).items():

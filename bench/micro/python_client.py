@@ -1,8 +1,9 @@
-"""Measures the start of a test cluster, and gets of the Python client from one thread and from eight.
+"""Measures test cluster startup time, and the Python client's get performance with one and eight threads.
 
 python -m bench.micro.python_client [PYTHON]
 
-PYTHON is the interpreter of another installation of zetcd, whose single thread is measured in turns with this one's.
+PYTHON is the interpreter of another zetcd installation to compare with. Single-threaded runs alternate between the two
+installations.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from statistics import median
 from zetcd.testing import Cluster
 
 ROUNDS = 7
-#: Prints the elapsed time and the CPU time of one get, in microseconds. It must run with every release.
+#: A script that prints the elapsed time and CPU time per get, in microseconds. It must work with every zetcd release.
 GETS = """
 import sys, time
 from concurrent.futures import ThreadPoolExecutor

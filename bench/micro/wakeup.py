@@ -1,7 +1,7 @@
-"""`python -m bench.micro.wakeup`: what ZeroMQ calls cost a process that is busy, and one just woken up.
+"""`python -m bench.micro.wakeup`: the cost of ZeroMQ calls in a busy process and right after a wake-up.
 
-An actor of an idle cluster runs a few dozen microseconds and sleeps again; its caches are cold each
-time, and the same call costs several times what a tight loop shows.
+In an idle cluster, an actor runs for a few dozen microseconds and then goes back to sleep. Its CPU caches are cold
+every time it wakes up, so a call costs several times as much as it does in a tight loop.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def _events(socket: zmq.Socket[bytes], option: int) -> int:
 
 
 def _cpu_us(call: Callable[[], object], *, is_cold: bool) -> float:
-    """Return the CPU microseconds of one call, the sleep before it not counted."""
+    """Return the CPU time per call in microseconds, excluding the sleep before each call."""
     spent = 0.0
     for _ in range(_CALLS):
         if is_cold:
@@ -44,7 +44,7 @@ def _cpu_us(call: Callable[[], object], *, is_cold: bool) -> float:
 
 
 def main() -> None:
-    """Print a table."""
+    """Run the benchmark and print a table of results."""
     with tempfile.TemporaryDirectory(dir="/tmp") as directory, zmq.Context() as context:
         inbox, outbox = context.socket(zmq.PULL), context.socket(zmq.PUSH)
         inbox.bind(f"ipc://{directory}/inbox")

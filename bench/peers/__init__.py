@@ -1,1 +1,1 @@
-"""Other stores that zetcd is compared with, and the programs that talk to all of them."""
+"""The other stores that zetcd is compared with, and the client programs that work with all of them."""

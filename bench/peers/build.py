@@ -1,10 +1,10 @@
-"""Go programs of this repository, each built once into ``.go-programs`` at its root.
+"""Builds this repository's Go programs and caches them in ``.go-programs`` in the repository root.
 
     python -m bench.peers.build              the list, with what is built already
     python -m bench.peers.build etcd         builds one and prints its path
 
-A program is built again when its module or the Go compiler changes. Versions are pinned by each module's
-go.mod and go.sum. Test processes side by side wait for each other; ``PROGRAMS`` names what there is.
+A program is rebuilt when its module or the Go compiler changes. Dependency versions are pinned by each module's go.mod
+and go.sum. Concurrent test processes wait for each other's builds. ``PROGRAMS`` lists the available programs.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ from pathlib import Path
 from typing import Final
 
 ROOT: Final = Path(__file__).parents[2]
-#: Ignored by git; removed by `make clean`.
+#: The cache of built programs. It is ignored by git and removed by `make clean`.
 PROGRAMS_DIR: Final = ROOT / ".go-programs"
 BUILD_SECONDS_MAX: Final = 1800
-#: What Go says when it has not fetched a module before and cannot do so now.
+#: Fragments of the errors that Go prints when a module is not cached and cannot be downloaded.
 _UNREACHABLE: Final = (
     "dial tcp",
     "i/o timeout",
@@ -41,35 +41,36 @@ _UNREACHABLE: Final = (
 
 
 class BuildUnavailable(Exception):
-    """A program cannot be built here: Go is absent or too old, or its modules cannot be fetched."""
+    """Raised when Go is missing or too old, or when a program's modules cannot be downloaded."""
 
 
 class BuildFailed(Exception):
-    """A program does not compile."""
+    """Raised when a program fails to compile."""
 
 
 @dataclass(frozen=True)
 class Program:
-    """A command of a pinned Go module."""
+    """An executable that is built from a Go module with pinned dependencies."""
 
-    #: Directory of the module, from the root of the repository.
+    #: The module's directory, relative to the repository root.
     module: str
-    #: The package to build, as Go names it.
+    #: The Go import path of the package to build.
     package: str = "."
-    #: Further arguments of ``go build``.
+    #: Additional arguments for ``go build``.
     flags: tuple[str, ...] = ()
 
 
 PROGRAMS: Final[dict[str, Program]] = {
     "etcd": Program("bench/peers/etcd"),
-    # Sources of a standby. No name begins with another one and a hyphen.
+    # Older etcd releases that serve as source clusters for a standby. A program's name must not start with another
+    # program's name followed by a hyphen.
     "etcd3.5": Program("bench/peers/etcd-3.5"),
     "etcd3.6": Program("bench/peers/etcd-3.6"),
     "etcdutl": Program("bench/peers/etcd", "go.etcd.io/etcd/etcdutl/v3"),
     "loadgen": Program("bench/peers/loadgen"),
     "etcdctl": Program("bench/peers/etcd", "go.etcd.io/etcd/etcdctl/v3"),
     "goclient": Program("tests/clients/go"),
-    # Most of the build is Kubernetes' types, which are hardly used: they are not optimized.
+    # Disable optimization for the Kubernetes types, which make up most of the build but are barely used.
     "apiserver": Program(
         "tests/clients/apiserver",
         flags=("-gcflags=k8s.io/...=-N -l -dwarf=false", "-ldflags=-s -w"),
@@ -79,10 +80,10 @@ PROGRAMS: Final[dict[str, Program]] = {
 
 
 def go_version() -> str:
-    """Return what Go says of itself.
+    """Return the Go toolchain's version, operating system and architecture.
 
     Raises:
-        BuildUnavailable: there is no Go.
+        BuildUnavailable: Go is not installed.
     """
     if shutil.which("go") is None:
         raise BuildUnavailable("go is not installed: https://go.dev/dl")
@@ -91,11 +92,11 @@ def go_version() -> str:
 
 @cache
 def build_program(name: str) -> Path:
-    """Return the program of this name, building it if it is not there yet.
+    """Return the path of the named program, building it first if necessary.
 
     Raises:
-        BuildUnavailable: this machine cannot build it.
-        BuildFailed: it does not compile.
+        BuildUnavailable: the program cannot be built on this machine.
+        BuildFailed: the program failed to compile.
     """
     program = PROGRAMS[name]
     module = ROOT / program.module
@@ -104,7 +105,7 @@ def build_program(name: str) -> Path:
         return built
     with locked(name):
         if not built.exists():
-            # Appears under its name only when it is whole.
+            # Build under a temporary name, so that the final path never refers to an incomplete file.
             unfinished = built.with_name(f"{built.name}.{os.getpid()}")
             arguments = ["-trimpath", *program.flags, "-o", str(unfinished), program.package]
             _run_go(["build", *arguments], module)
@@ -116,7 +117,7 @@ def build_program(name: str) -> Path:
 
 
 def _digest(module: Path) -> str:
-    """Return a digest of everything a program is made from."""
+    """Return a digest of the module's source files and the Go version."""
     found = hashlib.sha256(go_version().encode())
     for path in sorted(module.rglob("*")):
         if path.suffix in (".go", ".mod", ".sum"):
@@ -127,7 +128,7 @@ def _digest(module: Path) -> str:
 
 @contextmanager
 def locked(name: str) -> Iterator[None]:
-    """Let nobody else make what goes by this name meanwhile; `PROGRAMS_DIR` comes to be there."""
+    """Hold an exclusive build lock for the given name, creating `PROGRAMS_DIR` if necessary."""
     PROGRAMS_DIR.mkdir(exist_ok=True)
     with (PROGRAMS_DIR / f".{name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -155,7 +156,7 @@ def _run_go(arguments: list[str], directory: Path) -> str:
 
 
 def main() -> int:
-    """Build what the command line names, or list everything."""
+    """Build the programs given on the command line, or list all programs if none are given."""
     parser = argparse.ArgumentParser(prog="python -m bench.peers.build", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="NAME", help=", ".join(PROGRAMS))
     names = parser.parse_args().names

@@ -1,4 +1,4 @@
-"""What a session measured, for people: tables, CSV, plots and one HTML page, all made from its JSON."""
+"""Generates tables, CSV files, plots and an HTML page from a session's JSON results."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the points of the curve say: latency by rate, and the highest rates."""
+"""Analyzes the latency curve to find the latency at each rate and the highest sustainable rates."""
 
 from __future__ import annotations
 
@@ -17,19 +17,20 @@ KINDS = {"put": "puts", "get": "gets", "kubernetes": "Kubernetes' mix"}
 SYSTEMS = ("etcd", "zetcd")
 
 Points = Sequence[CurvePoint]
-#: Makes one number of the points that one system has in one round; None: they do not give it.
+#: A function that reduces one system's data points from one round to a single number, or returns None if the points do
+#: not contain the required data.
 Reading = Callable[[Points], float | None]
 
 
 class Comparison(NamedTuple):
-    """One figure of both systems, as the medians of the rounds."""
+    """The median value of one metric across rounds, for each of the two systems."""
 
     etcd: float | None
     zetcd: float | None
 
 
 def curves_of(points: Points) -> dict[tuple[str, str], list[CurvePoint]]:
-    """Return the points by set-up and kind."""
+    """Group the data points by setup and request type."""
     found = {
         (setup, kind): [each for each in points if (each.setup, each.kind) == (setup, kind)]
         for setup, kind in product(SETUPS, KINDS)
@@ -38,7 +39,7 @@ def curves_of(points: Points) -> dict[tuple[str, str], list[CurvePoint]]:
 
 
 def compare(points: Points, reading: Reading) -> Comparison:
-    """Read each round of each system."""
+    """Apply `reading` to each round, and return the median result for each system."""
     values: dict[str, dict[int, float]] = {system: {} for system in SYSTEMS}
     for key in sorted({(each.system, each.round) for each in points}):
         value = reading([each for each in points if (each.system, each.round) == key])
@@ -48,7 +49,7 @@ def compare(points: Points, reading: Reading) -> Comparison:
 
 
 def figure_at(rate: int, field: str, points: Points) -> float | None:
-    """Return a field of the point with this rate. If calls have failed, its latency is infinite."""
+    """Return a field of the data point at the given rate, or infinity if any of its requests failed."""
     found = (
         math.inf if each.failed else getattr(each, field) for each in points if each.rate == rate
     )
@@ -56,9 +57,9 @@ def figure_at(rate: int, field: str, points: Points) -> float | None:
 
 
 def highest_rate(points: Points) -> float:
-    """Return the rate at which the 99th percentile reaches the limit; 0 if no point is below it.
+    """Return the rate at which p99 latency reaches the limit, or 0 if no data point is below the limit.
 
-    It lies between the highest point below the limit and the next one, on logarithmic scales.
+    The rate is interpolated on a log-log scale between the last data point below the limit and the next one.
     """
     below = [each for each in points if each.p99_ms < LIMIT_MS and not each.failed]
     if not below:
@@ -72,7 +73,7 @@ def highest_rate(points: Points) -> float:
 
 
 def curve_tables(points: Points) -> list[Table]:
-    """Return all tables for which there are figures."""
+    """Return all of the curve tables that contain data."""
     made = [
         Table(
             "curve",

@@ -1,4 +1,4 @@
-"""The tables that docs/performance.md shows: etcd beside zetcd, with one number in each cell."""
+"""Builds the tables in docs/performance.md, which compare etcd and zetcd using one number per cell."""
 
 from __future__ import annotations
 
@@ -23,19 +23,19 @@ _PROTOCOLS = ("etcd", "zetcd", "zetcd-native")
 
 
 def markdown(columns: Row, rows: Iterable[Row], labels: int = 1) -> str:
-    """Return a table whose first ``labels`` columns hold text, or an empty string if it has no rows."""
+    """Return a Markdown table with ``labels`` leading text columns, or an empty string if there are no rows."""
     body = list(rows)
     rules = ["---"] * labels + ["--:"] * (len(columns) - labels)
     return "\n".join(f"| {' | '.join(row)} |" for row in (columns, rules, *body)) if body else ""
 
 
 def for_both(*headings: str) -> list[str]:
-    """Return each heading twice: for etcd, and for zetcd."""
+    """Expand each heading into one for etcd and one for zetcd."""
     return [f"{heading}, {system}" for heading in headings for system in SYSTEMS]
 
 
 def blocks_of(session: Session) -> dict[str, str]:
-    """Return the Markdown that a session contributes to the documents, by the name of its mark."""
+    """Return the Markdown blocks that a session contributes to the documentation, keyed by marker name."""
     if session.sweep:
         return _sweep_blocks(session)
     if session.curve:

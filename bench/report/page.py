@@ -1,4 +1,4 @@
-"""The HTML page of a session: one file, readable without a network."""
+"""Renders a session as a single, self-contained HTML page that can be viewed offline."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ svg { max-width: 100%; height: auto; }
 
 
 def page_of(session: Session, tables: Sequence[Table], plots: Mapping[str, str]) -> str:
-    """Return the page; ``plots`` has SVG texts by title."""
+    """Return the HTML page for a session. ``plots`` maps each plot's title to its SVG source."""
     parts = [
         "<!doctype html>",
         '<html lang="en"><head><meta charset="utf-8"><title>zetcd beside etcd</title>',
@@ -41,7 +41,7 @@ def page_of(session: Session, tables: Sequence[Table], plots: Mapping[str, str])
 
 
 def _inline(svg: str) -> str:
-    """Return an SVG without what only a file of its own needs."""
+    """Strip the XML prolog from an SVG file so that it can be embedded in HTML."""
     return svg[svg.index("<svg") :]
 
 

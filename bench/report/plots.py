@@ -1,6 +1,7 @@
-"""The plots of a session, as PNG and SVG files.
+"""Plots a session's results as PNG and SVG files.
 
-matplotlib is in the dependency group ``bench`` only; without it there are no plots, and the report says so.
+matplotlib is only installed with the ``bench`` dependency group. If it is missing, the plots are skipped and the report
+includes a note about it.
 """
 
 from __future__ import annotations
@@ -27,11 +28,11 @@ _DPI = 120
 
 
 class PlotsUnavailable(Exception):
-    """matplotlib is not installed."""
+    """Raised when matplotlib is not installed."""
 
 
 def write_plots(session: Session, directory: Path) -> dict[str, Path]:
-    """Write each plot as PNG and SVG; return the SVG files by title.
+    """Write each plot in PNG and SVG format, and return the SVG paths keyed by title.
 
     Raises:
         PlotsUnavailable: matplotlib is not installed.
@@ -41,7 +42,7 @@ def write_plots(session: Session, directory: Path) -> dict[str, Path]:
     except ImportError:
         why = "no plots: matplotlib is not installed (make .venv/.bench-stamp installs it)"
         raise PlotsUnavailable(why) from None
-    # Text stays text, and the same figures give the same file.
+    # Keep SVG text as text rather than paths, and make the output reproducible.
     mpl.rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "zetcd", "font.size": 9})
     drawn: dict[str, tuple[str, Figure]] = {}
     lines = [line for line in lines_of(session) if line.rate is not None]
@@ -70,13 +71,13 @@ def _write(figure: Figure, path: Path) -> Path:
     svg = path.with_suffix(".svg")
     figure.savefig(path.with_suffix(".png"), dpi=_DPI)
     figure.savefig(svg, metadata={"Date": None})
-    # matplotlib ends many lines with a blank.
+    # Strip the trailing whitespace that matplotlib leaves on many lines.
     svg.write_text("\n".join(line.rstrip() for line in svg.read_text().splitlines()) + "\n")
     return svg
 
 
 def _bars(lines: Sequence[Line], label: str, value: Callable[[Line], float]) -> Figure:
-    """Draw a bar for each system beside each other, for each workload."""
+    """Draw a grouped bar chart with one group per workload and one bar per system."""
     from matplotlib.figure import Figure  # noqa: PLC0415
 
     figure = Figure(figsize=(10, 4.5), layout="constrained")
@@ -99,12 +100,12 @@ def _bars(lines: Sequence[Line], label: str, value: Callable[[Line], float]) -> 
 
 
 def _latency_curves(points: Sequence[CurvePoint]) -> Figure:
-    """Draw a plot for each set-up and kind of call, three in a row."""
+    """Draw one plot for each setup and request type, with three plots per row."""
     from matplotlib.figure import Figure  # noqa: PLC0415
 
     curves = curves_of(points)
     kinds = list(KINDS)
-    # A row for each healthy set-up; then a row for each kind on slow disks.
+    # Use one row for each setup with healthy disks, followed by one row for each request type on slow disks.
     keys = sorted(curves, key=lambda key: kinds.index(key[1]) if SETUPS[key[0]].delay_ms else -1)
     rows = -(-len(keys) // 3)
     figure = Figure(figsize=(10, 2.2 * rows + 0.7), layout="constrained")
@@ -134,7 +135,7 @@ def _latency_curve(axes: Axes, points: Sequence[CurvePoint]) -> None:
 
 
 def _sweep(session: Session) -> Figure:
-    """Draw throughput, latency and failures against the delay, a column for each set of slow disks."""
+    """Plot throughput, latency and failures against disk delay, with one column per set of slow disks."""
     from matplotlib.figure import Figure  # noqa: PLC0415
 
     systems = {point.system for point in session.sweep if point.case.fault == "ms"}
@@ -184,7 +185,7 @@ def _colour(system: str) -> str:
 
 
 def _stall(points: Sequence[SweepPoint]) -> Figure:
-    """Draw the calls of each second before, during and after one outage."""
+    """Plot the success rate and latency for each second before, during and after an outage."""
     from matplotlib.figure import Figure  # noqa: PLC0415
 
     case = points[0].case

@@ -1,7 +1,7 @@
-"""Publishes a run: keeps its small files in git, and writes its results into the documents.
+"""Publishes a run by copying its small files into the repository and updating the documentation.
 
-Each part of a run leaves a summary with named blocks of Markdown. README.md and docs/performance.md show
-a block between the marks ``<!-- bench: NAME -->`` and ``<!-- bench: end -->``.
+Each part of a run writes a summary that contains named Markdown blocks. In README.md and docs/performance.md, each
+block is inserted between the markers ``<!-- bench: NAME -->`` and ``<!-- bench: end -->``.
 """
 
 from __future__ import annotations
@@ -20,24 +20,24 @@ from bench.guard import ROOT
 from bench.machine import machine_facts, name_of_machine, versions
 from bench.results import Session
 
-#: Ignored by git; `publish` copies what stays to bench/results.
+#: The output directory, which is ignored by git. `publish` copies the files worth keeping to bench/results.
 RESULTS_DIR = ROOT / "bench-results"
 SUMMARY = "summary.json"
 NOT_MEASURED = "The published run did not measure this."
 _PUBLISHED = "bench/results"
 _DOCUMENTS = ("README.md", "docs/performance.md")
-#: The plots that the documents show, by the part that draws them.
+#: The plots used in the documentation, keyed by the part of the benchmark that produces them.
 _PLOTS = {"curve": ("curve.svg",), "sweep": ("slow-disk.svg", "stall.svg")}
 _BLOCK = re.compile(r"(<!-- bench: ([\w-]+) -->).*?(<!-- bench: end -->)", re.DOTALL)
 
 
 class Summary(msgspec.Struct, frozen=True):
-    """What the documents show of one part of a run."""
+    """The results from one part of a run that appear in the documentation."""
 
-    #: The date, the machine and the versions, as a sentence.
+    #: A sentence that gives the date, the machine and the software versions.
     conditions: str
     command: str
-    #: Lines of Markdown, by the name of their mark.
+    #: The lines of each Markdown block, keyed by marker name.
     blocks: dict[str, list[str]]
 
 
@@ -47,7 +47,7 @@ def directory_of(part: str) -> Path:
 
 
 def write_summary(session: Session, blocks: Mapping[str, str], directory: Path) -> None:
-    """Write the summary of one part of a run."""
+    """Write the summary file for one part of a run."""
     lines = {name: text.splitlines() for name, text in blocks.items() if text}
     text = msgspec.json.encode(Summary(_conditions(session), session.command, lines))
     directory.mkdir(parents=True, exist_ok=True)
@@ -55,7 +55,7 @@ def write_summary(session: Session, blocks: Mapping[str, str], directory: Path) 
 
 
 def save_table(name: str, program: str, table: str) -> None:
-    """Add the table of a stand-alone benchmark to today's run, so that it can be published."""
+    """Add a standalone benchmark's table to today's run so that it can be published."""
     command = shlex.join([*program.split(), *sys.argv[1:]]).replace(f"{ROOT}/", "")
     session = Session(datetime.now(UTC).isoformat(), command, machine_facts(ROOT), versions())
     write_summary(session, {name: table}, directory_of(name))
@@ -80,12 +80,13 @@ def _summaries(directory: Path) -> dict[str, Summary]:
 
 
 def publish(directory: Path, root: Path) -> list[Path]:
-    """Publish the run in ``directory`` in the repository ``root``; return what was written.
+    """Publish the run in ``directory`` to the repository at ``root``, and return the paths written.
 
-    A published part that ``directory`` lacks stays, with its own date and machine.
+    Previously published parts that are missing from ``directory`` are kept, along with their original date and machine
+    details.
 
     Raises:
-        ValueError: there are no results, or a document has no place for them.
+        ValueError: there are no results, or a document has no markers for them.
     """
     names = [name for name, summary in _summaries(directory).items() if summary.blocks]
     if not names:
@@ -114,14 +115,14 @@ def _keep(run: Path, target: Path) -> Path:
 
 
 def _keep_plot(plot: Path, target: Path) -> list[Path]:
-    """Replace the plot. The old one is removed in any case, because it does not match the new tables."""
+    """Replace a published plot. The old plot is always removed, because it would not match the new tables."""
     target.unlink(missing_ok=True)
     target.parent.mkdir(exist_ok=True)
     return [Path(shutil.copy(plot, target))] if plot.exists() else []
 
 
 def documents(root: Path) -> dict[Path, str]:
-    """Return the text that each document has with the published results."""
+    """Return the text of each document with the published results inserted."""
     parts = _summaries(root / _PUBLISHED).values()
     blocks = {name: "\n".join(lines) for part in parts for name, lines in part.blocks.items()}
     blocks["commands"] = _commands(parts)
@@ -129,7 +130,7 @@ def documents(root: Path) -> dict[Path, str]:
 
 
 def _commands(parts: Iterable[Summary]) -> str:
-    """List the commands, and state the conditions once for all parts that share them."""
+    """List the benchmark commands, grouped by the conditions under which they ran."""
     lists: dict[str, list[str]] = {}
     for part in parts:
         lists.setdefault(part.conditions, []).append(f"* `{part.command}`")
@@ -137,10 +138,10 @@ def _commands(parts: Iterable[Summary]) -> str:
 
 
 def replaced(text: str, blocks: Mapping[str, str], name: str) -> str:
-    """Return a document with these blocks between its marks.
+    """Return the document's text with each block inserted between its markers.
 
     Raises:
-        ValueError: the document has no marks.
+        ValueError: the document has no markers.
     """
     text, count = _BLOCK.subn(
         lambda mark: "\n\n".join([mark[1], blocks.get(mark[2], NOT_MEASURED), mark[3]]), text

@@ -1,4 +1,4 @@
-"""The tables of the sweep, and its result in words."""
+"""Builds the tables and the text summary for the slow-disk sweep."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _Columns = Mapping[str, Callable[[SweepPoint], object]]
 
 
 def latency_cell(name: str) -> Callable[[SweepPoint], str]:
-    """Return a function that formats this percentile of a point."""
+    """Return a function that formats the named latency percentile of a data point."""
 
     def cell(point: SweepPoint) -> str:
         found = point.calls.latency_ms.get(name)
@@ -66,7 +66,7 @@ _TABLES = {
 
 
 def sweep_tables(points: Sequence[SweepPoint]) -> list[Table]:
-    """Return tables with a row for each point, in which the systems of a case stand together."""
+    """Return the sweep tables, with one row per data point and the rows grouped by case."""
     cases = [str(point.case) for point in points]
     ordered = sorted(points, key=lambda point: cases.index(str(point.case)))
     return [
@@ -81,7 +81,7 @@ def _row(point: SweepPoint, columns: _Columns) -> tuple[str, ...]:
 
 
 def case_in_words(case: Case) -> str:
-    """Return the name that a case has in the manual."""
+    """Return the name used for a case in the manual."""
     if not case.who:
         return "healthy"
     if case.is_outage:
@@ -90,7 +90,7 @@ def case_in_words(case: Case) -> str:
 
 
 def setup_in_words(session: Session) -> str:
-    """Return what the disks and the load were."""
+    """Describe the disks and the load used in the sweep."""
     setup = session.sweep_setup
     disks = "Only the members' syncs are delayed"
     if setup.file_system:
@@ -102,7 +102,7 @@ def setup_in_words(session: Session) -> str:
 
 
 def result_in_words(session: Session) -> str:
-    """Return how both systems fared with the leader's slowest disk, and with its longest stall."""
+    """Describe how both systems handled the longest delay and the longest stall on the leader's disk."""
     found = {(point.system, point.case): point for point in session.sweep}
     both = [case for system, case in found if system == "zetcd" and ("etcd", case) in found]
     worst = {case.fault: case for case in sorted(both) if case.who == "leader"}
@@ -119,7 +119,8 @@ def result_in_words(session: Session) -> str:
 
 def _fate(point: SweepPoint) -> str:
     if failed := sum(point.calls.failed):
-        # An outage also fails calls that are sent after it, and the total does not include those.
+        # Omit the total for an outage. Requests sent after the outage can fail too, and they are not included in the
+        # total.
         total = "" if point.case.is_outage else f" of {point.calls.count:,}"
         return f"fails {failed:,}{total} calls"
     return f"fails no call (99th percentile: {number(point.calls.latency_ms['p99'])} ms)"

@@ -1,4 +1,4 @@
-"""The tables of a session as rows of text: the terminal, CSV and HTML show the same ones."""
+"""Formats a session's results as text tables that are shared by the terminal, CSV and HTML output."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from bench.results import Noise, Session
 from bench.summary import PERCENTILES, Line, Spread, instrument_costs, lines_of
 
 _MIB = 1024 * 1024
-#: What a cell shows when there is no result.
+#: The placeholder for a cell that has no result.
 NOTHING = "-"
 NAMES = {"zetcd": "zetcd (gRPC)", "zetcd-native": "zetcd (ZeroMQ)", "etcd": "etcd (gRPC)"}
 
 
 @dataclass(frozen=True)
 class Table:
-    """A table; every row has as many cells as there are columns."""
+    """A table of text in which every row has one cell per column."""
 
     name: str
     title: str
@@ -25,7 +25,7 @@ class Table:
 
 
 def number(value: float | None) -> str:
-    """Return a figure with three digits that mean something."""
+    """Format a number with about three significant digits."""
     if value is None:
         return NOTHING
     if value >= 100:
@@ -34,7 +34,7 @@ def number(value: float | None) -> str:
 
 
 def spread(value: Spread | None) -> str:
-    """Return a median with its range, if there was more than one round."""
+    """Format a median, followed by its range if there was more than one round."""
     if value is None:
         return NOTHING
     if value.rounds == 1:
@@ -43,7 +43,7 @@ def spread(value: Spread | None) -> str:
 
 
 def ratio(value: Spread | None) -> str:
-    """Return a ratio the same way, with an x behind the median."""
+    """Format a ratio in the same way as `spread`, but with an "x" after the median."""
     if value is None:
         return NOTHING
     first, space, rest = spread(value).partition(" ")
@@ -51,7 +51,7 @@ def ratio(value: Spread | None) -> str:
 
 
 def tables_of(session: Session) -> list[Table]:
-    """Return all tables for which there are figures."""
+    """Return all of the session's tables that contain data."""
     lines = lines_of(session)
     made = [
         _main(lines, session),
@@ -165,7 +165,7 @@ def _wakeups(session: Session) -> Table:
 
 
 def _batches(session: Session) -> Table:
-    """Show how many requests share one entry of the log, one read round, one transaction."""
+    """Build a table of the number of requests per log entry, per read round and per transaction."""
     runs = [each for each in session.measurements if not each.void and each.usage.batches]
     names = list(dict.fromkeys(name for each in runs for name in each.usage.batches))
     pairs = list(dict.fromkeys((each.workload, each.system) for each in runs))
@@ -179,7 +179,7 @@ def _batches(session: Session) -> Table:
 
 
 def _noise(session: Session) -> Table:
-    """Show how busy the machine was with other things, for each run."""
+    """Build a table of the interference from other activity on the machine during each run."""
     rows = []
     for each in session.measurements:
         noise, available = each.usage.noise, each.usage.wall_seconds * each.usage.cores
@@ -207,7 +207,7 @@ def _noise(session: Session) -> Table:
 
 
 def _instrument(session: Session) -> Table:
-    """Return what slowing the disks costs when it adds no delay."""
+    """Build a table of the overhead of the disk delay mechanism when the delay is zero."""
     rows = tuple(
         (workload, NAMES.get(system, system), ratio(cost))
         for (workload, system), cost in instrument_costs(session).items()

@@ -1,4 +1,4 @@
-"""Writes the files of a report (JSON, CSV, plots, the page), and prints its main tables."""
+"""Writes the report files (JSON, CSV, plots and HTML) and prints the main tables."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ from bench.report.tables import Table, tables_of
 from bench.results import Session, to_json
 
 _WIDTH_MAX = 100
-#: The tables that are printed, with their columns; empty = all. The files have the rest.
+#: The tables to print and the columns to show for each, where an empty tuple means all columns. Everything else appears
+#: only in the report files.
 _SHOWN = {
     "workloads": ("workload", "system", "per s", "to etcd", "p50 ms", "p99 ms", "failed"),
     "instrument": (),
@@ -31,12 +32,12 @@ _SHOWN = {
     "rates": (),
     "idle": (),
 }
-#: Columns that hold names; all others are aligned to the right.
+#: The text columns, which are left-aligned. All other columns are right-aligned.
 _NAMES = ("workload", "system", "case", "scenario", "figure", "to etcd", "set-up", "calls")
 
 
 def write_report(session: Session, directory: Path) -> None:
-    """Write every file of the report, and print the tables."""
+    """Write all report files and print the tables."""
     directory.mkdir(parents=True, exist_ok=True)
     (directory / "results.json").write_bytes(to_json(session))
     write_summary(session, blocks_of(session), directory)
@@ -63,7 +64,7 @@ def _write_csv(table: Table, path: Path) -> None:
 
 
 def print_tables(session: Session, tables: list[Table]) -> None:
-    """Print the machine, the notes and, last, the main tables within 100 columns."""
+    """Print the machine details, the notes and the main tables, at most 100 characters wide."""
     width = min(_WIDTH_MAX, shutil.get_terminal_size((_WIDTH_MAX, 0)).columns)
     console = Console(width=width, highlight=False, markup=False, emoji=False)
     facts = [*session.machine.items(), *session.versions.items()]
@@ -86,7 +87,7 @@ def _narrow(columns: tuple[str, ...], rows: list[dict[str, str]]) -> ConsoleTabl
         justify = "left" if column in _NAMES else "right"
         shown.add_column(column, justify=justify, overflow="fold", no_wrap=column == "case")
     for row in rows:
-        # The ratio has the spread of the rounds too.
+        # Omit the rate's range, since the ratio column already shows the variation across rounds.
         row["per s"] = row.get("per s", "").partition(" [")[0]
         first, *others = (row[column] for column in columns)
         shown.add_row(f"{first} *" if row.get("remarks") else first, *others)

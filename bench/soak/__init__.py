@@ -1,9 +1,9 @@
-"""The soak test: a cluster under light, varied load for hours, to find what grows.
+"""A soak test that runs a cluster under light, varied load for hours to detect growing resource usage.
 
 Files
     run      starts the members, an archiver, an apiserver and the clients, and keeps them running
-    load     what the clients do
-    faults   what happens to the members every few minutes
-    samples  the records of a run, which are written as it goes
-    report   the table of growth and the plots, which can be made at any time
+    load     the client workloads
+    faults   the faults that are injected every few minutes
+    samples  the records that are written continuously during a run
+    report   the growth table and plots, which can be generated at any time
 """

@@ -1,4 +1,4 @@
-"""The faults of a soak test. Each strikes one member, and lasts while its context is open."""
+"""The soak test's faults. Each is a context manager that affects one member during its `with` block."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from bench.systems.member import Member
 
 @contextmanager
 def kill_member(_cluster: Cluster, member: Member) -> Iterator[None]:
-    """Kill all its processes, and start it again afterwards."""
+    """Kill all of a member's processes, and restart the member when the context exits."""
     member.stop(seconds_max=0)
     yield
     member.start()
@@ -25,7 +25,7 @@ def kill_member(_cluster: Cluster, member: Member) -> Iterator[None]:
 
 @contextmanager
 def restart_member(_cluster: Cluster, member: Member) -> Iterator[None]:
-    """Stop it cleanly, and start it again afterwards."""
+    """Stop a member gracefully, and restart it when the context exits."""
     member.stop()
     yield
     member.start()
@@ -33,7 +33,7 @@ def restart_member(_cluster: Cluster, member: Member) -> Iterator[None]:
 
 @contextmanager
 def pause_member(_cluster: Cluster, member: Member) -> Iterator[None]:
-    """Freeze all its processes, as the migration of a virtual machine does."""
+    """Suspend all of a member's processes, as happens during a virtual machine migration."""
     processes = [process for _, process in processes_of(member.pid)]
 
     def send(number: int) -> None:
@@ -50,7 +50,7 @@ def pause_member(_cluster: Cluster, member: Member) -> Iterator[None]:
 
 @contextmanager
 def kill_actor(_cluster: Cluster, member: Member) -> Iterator[None]:
-    """Kill one actor, which its supervisor replaces."""
+    """Kill a random actor and let the supervisor restart it."""
     actors = [process for name, process in processes_of(member.pid) if name[-1].isdigit()]
     if actors:
         with suppress(psutil.NoSuchProcess):
@@ -60,15 +60,15 @@ def kill_actor(_cluster: Cluster, member: Member) -> Iterator[None]:
 
 @contextmanager
 def move_leader(cluster: Cluster, _member: Member) -> Iterator[None]:
-    """Hand leadership to the next member."""
+    """Transfer leadership to the next member."""
     view = cluster.view()
     if (leader := leader_of(view)) >= 0:
         cluster.hand_over(view, (leader + 1) % len(view))
     yield
 
 
-#: Faults with the numbers of their members, in order. The first member keeps all its processes and the second
-#: keeps its supervisor, because a restart would hide what has grown.
+#: The sequence of faults, each paired with the number of its target member. Restarts would hide resource growth, so
+#: none of the first member's processes are ever restarted, and neither is the second member's supervisor.
 ROTATION: Final = (
     (kill_member, 2),
     (move_leader, 0),

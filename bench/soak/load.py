@@ -1,4 +1,4 @@
-"""The clients of a soak test. Their data has a steady size, while keys, leases and connections never repeat."""
+"""The soak test's clients, which keep the data size constant but use new keys, leases and connections."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from zetcd.errors import ZetcdError
 from zetcd.gateway.etcd.proto import rpc_pb2
 
 _NAMESPACE: Final = "/api/v1/namespaces/default"
-#: The number of values that `pod` gives to the label ``shard``.
+#: The number of distinct values that `pod` uses for the ``shard`` label.
 _SHARDS: Final = 50
 _TIMEOUT_SECONDS: Final = 10.0
 _PAGES: Final = ("/metrics", "/health", "/readyz", "/health/cluster", "/version")
@@ -38,10 +38,10 @@ _FAILURES: Final = (ZetcdError, OSError, Refusal, http.client.HTTPException, grp
 
 
 class Activity:
-    """Repeats one kind of work in a thread, and records how it went."""
+    """Runs one task repeatedly in a thread and records its latencies and failures."""
 
     def __init__(self, name: str, pause_seconds: float, work: Callable[[int], object]) -> None:
-        """Describe it. ``work`` gets a new number each time."""
+        """Set up the activity without starting it. ``work`` is called with the iteration number."""
         self._name, self._pause_seconds, self._work = name, pause_seconds, work
         self._latencies_ms: list[float] = []
         self._failed: Counter[str] = Counter()
@@ -58,7 +58,7 @@ class Activity:
             time.sleep(random.uniform(0, 2 * self._pause_seconds))
 
     def take_sample(self) -> samples.CallSample:
-        """Return what has happened since the last sample."""
+        """Return the statistics collected since the previous sample."""
         took, self._latencies_ms = self._latencies_ms, []
         failed, self._failed = self._failed, Counter()
         latencies = (median(took), max(took)) if took else (0.0, 0.0)
@@ -77,13 +77,13 @@ def churn_pods(apiserver: Apiserver, number: int) -> None:
 
 
 def put_and_get(client: Client, number: int) -> None:
-    """Write a key and read it, on a connection that lasts."""
+    """Write a key and read it back over a long-lived connection."""
     client.put(f"/soak/steady/{number % 100}", os.urandom(2048))
     client.get(f"/soak/steady/{number % 100}")
 
 
 def visit(endpoints: list[str], number: int) -> None:
-    """Connect, use a watch, a lock and a key that expires, and leave."""
+    """Simulate a short-lived client that uses a watch, a lock and an expiring key."""
     prefix = f"/soak/visitor-{number}/"
     with Client(random.choice(endpoints), timeout=_TIMEOUT_SECONDS) as client:
         watch = client.watch_prefix(prefix)
@@ -106,7 +106,7 @@ def abandon_watches(endpoints: list[str], number: int) -> None:
 
 
 def scrape(endpoints: list[str], _number: int) -> None:
-    """Fetch a page as monitoring does, and end with a reset as load balancers do."""
+    """Fetch a monitoring page, and then reset the connection the way load balancers do."""
     endpoint = random.choice(endpoints)
     with closing(http.client.HTTPConnection(endpoint, timeout=_TIMEOUT_SECONDS)) as connection:
         connection.request("GET", random.choice(_PAGES))
@@ -115,14 +115,14 @@ def scrape(endpoints: list[str], _number: int) -> None:
 
 
 def maintain(endpoints: list[str], number: int) -> None:
-    """Save a snapshot of one member, and defragment it."""
+    """Save a snapshot from one member, and then defragment that member."""
     with Client(endpoints[number % len(endpoints)], timeout=6 * _TIMEOUT_SECONDS) as client:
         client.save_snapshot(len)
         client.defragment()
 
 
 def run_clients(cluster: Cluster, apiserver: Apiserver, output: Path, pace: float) -> None:
-    """Run all activities, ``pace`` times as often as by default. Return only if one of them has crashed."""
+    """Run all activities at ``pace`` times their default rate. Return only if one of them crashes."""
     urls = [f"http://{each}" for each in cluster.endpoints]
     plans = [
         ("apiserver", 2.0, partial(churn_pods, apiserver)),

@@ -1,4 +1,4 @@
-"""Turns the samples of a soak test into tables of growth, and plots."""
+"""Generates resource growth tables and plots from soak test samples."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from rich.table import Table
 from bench.soak.samples import CallSample, DiskSample, Incident, ProcessSample, Record, read
 
 R = TypeVar("R", bound=Record)
-#: Pairs of a time in seconds and a value.
+#: A sequence of (time in seconds, value) pairs.
 Series = Sequence[tuple[float, float]]
 _MIB: Final = 1 << 20
 _QUARTERS: Final = 4
@@ -26,19 +26,19 @@ _HELD: Final[dict[str, Callable[[ProcessSample], float]]] = {
 
 
 class Growth(NamedTuple):
-    """The medians of the second and the last quarter of a series. The first quarter is its warm-up."""
+    """The medians of the second and fourth quarters of a series. The first quarter is treated as warm-up."""
 
     early: float
     late: float
     per_hour: float
 
     def __str__(self) -> str:
-        """Return a cell of a table."""
+        """Format the growth as a table cell."""
         return f"{self.early:.1f} to {self.late:.1f} ({self.per_hour:+.1f}/h)"
 
 
 def growth_of(series: Series) -> Growth | None:
-    """Return how a series has grown, or None if it is too short to tell."""
+    """Return the growth of a series, or None if it has too few samples."""
     size = len(series) // _QUARTERS
     if not size:
         return None
@@ -49,7 +49,7 @@ def growth_of(series: Series) -> Growth | None:
 
 
 def longest_life(samples: Sequence[ProcessSample]) -> list[ProcessSample]:
-    """Return the samples of the process that lived longest, so that a restart does not hide growth."""
+    """Return the samples from the longest-running process, so that restarts do not hide growth."""
     ((pid, _),) = Counter(each.pid for each in samples).most_common(1)
     return [each for each in samples if each.pid == pid]
 
@@ -122,7 +122,7 @@ def _charts(records: Sequence[Record]) -> dict[str, dict[str, Series]]:
 
 
 def plot(records: Sequence[Record], path: Path) -> None:
-    """Draw every series against minutes, with a grey line at each incident."""
+    """Plot every series over time in minutes, marking each incident with a gray line."""
     from matplotlib.figure import Figure  # noqa: PLC0415 - in a dependency group of its own
 
     charts, began = _charts(records), records[0].at
@@ -143,7 +143,7 @@ def plot(records: Sequence[Record], path: Path) -> None:
 
 
 def report(directory: Path) -> None:
-    """Print the tables of a run, which may still be going on, and write its plots."""
+    """Print the tables and write the plots for a run, even if it is still in progress."""
     records = read(directory)
     console = Console(width=max(150, Console().width), markup=False, highlight=False)
     console.print("Each range compares the medians of the second and the last quarter.\n")

@@ -1,4 +1,4 @@
-"""Runs a soak test: keeps its programs running, causes faults and takes samples."""
+"""Runs a soak test by keeping its programs running, injecting faults and collecting samples."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from bench.systems.zetcd import zetcd_cluster
 from zetcd.runtime.processes.process import die_with_parent
 
 _FAULT_SECONDS: Final = 10.0
-#: These limits are small, so that log, history and archive reach their steady sizes within half an hour.
+#: Use low limits so that the log, the history and the archive reach a steady size within half an hour.
 _SETTINGS: Final = """
 snapshot-count = 2000
 snapshot-catchup-entries = 500
@@ -37,7 +37,7 @@ _ARCHIVER_FLAGS: Final = ("--keep", "10m", "--base-every", "5m")
 
 @dataclass(frozen=True)
 class Options:
-    """What the command line chooses."""
+    """The soak test's command-line options."""
 
     program: Path
     output: Path
@@ -51,7 +51,7 @@ class Soak:
     """A cluster with an apiserver, an archiver and clients."""
 
     def __init__(self, options: Options) -> None:
-        """Write the configurations; nothing is started."""
+        """Write the configuration files without starting any processes."""
         self._options = options
         self._cluster = zetcd_cluster(Directory("soak"), options.base_port)
         self._home = self._cluster.directory.path
@@ -62,14 +62,14 @@ class Soak:
         self._programs = [*self._cluster.members, *self._others]
         for each in self._programs:
             each.log = options.output / each.log.name
-        # The clients have threads, and this process forks, so they get a process of their own.
+        # Run the clients in a separate process, because they use threads and this process needs to fork.
         self._clients = multiprocessing.get_context("fork").Process(
             target=self._run_clients, args=(os.getpid(),)
         )
         self._sample_at = 0.0
 
     def run(self) -> None:
-        """Run until the time is up, and leave only samples and logs behind."""
+        """Run for the configured duration, and then clean up everything except the samples and logs."""
         with self._cluster, ExitStack() as stack:
             for each in self._others:
                 each.start()

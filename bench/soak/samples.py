@@ -1,4 +1,4 @@
-"""The records of a soak test, one JSON object per line."""
+"""Soak test records, stored as one JSON object per line."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ SAMPLE_SECONDS: Final = 15.0
 
 
 class Record(msgspec.Struct, tag=True, kw_only=True):
-    """Something that was observed at a time, in seconds since the epoch."""
+    """An observation with a timestamp in seconds since the epoch."""
 
     at: float = msgspec.field(default_factory=time.time)
 
 
 class ProcessSample(Record):
-    """What one process holds."""
+    """The resource usage of one process."""
 
-    #: The member or other program to which it belongs.
+    #: The member or other program that the process belongs to.
     owner: str
     name: str
     pid: int
-    #: Resident anonymous memory. Unlike a proportional share, it does not depend on other processes.
+    #: Resident anonymous memory. Unlike the proportional set size, it is not affected by other processes.
     memory_bytes: int
     descriptors: int
     threads: int
@@ -36,25 +36,25 @@ class ProcessSample(Record):
 
 
 class DiskSample(Record):
-    """The allocated size of a directory, or of a store in memory."""
+    """The allocated size of a directory or an in-memory store."""
 
     name: str
     size_bytes: int
 
 
 class CallSample(Record):
-    """The calls of one kind since the previous sample."""
+    """Statistics for one type of call since the previous sample."""
 
     name: str
     succeeded: int
-    #: The number of failed calls, by the class of their error.
+    #: The number of failed calls, keyed by exception class name.
     failed: dict[str, int]
     median_ms: float
     slowest_ms: float
 
 
 class Incident(Record):
-    """A fault that the test caused, or a program that ended by itself."""
+    """An injected fault or an unexpected program exit."""
 
     name: str
     target: str
@@ -62,20 +62,20 @@ class Incident(Record):
 
 
 def append(directory: Path, *records: Record) -> None:
-    """Add records with a single write, so that several processes can share the file."""
+    """Append records with a single write call, so that several processes can share the file."""
     with (directory / FILE_NAME).open("ab", buffering=0) as file:
         file.write(msgspec.json.Encoder().encode_lines(records))
 
 
 def read(directory: Path) -> list[Record]:
-    """Return the records so far, without a last line that is still being written."""
+    """Return the records written so far, ignoring the last line if it is incomplete."""
     complete = (directory / FILE_NAME).read_bytes().rpartition(b"\n")[0]
     decoder = msgspec.json.Decoder(ProcessSample | DiskSample | CallSample | Incident)
     return decoder.decode_lines(complete)
 
 
 def processes_of(pid: int) -> Iterator[tuple[str, psutil.Process]]:
-    """Yield a process and its descendants, each with its actor's name, or ``main``."""
+    """Yield (name, process) pairs for a process tree, where the name is an actor name or ``main``."""
     with suppress(psutil.NoSuchProcess):
         root = psutil.Process(pid)
         for process in (root, *root.children(recursive=True)):
@@ -88,7 +88,7 @@ def processes_of(pid: int) -> Iterator[tuple[str, psutil.Process]]:
 
 
 def sample_processes(owner: str, pid: int) -> Iterator[ProcessSample]:
-    """Yield what a process and each of its descendants hold."""
+    """Yield the resource usage of a process and each of its descendants."""
     for name, process in processes_of(pid):
         with suppress(psutil.Error), process.oneshot():
             memory = process.memory_info()
@@ -97,7 +97,7 @@ def sample_processes(owner: str, pid: int) -> Iterator[ProcessSample]:
 
 
 def sample_directory(name: str, directory: Path) -> DiskSample:
-    """Return the size of a directory whose files come and go."""
+    """Return the size of a directory, tolerating files that are deleted during the scan."""
     blocks = 0
     with suppress(FileNotFoundError):
         for path in directory.rglob("*"):

@@ -1,6 +1,6 @@
-"""The sweep: what slow and stalled disks cost the clients of zetcd and of etcd.
+"""The sweep benchmark, which measures how slow and stalled disks affect zetcd and etcd clients.
 
-`cases` says which disks have which fault. `rig` starts one filled cluster for each system, with every member
-on a real block device. `run` takes that cluster through all cases, and `calls` sends and sums up the load.
-`command` is the command line. docs/internals/benchmarking.md describes the method.
+`cases` defines which faults are applied to which disks. `rig` starts a prefilled cluster for each system, with every
+member on a real block device. `run` runs all cases against that cluster, and `calls` generates the load and summarizes
+the results. `command` implements the command line. The methodology is described in docs/internals/benchmarking.md.
 """

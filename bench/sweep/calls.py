@@ -1,4 +1,4 @@
-"""The load of the sweep (``peers/loadgen/pods.go``), and the sums of its calls."""
+"""Runs the sweep's load generator (``peers/loadgen/pods.go``) and summarizes its results."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ from bench.systems.cluster import MEMBERS
 from bench.workloads import SEED
 
 DEADLINE_SECONDS = 5.0
-#: A client that knows all members has this long to leave one that cannot serve.
+#: How long a client that can use all members is given to fail over from an unavailable member.
 GRACE_SECONDS = 2.0
 _END_SECONDS_MAX = 90.0
 
 
 class Call(msgspec.Struct, frozen=True):
-    """One put or get."""
+    """The result of a single put or get request."""
 
-    #: The only member that the client knows, or `MEMBERS` if it knows all.
+    #: The number of the member that the client is pinned to, or `MEMBERS` if it can use all members.
     client: int
     kind: str
-    #: Seconds since the epoch.
+    #: The time at which the call was due, in seconds since the epoch.
     due: float
     seconds: float
     error: str = ""
@@ -40,7 +40,7 @@ class Call(msgspec.Struct, frozen=True):
 
 @dataclass
 class Record:
-    """What a load has seen; it is filled in when the load ends."""
+    """The results of a load run, which are filled in when the run ends."""
 
     calls: list[Call] = field(default_factory=list)
     report: Report = field(default_factory=Report)
@@ -57,7 +57,7 @@ def _spec(kind: str, endpoints: list[str], keys: int) -> Spec:
 
 
 def fill(endpoints: list[str], keys: int) -> None:
-    """Write this many values like pods."""
+    """Write the given number of pod-like values."""
     spec = _spec("fill-pods", endpoints, keys) | {"timeout_seconds": 30}
     command, text = [build_program("loadgen"), "run"], msgspec.json.encode(spec)
     if subprocess.run(command, input=text, stdout=subprocess.DEVNULL, check=False).returncode:
@@ -66,7 +66,7 @@ def fill(endpoints: list[str], keys: int) -> None:
 
 @contextmanager
 def load(endpoints: list[str], keys: int, rate: float, number: int) -> Iterator[Record]:
-    """Send calls, watch and renew leases meanwhile. Loads with different numbers draw different keys."""
+    """Send requests, watch keys and renew leases during the `with` block. `number` seeds the choice of keys."""
     spec = _spec("pods", endpoints, keys)
     spec |= {"rate": rate, "read_share": 0.5, "timeout_seconds": DEADLINE_SECONDS}
     spec |= {"seed": SEED + number, "observe_milliseconds": 250}
@@ -95,13 +95,13 @@ def load(endpoints: list[str], keys: int, rate: float, number: int) -> Iterator[
 
 
 def milliseconds(calls: Sequence[Call], share: float) -> float | None:
-    """Return a percentile of the latency. A failed call counts with the whole deadline."""
+    """Return a latency percentile, treating failed calls as if they took the full deadline."""
     times = sorted(DEADLINE_SECONDS if each.error else each.seconds for each in calls)
     return 1000 * times[math.ceil(share * len(times)) - 1] if times else None
 
 
 def sums_of(calls: Sequence[Call], began: float, seconds: float) -> Calls:
-    """Sum up the calls that were due during a fault, and the failures of those before and after it."""
+    """Summarize the calls that were due during a fault. The failure counts cover the entire run."""
     during = [each for each in calls if began <= each.due < began + seconds]
     failed = [each for each in calls if each.error]
     latencies = {
@@ -123,7 +123,7 @@ def sums_of(calls: Sequence[Call], began: float, seconds: float) -> Calls:
 
 
 def timeline_of(calls: Sequence[Call], began: float) -> tuple[Second, ...]:
-    """Return the fate of the calls that were due in each whole second."""
+    """Return the results for each complete second, grouping calls by the time they were due."""
     by_second = defaultdict(list)
     for each in calls:
         by_second[math.floor(each.due - began)].append(each)

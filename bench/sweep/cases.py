@@ -1,4 +1,4 @@
-"""The cases of the sweep, and their names on the command line."""
+"""Defines the sweep cases and their command-line names."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 HEALTHY = "healthy"
-#: How many members have the fault, counted from member 0.
+#: The number of members that a fault affects, starting from member 0.
 MEMBERS_OF = {"leader": 1, "follower": 1, "two": 2, "all": 3}
 GROUPS = {
     "delays": "healthy leader:10ms leader:100ms leader:1000ms all:10ms all:100ms all:1000ms",
@@ -25,28 +25,28 @@ _CASE = re.compile(
 
 
 class Case(NamedTuple):
-    """One fault of some members' disks."""
+    """A disk fault that is applied to one or more members."""
 
-    #: A key of `MEMBERS_OF`; empty if all disks are healthy.
+    #: A key in `MEMBERS_OF`, or an empty string if all disks are healthy.
     who: str = ""
-    #: ``ms`` for each request, ``iops``, ``stall``, ``freeze`` or `HEALTHY`.
+    #: The type of fault: ``ms`` (a delay per I/O request), ``iops``, ``stall``, ``freeze`` or `HEALTHY`.
     fault: str = HEALTHY
-    #: The milliseconds, or the requests a second.
+    #: The delay in milliseconds, or the limit in I/O requests per second.
     amount: int = 0
     seconds: float = 0.0
 
     @property
     def is_outage(self) -> bool:
-        """Whether the disks complete no write at all."""
+        """Whether the fault blocks all writes to the affected disks."""
         return self.fault in ("stall", "freeze")
 
     @property
     def is_delay(self) -> bool:
-        """Whether the case is a point on the curves against the disk's latency."""
+        """Whether this case appears in the plots of performance versus disk latency."""
         return self.fault in (HEALTHY, "ms")
 
     def __str__(self) -> str:
-        """Return its name on the command line."""
+        """Return the case's command-line name."""
         if self.is_outage:
             return f"{self.who}:{self.fault}:{self.seconds:g}"
         return f"{self.who}:{self.amount}{self.fault}" if self.who else HEALTHY
@@ -55,7 +55,9 @@ class Case(NamedTuple):
 def cases_by_system(
     names: Sequence[str], systems: Sequence[str], seconds: float, outage_seconds: float
 ) -> dict[str, list[Case]]:
-    """Return what each system runs. A name with ``@SYSTEM`` is for that system, and any other for ``systems``.
+    """Return the cases to run on each system.
+
+    A name that ends in ``@SYSTEM`` applies only to that system. Other names apply to all of ``systems``.
 
     Raises:
         ValueError: a name is neither a case nor a group.

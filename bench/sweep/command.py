@@ -1,4 +1,4 @@
-"""The arguments of ``python -m bench sweep``."""
+"""Command-line arguments for ``python -m bench sweep``."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bench.systems.device import FILE_SYSTEMS
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the sweep takes beside the arguments of every part."""
+    """Add the sweep-specific arguments to the parser."""
     add = parser.add_argument
     add(
         "cases",
@@ -42,10 +42,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def work_of(arguments: argparse.Namespace) -> Callable[[Session, Options], None]:
-    """Return what the arguments ask for.
+    """Validate the arguments and return a function that runs the requested sweep.
 
     Raises:
-        ValueError: an argument is wrong.
+        ValueError: an argument is invalid.
     """
     for name in ("seconds", "stall_seconds", "keys", "rate", "clients"):
         if not (value := getattr(arguments, name)) > 0:
@@ -59,7 +59,7 @@ def work_of(arguments: argparse.Namespace) -> Callable[[Session, Options], None]
     setup = Setup(arguments.keys, arguments.file_system, builds, arguments.stores)
 
     def work(session: Session, options: Options) -> None:
-        # Reports are published: they need not say where a build is.
+        # Strip the local build paths, because reports are published.
         for each in arguments.build:
             session.command = session.command.replace(each, f"{each.partition('=')[0]}=DIRECTORY")
         if arguments.fill_only:

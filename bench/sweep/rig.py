@@ -1,4 +1,4 @@
-"""A filled cluster whose members each have a real block device, or else syncs that can be delayed."""
+"""Sets up a prefilled cluster with a real block device per member, or with delayed syncs as a fallback."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from bench.systems.device import Device
 from bench.systems.member import Member
 from zetcd.config import load_config
 
-#: zetcd with its store on the disk.
+#: The system name for zetcd with an on-disk store.
 ON_DISK = "zetcd-disk"
 STORES_DIR = ROOT / "build/sweep-stores"
 _DEVICE_BYTES = 16 << 30
@@ -29,14 +29,14 @@ _PATIENCE_SECONDS = 300.0
 
 @dataclass(frozen=True)
 class Setup:
-    """What the clusters of a sweep have in common."""
+    """The settings shared by all clusters in a sweep."""
 
     keys: int
-    #: Empty if there are no devices, and syncs are delayed instead.
+    #: The file system for the block devices, or an empty string if syncs are delayed instead of using devices.
     file_system: str
-    #: The directory that holds the package of another build of zetcd, by the name of its system.
+    #: Maps the system name of each alternative zetcd build to the directory that contains its package.
     builds: Mapping[str, Path]
-    #: Where filled data directories are kept for later runs.
+    #: The directory in which prefilled data directories are cached for later runs.
     stores_dir: Path
 
 
@@ -49,7 +49,7 @@ class Rig:
 
     @contextmanager
     def fault(self, case: Case) -> Iterator[None]:
-        """Give the disks the fault of the case meanwhile."""
+        """Apply the case's fault to the disks for the duration of the `with` block."""
         count = MEMBERS_OF.get(case.who, 0)
         try:
             self.cluster.delay_syncs(case.amount, range(count))
@@ -62,13 +62,13 @@ class Rig:
                 device.heal()
 
     def requests(self) -> int:
-        """Return how many requests the device of member 0 has served, or how many syncs the member has made."""
+        """Return the number of I/O requests served by member 0's device, or its sync count if it has no device."""
         if self._devices:
             return self._devices[0].usage().requests
         return self.cluster.members[0].disk.calls()
 
     def settle(self, leader: int) -> None:
-        """Return once all members run and have caught up, and this one leads."""
+        """Wait until all members are running and caught up, and make the given member the leader."""
         members = self.cluster.members
         for member in members:
             if member.has_ended():
@@ -78,7 +78,7 @@ class Rig:
         self.cluster.let_lead(leader)
 
     def restart(self) -> tuple[float, float]:
-        """Restart a follower; return the seconds until it has stopped, and from then until it serves."""
+        """Restart a follower, and return how many seconds it took to stop and then to start serving again."""
         member, began = self.cluster.members[-1], time.monotonic()
         member.stop(_PATIENCE_SECONDS)
         stopped = time.monotonic()
@@ -100,7 +100,7 @@ def _impair(device: Device, case: Case) -> None:
 
 
 def _serves(member: Member) -> bool:
-    """Say whether the member answers a linearizable read."""
+    """Return whether the member can serve a linearizable read."""
     try:
         with closing(http.client.HTTPConnection(member.plan.endpoint, timeout=2)) as connection:
             headers = {"Content-Type": "application/json"}
@@ -112,7 +112,7 @@ def _serves(member: Member) -> bool:
 
 @contextmanager
 def started(system: str, setup: Setup, options: Options, fault_seconds: float) -> Iterator[Rig]:
-    """Start a cluster on copies of the filled data directories. No fault may exceed ``fault_seconds``."""
+    """Start a cluster from copies of the prefilled data. Faults must not last longer than ``fault_seconds``."""
     stores = filled(system, setup, options)
     options.say(f"{system}: starting three members with {setup.keys:,} values")
     with ExitStack() as stack:
@@ -125,14 +125,14 @@ def started(system: str, setup: Setup, options: Options, fault_seconds: float) -
             subprocess.run(["cp", "-a", stores / member.plan.name, data], check=True)
             subprocess.run(["sync", "--file-system", data], check=True)
         stack.enter_context(cluster if devices else cluster.with_slow_disks())
-        # Saving stores that nobody needs would only take time.
+        # Kill the members on exit, so that they do not waste time saving stores that will be discarded.
         for member in cluster.members:
             stack.callback(member.stop, 0)
         yield Rig(cluster, devices)
 
 
 def _mount(member: Member, setup: Setup, fault_seconds: float, stack: ExitStack) -> Device:
-    """Put the member's data, configuration and log output on a device."""
+    """Mount a device for the member's data, configuration and log output."""
     home = member.plan.data_dir.parent
     files = {file: file.read_bytes() for file in home.glob("*.toml")}
     patience = fault_seconds + _PATIENCE_SECONDS
@@ -144,7 +144,7 @@ def _mount(member: Member, setup: Setup, fault_seconds: float, stack: ExitStack)
 
 
 def _cluster(system: str, setup: Setup, options: Options) -> Cluster:
-    """Return a cluster that is asked only through etcd's API, which every build has."""
+    """Return a cluster that is accessed only through the etcd API, which every build supports."""
     made = start_cluster(ETCD if system == ETCD else ZETCD, options)
     plans = [member.plan for member in made.members]
     if system in setup.builds:
@@ -161,9 +161,9 @@ def _cluster(system: str, setup: Setup, options: Options) -> Cluster:
 
 
 def filled(system: str, setup: Setup, options: Options) -> Path:
-    """Return the directory with the data of three stopped members, which is made on first use.
+    """Return the directory that contains the prefilled data for three members, creating it on first use.
 
-    All builds of zetcd share theirs. The port is in its name because the data holds the members' addresses.
+    All zetcd builds share one directory. Its name includes the port because the data contains the members' addresses.
     """
     system = ETCD if system == ETCD else ZETCD
     stores = setup.stores_dir / f"{system}-{setup.keys}-{options.base_port}"

@@ -1,4 +1,4 @@
-"""Takes one cluster of each system through its cases."""
+"""Runs the sweep cases against one cluster per system."""
 
 from __future__ import annotations
 
@@ -21,23 +21,24 @@ from bench.systems.device import device_missing
 from bench.systems.slow_disk import require_slow_disks
 from bench.workloads import BY_NAME, SEED, delayed_name
 
-#: A rate that delayed syncs change by more than this share, with no delay, is reported as distorted.
+#: Results are flagged as distorted if the sync delay mechanism, with a delay of zero, changes throughput by more than
+#: this fraction.
 _DISTORTION_MAX = 0.15
-#: The load runs this long before and after an outage, but no longer than the outage.
+#: How long the load runs before and after an outage, capped at the length of the outage.
 _MARGIN_SECONDS = 5.0
-#: The closed loops run for at least this many delays.
+#: Minimum duration of a closed-loop run, as a multiple of the disk delay.
 _DELAYS_PER_LOAD = 4
 
 
 @dataclass(frozen=True)
 class SweepPlan:
-    """What is measured."""
+    """The cases and load settings for a sweep."""
 
     cases: Mapping[str, Sequence[Case]]
     setup: Setup
-    #: Independent calls a second.
+    #: Open-loop requests per second.
     rate: float
-    #: Closed loops, which measure the throughput.
+    #: Number of closed-loop clients used to measure throughput.
     clients: int
 
 
@@ -59,7 +60,7 @@ def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
 
 
 def _with_delayed_syncs(session: Session, plan: SweepPlan, options: Options, why: str) -> SweepPlan:
-    """Return the part of the plan that needs no device, and check what delaying syncs costs by itself."""
+    """Restrict the plan to cases that work without a device, and measure the sync delay mechanism's overhead."""
     require_slow_disks()
     session.notes.append(f"{why}, so only syncs are delayed; stalls and limits are left out")
     options.say(session.notes[-1])
@@ -74,7 +75,7 @@ def _with_delayed_syncs(session: Session, plan: SweepPlan, options: Options, why
 
 
 def distortions(session: Session) -> list[str]:
-    """Return a note for each rate that the instrument changed although it added no delay."""
+    """Return a note for each throughput result that the delay mechanism distorted even with a delay of zero."""
     return [
         f"the slow disks may be distorted: with no delay, {workload} on {system} "
         f"had {cost.median:.2f} times the rate of an untouched cluster"
@@ -88,14 +89,14 @@ def _run_system(session: Session, system: str, plan: SweepPlan, options: Options
     if _is_late(session, options, system):
         return
     with started(system, plan.setup, options, max(each.seconds for each in cases)) as rig:
-        # Warm up, so that the first case does not pay for the start.
+        # Warm up so that startup costs do not affect the first case.
         rig.settle(0)
         with load(rig.cluster.endpoints, plan.setup.keys, plan.rate, len(cases)):
             time.sleep(min(options.seconds, cases[0].seconds))
         for number, case in enumerate(cases):
             if _is_late(session, options, f"{case} on {system}"):
                 return
-            # Member 0 has the fault in every case.
+            # The fault always affects member 0, so choose the leader accordingly.
             leader = 1 if case.who == "follower" else 0
             rig.settle(leader)
             point = _measure(rig, case, number, plan, options)
@@ -117,7 +118,8 @@ def _is_late(session: Session, options: Options, what: str) -> bool:
 def _measure(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Options) -> SweepPoint:
     cluster = rig.cluster
     margin = min(_MARGIN_SECONDS, case.seconds) if case.is_outage else options.warmup_seconds
-    # A slow disk stays slow until the last call has ended. After an outage, the load sees the recovery.
+    # A slow disk remains slow until the last request has finished. An outage ends while the load is still running, so
+    # that the recovery is measured too.
     with ExitStack() as fault, load(cluster.endpoints, plan.setup.keys, plan.rate, number) as seen:
         time.sleep(margin)
         fault.enter_context(rig.fault(case))
@@ -143,7 +145,7 @@ def _measure(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Option
 
 
 def _throughput(rig: Rig, case: Case, plan: SweepPlan) -> float:
-    """Return how many small puts a second the closed loops complete at all members."""
+    """Measure the closed-loop throughput of small puts sent to all members."""
     spec = {
         "kind": "put",
         "endpoints": rig.cluster.endpoints,

@@ -1,4 +1,4 @@
-"""The two systems as clusters of three members on this machine, started alike and with the same settings."""
+"""Runs zetcd and etcd as local three-member clusters, started in the same way with the same settings."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A real kube-apiserver in front of a cluster, and a client of it."""
+"""Runs a real kube-apiserver on top of a cluster, and provides a client for it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from bench.systems.member import Member, MemberPlan
 
 _PATIENCE_SECONDS: Final = 300
 _LOOK_SECONDS: Final = 0.02
-#: Needs neither a controller nor a network, and holds no request back.
+#: Flags that let the apiserver run without controllers or a network, and that disable request throttling.
 _ALONE: Final = (
     "--bind-address=127.0.0.1",
     "--advertise-address=127.0.0.1",
@@ -33,14 +33,14 @@ _ALONE: Final = (
 
 
 class Refusal(Exception):
-    """The apiserver has answered with an error."""
+    """Raised when the apiserver returns an error response."""
 
 
 class Connection:
-    """One client's connection."""
+    """A client connection to the apiserver."""
 
     def __init__(self, port: int, authority: Path, token: str) -> None:
-        """Connect with the first request."""
+        """Set up the connection, which is opened on the first request."""
         context = ssl.create_default_context(cafile=authority)
         self._https = http.client.HTTPSConnection(
             "127.0.0.1", port, timeout=_PATIENCE_SECONDS, context=context
@@ -48,7 +48,7 @@ class Connection:
         self._headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
 
     def request(self, path: str, body: bytes | None = None, method: str = "GET") -> bytes:
-        """Request ``path``, or post ``body`` there; raises `Refusal` unless that succeeds."""
+        """Send a request to ``path``, using POST if ``body`` is given. Raise `Refusal` on an error response."""
         self._https.request(method if body is None else "POST", path, body, self._headers)
         response = self._https.getresponse()
         content = response.read()
@@ -57,15 +57,15 @@ class Connection:
         return content
 
     def close(self) -> None:
-        """Close it."""
+        """Close the connection."""
         self._https.close()
 
 
 class Apiserver:
-    """Can be started several times, with its files in the cluster's directory."""
+    """A restartable kube-apiserver that stores its files in the cluster's directory."""
 
     def __init__(self, program: Path, cluster: Cluster, port: int) -> None:
-        """Write its keys; nothing is started."""
+        """Write the apiserver's key and token files without starting it."""
         self._cluster, self._port, self._token = cluster, port, secrets.token_hex()
         self._home = cluster.directory.path / "apiserver"
         self._home.mkdir()
@@ -87,13 +87,13 @@ class Apiserver:
         return contextlib.closing(Connection(self._port, self._home / "apiserver.crt", self._token))
 
     def process(self, *flags: str) -> Member:
-        """Return its process with these further flags, not yet started."""
+        """Return an unstarted apiserver process with the given additional flags."""
         plan = MemberPlan("apiserver", (*self._command, *flags), "")
         return Member(plan, self._cluster.directory)
 
     @contextlib.contextmanager
     def running(self, *flags: str, until: str) -> Iterator[None]:
-        """Start it, and enter once it answers at the path ``until``; stop it afterwards."""
+        """Start the apiserver, wait until it serves the path ``until``, and stop it when the context exits."""
         process = self.process(*flags)
         process.start()
         try:

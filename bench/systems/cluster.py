@@ -1,4 +1,4 @@
-"""The members as one system: ready, led by whom we say, and stopped at the end."""
+"""Manages a benchmark cluster, including startup, leadership transfers and shutdown."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ _LOOK_SECONDS = 0.2
 
 
 class ClusterFailed(Exception):
-    """A cluster did not come to where it was wanted."""
+    """Raised when a cluster fails to reach the expected state."""
 
 
 class ClusterLate(ClusterFailed):
-    """It has not come there within its time; its members run."""
+    """Raised when a cluster's members are running but do not reach the expected state in time."""
 
 
 class Cluster:
-    """A context manager: members run inside, and nothing is left outside."""
+    """A context manager that starts a cluster's members on entry and cleans up everything on exit."""
 
     def __init__(self, system: str, plans: list[MemberPlan], directory: Directory) -> None:
-        """Describe the cluster; its directory is removed at the end."""
+        """Set up the cluster without starting it. `directory` is removed when the context exits."""
         self.system = system
         self.directory = directory
         self.start_seconds_max = _READY_SECONDS_MAX
@@ -37,22 +37,22 @@ class Cluster:
 
     @property
     def endpoints(self) -> list[str]:
-        """Return where etcd's API is served."""
+        """Return the members' etcd API endpoints."""
         return [member.plan.endpoint for member in self.members]
 
     @property
     def native(self) -> list[str]:
-        """Return where ZeroMQ clients are served."""
+        """Return the members' native (ZeroMQ) endpoints."""
         return [member.plan.native for member in self.members if member.plan.native]
 
     def with_slow_disks(self) -> Self:
-        """Prepare the members for `delay_syncs`; call it before they start."""
+        """Enable `delay_syncs` for all members. This must be called before the members start."""
         for member in self.members:
             member.disk = SlowDisk(self.directory.path / f"{member.plan.name}.disk")
         return self
 
     def delay_syncs(self, milliseconds: int, numbers: Iterable[int] = range(MEMBERS)) -> None:
-        """Add this much to each sync of the members with these numbers."""
+        """Delay every disk sync on the given members by `milliseconds`."""
         for number in numbers:
             disk = self.members[number].disk
             if disk is not None:
@@ -81,7 +81,8 @@ class Cluster:
     def _end(self) -> None:
         try:
             self.delay_syncs(0, range(len(self.members)))
-            # All at once: one after the other they would wait for a quorum that is going away.
+            # Signal all members at once. If they were stopped one at a time, the last ones would wait for a quorum that
+            # no longer exists.
             for member in self.members:
                 member.ask_to_stop()
             for member in self.members:
@@ -90,27 +91,27 @@ class Cluster:
             self.directory.remove()
 
     def view(self) -> list[MemberView]:
-        """Ask every member how it is."""
+        """Query the status of every member."""
         return ask_members(self.endpoints)
 
     def hand_over(self, view: list[MemberView], number: int) -> None:
-        """Ask the leader to hand over to a member; it may refuse."""
+        """Request a leadership transfer to the given member. The leader may reject the request."""
         move_leader(view[number].member_id, self.endpoints)
 
     def leader(self) -> int:
-        """Return the number of the member that leads; -1: they do not agree."""
+        """Return the leader's member number, or -1 if the members do not agree on a leader."""
         return leader_of(self.view())
 
     def wait_ready(self, seconds: float = _READY_SECONDS_MAX) -> None:
-        """Return once all members answer and name the same leader."""
+        """Wait until all members respond and report the same leader."""
         self.wait(lambda: self.leader() >= 0, "a leader on which all agree", seconds)
 
     def wait(self, condition: Callable[[], bool], what: str, seconds: float) -> None:
-        """Return once ``condition`` holds.
+        """Wait until ``condition`` returns true.
 
         Raises:
-            ClusterLate: it does not.
-            ClusterFailed: a member ended.
+            ClusterLate: the condition was not met in time.
+            ClusterFailed: a member exited.
         """
         deadline = time.monotonic() + seconds
         while not condition():
@@ -122,7 +123,7 @@ class Cluster:
             time.sleep(_LOOK_SECONDS)
 
     def let_lead(self, number: int, seconds: float = _READY_SECONDS_MAX) -> None:
-        """Return once this member leads."""
+        """Transfer leadership to the given member and wait until it is the leader."""
 
         def leads() -> bool:
             view = self.view()
@@ -136,7 +137,7 @@ class Cluster:
 
 
 def leader_of(view: list[MemberView]) -> int:
-    """Return the position of the member that all name as leader; -1: they do not agree."""
+    """Return the index of the member that all members report as leader, or -1 if they disagree."""
     ids = [member.member_id for member in view]
     named = {member.leader for member in view}
     leader = next(iter(named)) if len(named) == 1 else ""

@@ -1,8 +1,9 @@
-"""A file system on a real block device that can be slow, stall, fail, freeze and lose its power.
+"""A file system on a real block device that can simulate delays, stalls, errors, freezes and power loss.
 
-The file system lies on a loop device, whose requests ``device.c`` serves from an image in memory. So a fault
-reaches everything that a real disk delays: syncs, write-back, the journal, page faults, ``open`` and ``rename``.
-The server removes the device when its owner ends, even by SIGKILL. A device needs root; see `device_missing`.
+The file system is mounted on a loop device, and ``device.c`` serves that device's requests from an in-memory image.
+Faults therefore affect everything that a real disk would delay: syncs, writeback, the journal, page faults, ``open``
+and ``rename``. The server removes the device when the owning process exits, even after SIGKILL. Creating a device
+requires root privileges (see `device_missing`).
 """
 
 from __future__ import annotations
@@ -26,7 +27,8 @@ _MAKE = {
 }
 FILE_SYSTEMS = tuple(_MAKE)
 _FIFREEZE, _FITHAW = 0xC0045877, 0xC0045878
-#: Removes the file system $1 and the FUSE file $2. The loop device disappears with its last user.
+#: A shell script that unmounts the file system $1 and removes the FUSE file $2. The loop device is released
+#: automatically once it is no longer in use.
 _UNDO = """exec >/dev/null 2>&1
 findmnt --mountpoint "$1" && { fsfreeze --unfreeze "$1"; umount --lazy --no-canonicalize "$1"; }
 umount --lazy --no-canonicalize "$2"; rm -f "$2"
@@ -34,7 +36,7 @@ umount --lazy --no-canonicalize "$2"; rm -f "$2"
 
 
 class DeviceFailed(Exception):
-    """A device cannot be made or controlled."""
+    """Raised when a device cannot be created or controlled."""
 
 
 class Usage(NamedTuple):
@@ -52,10 +54,10 @@ class _Mode(enum.IntEnum):
 
 
 class Device:
-    """An empty, healthy file system, mounted at ``path`` until `close`. It is a context manager.
+    """A context manager for an initially empty, healthy file system that is mounted at ``path`` until `close`.
 
-    An owner that touches its own stalled or frozen device cannot even be killed. A device therefore
-    removes itself after ``patience_seconds`` in such a state without a call of any method.
+    If the owning process accesses its own device while it is stalled or frozen, that process cannot even be killed. As
+    a safeguard, a stalled or frozen device removes itself if none of its methods is called for ``patience_seconds``.
     """
 
     def __init__(
@@ -65,7 +67,7 @@ class Device:
         size_bytes: int = 2 << 30,
         patience_seconds: float = 180,
     ) -> None:
-        """Make and mount the file system. Only the blocks that are written take memory."""
+        """Create and mount the file system. Blocks only use memory once they have been written."""
         self.path = path.resolve()
         self.file_system = file_system
         self._patience_seconds = patience_seconds
@@ -91,56 +93,56 @@ class Device:
 
     @property
     def is_blocked(self) -> bool:
-        """Whether a process that touches the file system may wait until the fault ends."""
+        """Whether accessing the file system may block until the fault is cleared."""
         return self._mode is _Mode.STALLED or self._is_frozen
 
     def slow(
         self, seconds: float = 0, requests_per_second: float = 0, bytes_per_second: float = 0
     ) -> None:
-        """Let each read and write take ``seconds``, and limit their rates; 0 means no limit."""
+        """Make each read and write take ``seconds``, and limit the I/O rates. A rate of 0 means no limit."""
         self._speed = (seconds, requests_per_second, bytes_per_second)
         self._send(_Mode.WORKING)
 
     def stall(self) -> None:
-        """Answer no request until `heal`, `fail` or `cut_power`."""
+        """Block all I/O requests until `heal`, `fail` or `cut_power` is called."""
         self._send(_Mode.STALLED)
 
     def fail(self) -> None:
-        """Answer waiting and new requests with EIO. The file system may need `remount` afterwards."""
+        """Fail all pending and new requests with EIO. The file system may need a `remount` afterward."""
         self._send(_Mode.FAILING)
 
     def freeze(self) -> None:
-        """Freeze the file system until `heal`, as ``fsfreeze`` does for a snapshot of a volume."""
+        """Freeze the file system until `heal` is called, as ``fsfreeze`` does during a volume snapshot."""
         self._is_frozen = True
         self._send(self._mode)
         self._control(_FIFREEZE)
 
     def heal(self) -> None:
-        """End every fault but a power loss. Waiting requests succeed at once."""
+        """Clear all faults except a power loss. Pending requests complete immediately."""
         self.slow()
         self._thaw()
 
     def cut_power(self) -> None:
-        """Lose every write that was not flushed, and fail all requests until `remount`."""
+        """Discard all unflushed writes, and fail all requests until `remount` is called."""
         self._send(_Mode.POWERLESS)
         self._thaw()
 
     def remount(self) -> None:
-        """Mount the device again, healthy and with an empty page cache. Its users must have ended."""
+        """Remount the device with no faults and an empty page cache. All processes using it must have exited."""
         self._unmount()
         self._mount()
 
     def usage(self) -> Usage:
-        """Return what the device has done so far."""
+        """Return the device's I/O statistics."""
         return self._send(self._mode)
 
     def close(self) -> None:
-        """End every fault, and remove the device with all its files."""
+        """Clear all faults, and remove the device and all of its files."""
         self._unmount()
         self._image.close()
 
     def _mount(self) -> None:
-        # Each mount has a loop device of its own, because another mount namespace may still hold the last one.
+        # Use a new loop device for each mount, because another mount namespace may still be using the previous one.
         self._speed, self._is_frozen = (0.0, 0.0, 0.0), False
         program, image = _program(), self._image.fileno()
         handle, file = tempfile.mkstemp(prefix="zetcd-device-")
@@ -155,7 +157,7 @@ class Device:
             start_new_session=True,
         )
         self._send(_Mode.WORKING)
-        # A disk does not wait for the processor.
+        # Give the server real-time priority, because a real disk does not compete for CPU time.
         with contextlib.suppress(PermissionError):
             os.sched_setscheduler(self._server.pid, os.SCHED_FIFO, os.sched_param(1))
         options = "loop,nouuid" if self.file_system == "xfs" else "loop"
@@ -167,7 +169,7 @@ class Device:
     def _unmount(self) -> None:
         server, self._server = self._server, None
         if server is not None:
-            # A forked child of this process may keep the pipe open.
+            # Send an explicit command instead of relying on EOF, because a forked child may still have the pipe open.
             server.communicate(b"end\n")
             if server.returncode:
                 _run(*self._undo)
@@ -192,7 +194,7 @@ class Device:
     def _control(self, request: int) -> None:
         directory = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            # Without the mount, the request would reach the machine's own file system.
+            # If the device is no longer mounted, the ioctl would affect the host's own file system.
             if os.fstat(directory).st_dev != self._number:
                 raise DeviceFailed(f"the device is no longer mounted at {self.path}")
             fcntl.ioctl(directory, request, 0)
@@ -202,7 +204,7 @@ class Device:
 
 @cache
 def device_missing() -> str:
-    """Return why this machine cannot make a `Device`, or "" if it can."""
+    """Return the reason why a `Device` cannot be created on this machine, or "" if it can."""
     if os.geteuid() != 0:
         return "a real slow device needs root"
     needs = "a real slow device needs FUSE, loop devices, gcc, libfuse3-dev, pkg-config, e2fsprogs and xfsprogs"

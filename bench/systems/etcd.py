@@ -1,4 +1,4 @@
-"""How members of etcd are started: its defaults, heartbeat and election written out."""
+"""Starts etcd members with the default settings, specifying the heartbeat and election timing explicitly."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from bench.systems.cluster import MEMBERS, Cluster
 from bench.systems.member import MemberPlan
 
 PORTS_PER_MEMBER = 10
-#: etcd refuses more than it has room for; the large keyspace needs more than the default of 2 GiB.
+#: etcd rejects writes that exceed its quota, and the large keyspace scenario needs more than the default 2 GiB.
 _QUOTA_BYTES = 8 * 1024**3
 
 
@@ -20,7 +20,10 @@ def etcd_cluster(
     advertised_port: int = 0,
     members: int = MEMBERS,
 ) -> Cluster:
-    """Return a cluster with etcd's defaults; ``advertised_port`` is the base port of a standby before it."""
+    """Return an etcd cluster with the default settings.
+
+    If a standby runs in front of the cluster, ``advertised_port`` is the standby's base port.
+    """
 
     def url(number: int, offset: int, base: int = base_port) -> str:
         return f"http://127.0.0.1:{base + PORTS_PER_MEMBER * number + offset}"

@@ -1,4 +1,4 @@
-"""One member of zetcd or etcd on a given data directory, with a cap on the heap of each process."""
+"""Runs a single zetcd or etcd member on a given data directory, with a heap limit for each process."""
 
 from __future__ import annotations
 
@@ -14,24 +14,27 @@ from typing import Final, Self
 
 import psutil
 
-#: Operations in a transaction: large ones fill a store quickly.
+#: Maximum number of operations per transaction. Large transactions fill a store quickly.
 TXN_OPS_MAX: Final = 1_000
 _QUOTA_BYTES: Final = 8 * 1024**3
 _PATIENCE_SECONDS: Final = 600
 
 
 class LoneMember:
-    """A context manager that leaves nothing running."""
+    """A context manager that starts a single member and stops it on exit."""
 
     def __init__(self, data: Path, port: int, *, etcd: Path | None, heap_bytes: int) -> None:
-        """Serve at ``port`` and use the next two; ``etcd`` is its program, None = run zetcd."""
+        """Set up a member that serves clients on ``port`` and also uses the next two ports.
+
+        ``etcd`` is the path of the etcd binary, or None to run zetcd.
+        """
         self.address = f"127.0.0.1:{port}"
         self._data = data
         self._port = port
         self._etcd = etcd
         self._heap_bytes = heap_bytes
         self._process: subprocess.Popen[bytes]
-        #: By how much the sum over processes exceeds their memory, because they share pages since the fork.
+        #: The amount by which summing over all processes overstates memory usage, because forked processes share pages.
         self._shared_bytes = 0
 
     def _command(self) -> list[str]:
@@ -54,7 +57,7 @@ class LoneMember:
             f"{key} = {[it] if key.endswith('urls') else it!r}" for key, it in settings.items()
         ]
         file = self._data.with_name(f"{self._data.name}.toml")
-        # A store that was not synced at the stop would be rebuilt from the log in each copy.
+        # Allow enough time to sync the store on shutdown, or every copy of it would be rebuilt from the log.
         file.write_text("\n".join([*lines, "[supervisor]", "drain-seconds = 300"]))
         return [sys.executable, "-m", "zetcd", "supervise", str(file)]
 
@@ -72,7 +75,7 @@ class LoneMember:
         return self
 
     def wait_until_healthy(self) -> None:
-        """Return when it has started, or has finished a call that timed out."""
+        """Wait until the member is healthy, either after startup or after it finishes a request that timed out."""
         deadline = time.monotonic() + _PATIENCE_SECONDS
         while self.is_running and time.monotonic() < deadline:
             with contextlib.suppress(OSError):
@@ -90,25 +93,25 @@ class LoneMember:
 
     @property
     def is_running(self) -> bool:
-        """Whether the member has not stopped."""
+        """Whether the member is still running."""
         return self._process.poll() is None
 
     def check_health(self) -> None:
-        """Ask for `/health`; raises OSError unless the member is healthy."""
+        """Request `/health`, and raise OSError if the member is not healthy."""
         with contextlib.closing(http.client.HTTPConnection(self.address, timeout=30)) as connection:
             connection.request("GET", "/health")
             if (status := connection.getresponse().status) != http.HTTPStatus.OK:
                 raise OSError(f"/health answers {status}")
 
     def pids(self) -> set[int]:
-        """Return the processes of the member."""
+        """Return the PIDs of all of the member's processes."""
         if not self.is_running:
             return set()
         children = psutil.Process(self._process.pid).children(recursive=True)
         return {self._process.pid, *[each.pid for each in children]}
 
     def memory_bytes(self) -> int:
-        """Return the anonymous memory of all processes."""
+        """Return the total anonymous memory of the member's processes."""
         pages = 0
         for pid in self.pids():
             with contextlib.suppress(OSError):
@@ -117,6 +120,6 @@ class LoneMember:
         return pages * os.sysconf("SC_PAGE_SIZE") - self._shared_bytes
 
     def _proportional_bytes(self) -> int:
-        """Return the same with each page counted once; the kernel visits every page for that."""
+        """Return the anonymous memory with shared pages counted once. This makes the kernel walk every page."""
         texts = [Path(f"/proc/{pid}/smaps_rollup").read_text() for pid in self.pids()]
         return 1024 * sum(int(text.partition("Pss_Anon:")[2].split()[0]) for text in texts)

@@ -1,15 +1,18 @@
-"""Machines in network namespaces, joined by lines with delay, a rate, loss, a firewall and cuts. Needs root.
+"""Simulates a network of machines using network namespaces. Requires root privileges.
+
+The links between machines support latency, bandwidth limits, packet loss, a firewall and partitions.
 
     with Network(Line(round_trip_ms=80)) as network:
         east, west = network.machine(), network.machine()
         subprocess.Popen([*east.prefix, "etcd", "--listen-client-urls", f"http://{east.address}:2379"])
         network.cut(east, west)
 
-Inside the block, the calling thread is on the machine `Network.home`, and so are the threads and processes
-that it starts. The host's own network is not touched. The namespaces vanish with their processes.
+Inside the `with` block, the calling thread runs on the machine `Network.home`, as do any threads and processes that it
+starts. The host's network is not modified. The namespaces are removed when their processes exit.
 
-Libraries such as grpcio keep threads for the life of a process, and a thread stays on the machine where it began.
-A process that does other work too, as pytest does, therefore uses a network only through `in_own_process`.
+Libraries such as grpcio keep their threads running until the process exits, and a thread remains on the machine where
+it was started. A process that also does other work, such as pytest, must therefore only use a network through
+`in_own_process`.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ from bench.systems.router import Line
 __all__ = ["PERFECT", "Line", "Machine", "Network", "in_own_process", "network_missing"]
 
 PERFECT: Final = Line()
-#: Each machine has an address in both subnets, which RFC 2544 reserves for tests.
+#: Each machine has an address in both of these subnets, which are reserved for testing by RFC 2544.
 _SUBNETS: Final = ("198.18.0", "198.19.0")
 _CLONE_NEWNET: Final = 0x4000_0000
 _TUNSETIFF: Final = 0x4004_54CA
@@ -50,10 +53,13 @@ _Result = TypeVar("_Result")
 
 
 class Machine:
-    """A network namespace with its own loopback and two addresses. Files and processes are the host's."""
+    """A network namespace with its own loopback interface and two addresses.
+
+    The file system and the process table are shared with the host.
+    """
 
     def __init__(self, number: int) -> None:
-        """Make the namespace; `Network.machine` also connects it."""
+        """Create the namespace. Use `Network.machine` to create one that is connected to a network."""
         self.addresses = tuple(f"{subnet}.{number}" for subnet in _SUBNETS)
         self.address = self.addresses[0]
         with _returning():
@@ -64,12 +70,15 @@ class Machine:
             steps = ["link set lo up", "link set line txqueuelen 20000 up"]
             steps += [f"address add {address}/24 dev line" for address in self.addresses]
             subprocess.run(["ip", "-batch", "-"], input="\n".join(steps), text=True, check=True)
-        #: A command that follows these words runs on this machine, with the same process id.
+        #: A command prefix that runs the rest of the command line on this machine without changing the PID.
         self.prefix = ("nsenter", f"--net=/proc/{os.getpid()}/fd/{self._namespace}")
 
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:
-        """Put the calling thread on this machine. Sockets, threads and processes that it makes stay there."""
+        """Temporarily move the calling thread to this machine.
+
+        Any sockets, threads and processes that the thread creates remain on this machine.
+        """
         with _returning():
             _check(_LIBC.setns(self._namespace, _CLONE_NEWNET))
             yield
@@ -81,17 +90,20 @@ class Machine:
 
 
 class Network:
-    """Machines, and the lines between each two of them."""
+    """A set of simulated machines with a link between each pair."""
 
     def __init__(self, line: Line = PERFECT, *, home_line: Line = PERFECT, seed: int = 0) -> None:
-        """New machines get ``line`` to each other and ``home_line`` to `home`; ``seed`` draws the losses."""
+        """Set up a network whose machines use ``line`` to reach each other and ``home_line`` to reach `home`.
+
+        ``seed`` is the random seed for packet loss.
+        """
         self._line, self._home_line, self._seed = line, home_line, seed
         self._machines: list[Machine] = []
         self._lock = threading.Lock()
         self._stack = contextlib.ExitStack()
 
     def __enter__(self) -> Self:
-        """Start the router, and put the calling thread on `home`."""
+        """Start the router and move the calling thread to `home`."""
         try:
             self._orders, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
             with theirs:
@@ -99,7 +111,7 @@ class Network:
                 process = subprocess.Popen(command, stdin=theirs.fileno(), process_group=0)
             self._stack.enter_context(process)
             self._stack.enter_context(self._orders)
-            #: The machine of the caller.
+            #: The machine that the caller runs on.
             self.home = self.machine()
             self._stack.enter_context(self.home.entered())
         except BaseException:
@@ -108,7 +120,7 @@ class Network:
         return self
 
     def __exit__(self, *_: object) -> None:
-        """Return the calling thread to where it was, and end the router."""
+        """Move the calling thread back to its original namespace and stop the router."""
         self._stack.close()
 
     def machine(self) -> Machine:
@@ -122,36 +134,39 @@ class Network:
         return machine
 
     def set_line(self, one: Machine, other: Machine, line: Line) -> None:
-        """Change both directions between two machines."""
+        """Set the link properties between two machines, in both directions."""
         self._order(paths=_paths(one, other) + _paths(other, one), line=dataclasses.asdict(line))
 
     def cut(self, one: Machine, other: Machine, *, is_one_way: bool = False) -> None:
-        """Silently drop the packets between two machines, or only those from ``one`` to ``other``."""
+        """Silently drop all packets between two machines, or only those from ``one`` to ``other``."""
         back = [] if is_one_way else _paths(other, one)
         self._order(paths=_paths(one, other) + back, is_cut=True)
 
     def isolate(self, machine: Machine) -> None:
-        """Cut a machine off from all others, including `home`. If its processes die now, nobody gets a reset."""
+        """Disconnect a machine from all others, including `home`.
+
+        If its processes die while it is isolated, their peers do not receive a TCP reset.
+        """
         for other in self._machines:
             self.cut(machine, other)
 
     def cut_subnet(self, number: int) -> None:
-        """Drop the packets between the machines' first (0) or second (1) addresses, except those of `home`."""
+        """Drop all packets on the first (0) or second (1) subnet, except those sent to or from `home`."""
         away = self._machines[1:]
         self._order(paths=[_paths(a, b)[number] for a in away for b in away], is_cut=True)
 
     def rejoin(self, machine: Machine) -> None:
-        """Undo the cuts between one machine and all others."""
+        """Restore connectivity between one machine and all others."""
         for other in self._machines:
             self._order(paths=_paths(machine, other) + _paths(other, machine), is_cut=False)
 
     def heal(self) -> None:
-        """Undo every cut. The lines keep their quality."""
+        """Remove all partitions without changing the link properties."""
         for machine in self._machines:
             self.rejoin(machine)
 
     def carried_bytes(self, sender: Machine, receiver: Machine) -> int:
-        """Return how many bytes have passed in one direction, headers included."""
+        """Return the number of bytes carried from `sender` to `receiver`, including headers."""
         return self._order(paths=_paths(sender, receiver))
 
     def _order(self, devices: Sequence[int] = (), **order: object) -> int:
@@ -163,14 +178,14 @@ class Network:
 def in_own_process(
     function: Callable[_Arguments, _Result], *args: _Arguments.args, **kwargs: _Arguments.kwargs
 ) -> _Result:
-    """Call a module's function in a new interpreter, and return its result or raise its exception."""
+    """Call a module-level function in a new interpreter, and return its result or raise its exception."""
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
         return pool.submit(function, *args, **kwargs).result()
 
 
 @cache
 def network_missing() -> str:
-    """Return why this machine cannot make a `Network`, or "" if it can."""
+    """Return the reason why a `Network` cannot be created on this host, or "" if it can."""
     try:
         Machine(1).close()
     except (OSError, subprocess.CalledProcessError) as error:
@@ -184,7 +199,7 @@ def _paths(sender: Machine, receiver: Machine) -> list[tuple[str, str]]:
 
 @contextlib.contextmanager
 def _returning() -> Iterator[None]:
-    """Return the calling thread to its present namespace afterwards."""
+    """Restore the calling thread's network namespace when the context exits."""
     before = os.open(_OWN_NAMESPACE, os.O_RDONLY)
     try:
         yield

@@ -1,4 +1,4 @@
-"""A primary and its standby in regions 80 ms apart, behind a real HAProxy that is configured by the manual."""
+"""Runs a primary and its standby in regions 80 ms apart, behind a real HAProxy configured as in the manual."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _ZETCD: Final = (sys.executable, "-m", "zetcd")
 
 
 class Region(Cluster):
-    """The members of one cluster and their replicators, on one machine."""
+    """A cluster's members and their replicators, all running on one simulated machine."""
 
     def __init__(
         self, name: str, machine: Machine, other: Machine, directory: Directory, size: int
@@ -70,39 +70,39 @@ class Region(Cluster):
         return (*self.machine.prefix, *_ZETCD, "standby", name, str(self._files[number]), *source)
 
     def run(self, name: str, *flags: str, number: int = 0) -> subprocess.Popen[str]:
-        """Start ``zetcd standby NAME`` beside one member."""
+        """Start ``zetcd standby NAME`` for one member."""
         command = (*self._command(name, number), *flags)
         return subprocess.Popen(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         )
 
     def start(self) -> None:
-        """Start whatever does not run, as the service manager does after a boot."""
+        """Start every process that is not running, as a service manager would after a reboot."""
         for each in (*self.replicators, *self.members):
             if not each.pid:
                 each.start()
 
     def kill(self) -> None:
-        """End all processes without giving them time."""
+        """Kill all processes without a grace period."""
         for each in (*self.members, *self.replicators):
             each.stop(0.0)
 
     def client(self) -> Client:
-        """Return a client that bypasses the balancer."""
+        """Return a client that bypasses the load balancer."""
         return Client(self.native, timeout=PATIENCE_SECONDS)
 
     def verdict(self) -> Verdict | None:
-        """Return the first member's verdict."""
+        """Return the first member's health verdict."""
         status = ask(self.configs[0]).status
         return status.verdict if status else None
 
     def findings(self) -> set[str]:
-        """Return the codes of the verdict's findings."""
+        """Return the codes of the findings in the health verdict."""
         verdict = self.verdict()
         return {each.code for each in verdict.findings} if verdict else set()
 
     def seed(self, primary: Region) -> None:
-        """Replace the members' data by a snapshot of the primary, and start them as its standby."""
+        """Replace the members' data with a snapshot of the primary, and start them as its standby."""
         snapshot = self.directory.path / "seed.db"
         with primary.client() as client, snapshot.open("wb") as file:
             client.save_snapshot(file.write)
@@ -120,7 +120,7 @@ class Region(Cluster):
         self.start()
 
     def wait_following(self, primary: Region) -> None:
-        """Return once this cluster is a standby that has received a new write of the primary."""
+        """Wait until this cluster is a standby and has replicated a new write from the primary."""
         with primary.client() as source, self.client() as own:
             revision = source.put(b"following", b"").header.revision
 
@@ -134,7 +134,7 @@ class Region(Cluster):
 
 
 class Balancer(Cluster):
-    """HAProxy on the caller's machine. To clients it is a cluster with one endpoint."""
+    """An HAProxy instance on the caller's machine that appears to clients as a cluster with one endpoint."""
 
     def __init__(self, regions: Sequence[Region], directory: Directory) -> None:
         file = directory.path / "haproxy.cfg"
@@ -146,7 +146,7 @@ class Balancer(Cluster):
         super().__init__("haproxy", [plan], directory)
 
     def servers_up(self) -> set[str]:
-        """Return the names of the members that get new connections."""
+        """Return the names of the members that HAProxy is sending new connections to."""
         with socket.create_connection(("127.0.0.1", _STATS_PORT), PATIENCE_SECONDS) as stats:
             stats.sendall(b"show stat -1 4 -1\n")
             with stats.makefile() as lines:
@@ -155,7 +155,7 @@ class Balancer(Cluster):
                 }
 
     def wait_turned(self, region: Region) -> None:
-        """Return once the members of one region, and no others, get new connections."""
+        """Wait until HAProxy sends new connections to all members of the given region and to no others."""
         self.wait(
             lambda: self.servers_up() == set(region.ports),
             f"the balancer turns to {region.name}",
@@ -164,7 +164,7 @@ class Balancer(Cluster):
 
 
 def _configuration(regions: Sequence[Region]) -> str:
-    """Return the manual's configuration, with these members in place of its servers."""
+    """Return the HAProxy configuration from the manual, with its servers replaced by the regions' members."""
     text = _MANUAL.read_text().split("```haproxy\n")[1].split("```")[0]
     servers = [
         f"    server {name} {region.machine.address}:{port} port {port + 2}\n"
@@ -175,7 +175,7 @@ def _configuration(regions: Sequence[Region]) -> str:
 
 
 class Regions(NamedTuple):
-    """Everything that `two_regions` runs. At first, `east` is the primary."""
+    """The components started by `two_regions`. Initially, `east` is the primary."""
 
     network: Network
     east: Region
@@ -184,13 +184,13 @@ class Regions(NamedTuple):
 
 
 def regions_missing() -> str:
-    """Return why this machine cannot run `two_regions`; empty if it can."""
+    """Return the reason why `two_regions` cannot run on this host, or an empty string if it can."""
     return network_missing() if shutil.which("haproxy") else "install the package haproxy"
 
 
 @contextlib.contextmanager
 def two_regions(directory: Directory, size: int) -> Iterator[Regions]:
-    """Run two clusters of ``size`` members. The caller and the balancer have no delay to either."""
+    """Run two clusters of ``size`` members each. The caller and the load balancer reach both without delay."""
     if reason := regions_missing():
         raise ClusterFailed(reason)
     with Network(Line(round_trip_ms=ROUND_TRIP_MS)) as network, contextlib.ExitStack() as stack:

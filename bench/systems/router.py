@@ -1,9 +1,9 @@
-"""The process that carries the IP packets of a `Network`: it delays, paces, loses and filters them.
+"""The process that routes a `Network`'s IP packets, applying delays, rate limits, loss and filtering.
 
-Many kernels are built without netem and connection tracking, so this is done in user space. TCP itself is the
-kernel's: handshakes, slow start, retransmission and keep-alive behave as they do on a real line.
+Routing is done in user space because many kernels are built without netem and connection tracking. The kernel still
+handles TCP, so handshakes, slow start, retransmission and keep-alive behave as they do on a real link.
 
-Standard input is a socket on which orders arrive as JSON. The process ends when that socket is closed.
+Standard input is a socket on which the router receives JSON commands. The process exits when that socket is closed.
 """
 
 from __future__ import annotations
@@ -22,34 +22,34 @@ from dataclasses import dataclass
 from typing import Final
 
 _PACKET_BYTES_MAX: Final = 65_536
-#: Packets that are read from one machine before the others have their turn.
+#: Maximum number of packets to read from one machine before moving on to the next.
 _BURST: Final = 64
-#: A line with a rate drops the packets that would wait longer than this, as a router's buffer does.
+#: A rate-limited link drops packets that would be queued for longer than this, like a router with a full buffer.
 _QUEUE_SECONDS: Final = 0.2
 _SYN: Final = 0x02
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """The quality of the path between two machines. The default is a perfect one."""
+    """The properties of a link between two machines. The defaults describe a perfect link."""
 
-    #: Each direction adds half of it.
+    #: The round-trip delay, which is split equally between the two directions.
     round_trip_ms: float = 0.0
-    #: The rate of each direction; 0 means no limit.
+    #: The bandwidth in each direction, or 0 for no limit.
     megabits: float = 0.0
-    #: The share of packets that are lost, from 0 to 1.
+    #: The fraction of packets that are lost, from 0 to 1.
     loss: float = 0.0
-    #: A firewall silently drops a TCP connection that was idle for this many seconds; 0 means no firewall.
+    #: The idle time in seconds after which a simulated firewall silently drops a TCP connection, or 0 for no firewall.
     forgets_after: float = 0.0
 
 
 @dataclass(slots=True)
 class _Path:
-    """One direction between two addresses."""
+    """One direction of the link between two addresses."""
 
     line: Line
     is_cut: bool = False
-    #: When the last packet that was accepted has left.
+    #: The time at which the most recently queued packet will have been transmitted.
     busy_until: float = 0.0
     carried_bytes: int = 0
 
@@ -58,11 +58,11 @@ class _Router:
     def __init__(self, orders: socket.socket, seed: int) -> None:
         self._orders = orders
         self._rng = random.Random(seed)
-        #: The TUN device of each address.
+        #: The TUN device for each address.
         self._devices: dict[bytes, int] = {}
-        #: By source address and destination address, as they follow each other in a packet.
+        #: The paths, keyed by the concatenated source and destination addresses as they appear in the IP header.
         self._paths: dict[bytes, _Path] = {}
-        #: When the firewall last passed a packet of each connection.
+        #: The time at which the firewall last forwarded a packet for each connection.
         self._seen: dict[frozenset[bytes], float] = {}
         self._flying: list[tuple[float, int, bytes]] = []
         self._numbers = itertools.count()
@@ -71,7 +71,7 @@ class _Router:
         orders = self._orders.fileno()
         while True:
             wait = max(0.0, self._flying[0][0] - time.monotonic()) if self._flying else None
-            # Unlike poll, select sleeps for fractions of a millisecond.
+            # Unlike poll, select supports timeouts shorter than a millisecond.
             for ready in select.select([orders, *set(self._devices.values())], [], [], wait)[0]:
                 if ready != orders:
                     self._read(ready)
@@ -80,7 +80,7 @@ class _Router:
             self._deliver()
 
     def _obey(self) -> bool:
-        """Execute and answer one order; return False if there will be no more."""
+        """Execute one command and send the reply. Return False if the command socket has been closed."""
         message, devices, _, _ = socket.recv_fds(self._orders, _PACKET_BYTES_MAX, 1)
         if not message:
             return False

@@ -1,4 +1,4 @@
-"""Makes every durable write of a process slow from outside, and no other call; ``slow_sync.c`` does the work."""
+"""Uses ``slow_sync.c`` to delay another process's durable writes without affecting its other system calls."""
 
 from __future__ import annotations
 
@@ -16,32 +16,32 @@ _NUMBER = struct.Struct("Q")
 
 
 class SlowDisk:
-    """The disk of one member. It starts without a delay."""
+    """Controls the sync latency of one member's disk. The initial delay is zero."""
 
     def __init__(self, file: Path) -> None:
-        """Keep the delay and the count of calls in ``file``."""
+        """Use ``file`` to store the delay and the number of sync calls."""
         self._file = file
         file.write_bytes(bytes(2 * _NUMBER.size))
 
     def command(self) -> list[str]:
-        """Return what is put before the member's own command."""
+        """Return the prefix to add to the member's command line."""
         return [str(_program()), str(self._file)]
 
     def delay(self, milliseconds: int) -> None:
-        """Add this much to each sync that begins from now on."""
+        """Set the delay that is added to all subsequent syncs."""
         with self._file.open("r+b") as file:
             file.write(_NUMBER.pack(milliseconds * 1000))
 
     def calls(self) -> int:
-        """Return how many syncs there were."""
+        """Return the number of sync calls made so far."""
         return _NUMBER.unpack_from(self._file.read_bytes(), _NUMBER.size)[0]
 
 
 def require_slow_disks() -> None:
-    """Return if disks can be slowed down on this machine.
+    """Check that disks can be slowed down on this machine.
 
     Raises:
-        Refused: they cannot.
+        Refused: this machine does not support delaying syncs.
     """
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "disk")
@@ -52,7 +52,7 @@ def require_slow_disks() -> None:
 def _program() -> Path:
     program = ROOT / "build/slow_sync"
     program.parent.mkdir(exist_ok=True)
-    # Another benchmark may be running the program.
+    # Compile to a temporary name, because another benchmark may be running the existing binary.
     made = program.with_suffix(f".{os.getpid()}")
     _run(["cc", "-O2", str(_SOURCE), "-o", str(made)], "a C compiler (apt install gcc libc6-dev)")
     return made.replace(program)

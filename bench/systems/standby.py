@@ -1,4 +1,7 @@
-"""A standby in front of an etcd, as just before a cutover: seeded, passing clients through, with its replicators."""
+"""Sets up a standby in front of an etcd cluster, as it would be just before a cutover.
+
+The standby is seeded from a snapshot, forwards client requests to etcd, and runs its replicators.
+"""
 
 from __future__ import annotations
 
@@ -32,10 +35,10 @@ def _run(*command: object) -> None:
 
 
 class Standby:
-    """The members are `cluster`; their endpoints are those that the etcd advertises."""
+    """A zetcd standby (`cluster`) that listens on the client endpoints advertised by its etcd source."""
 
     def __init__(self, etcd: Cluster, directory: Directory, base_port: int) -> None:
-        """Write the configurations; nothing is started."""
+        """Write the configuration files without starting any processes."""
         self.etcd = etcd
         self.cluster: ZetcdCluster = zetcd_cluster(directory, base_port)
         self._files = [
@@ -46,7 +49,7 @@ class Standby:
             file.write_text(f'{text}\n[standby]\npass-to = "{endpoint}"\n')
 
     def seed(self) -> None:
-        """Restore one snapshot of the etcd for every member."""
+        """Take a snapshot of the etcd cluster and restore it on every standby member."""
         snapshot = self.cluster.directory.path / "etcd.db"
         save = ("--endpoints", self.etcd.endpoints[0], "snapshot", "save", snapshot)
         _run(build_program("etcdctl"), *save)
@@ -72,7 +75,7 @@ class Standby:
 
     @contextlib.contextmanager
     def replicators(self) -> Iterator[None]:
-        """Run one beside each member."""
+        """Run a replicator alongside each member."""
         with contextlib.ExitStack() as stack:
             for file in self._files:
                 plan = MemberPlan(f"{file.parent.name}-replicator", self._command("run", file), "")
@@ -82,7 +85,7 @@ class Standby:
             yield
 
     def wait_ready(self) -> None:
-        """Return once nothing is in the way of a cutover."""
+        """Wait until the standby is ready for a cutover."""
         self.cluster.wait(
             lambda: not self.cut_over("--check").returncode, "ready for a cutover", 60.0
         )

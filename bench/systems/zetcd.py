@@ -1,4 +1,4 @@
-"""How members of zetcd are started: `zetcd supervise`, as in production."""
+"""Starts zetcd members with `zetcd supervise`, as in production."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import NodeReply, ask
 
 PORTS_PER_MEMBER = 10
-#: Actor, what it reports, and the name under which it is added up.
+#: The counters to collect, as (actor, counter name, name of the total that it is added to).
 _COUNTED = (
     ("gateway", "proposed", "proposed"),
     ("etcd-gateway", "proposed", "proposed"),
@@ -30,7 +30,7 @@ _COUNTED = (
     ("apply", "requests", "applied"),
     ("apply", "transactions", "transactions"),
 )
-#: Sizes of batches: what, divided by what.
+#: The numerator and denominator for each average batch size.
 _BATCHES = {
     "requests per proposal": ("proposed", "proposals"),
     "reads per round": ("reads", "rounds"),
@@ -39,18 +39,18 @@ _BATCHES = {
 
 
 class ZetcdCluster(Cluster):
-    """Asks supervisors instead of gateways, so that it needs no Go client."""
+    """A zetcd cluster that is queried through its supervisors, not its gateways, so no Go client is required."""
 
     def replies(self) -> list[NodeReply]:
-        """Ask every supervisor."""
+        """Request the status from every supervisor."""
         return [ask(config) for config in local_configs(self.directory.path)]
 
     def statuses(self) -> list[NodeStatus]:
-        """Return the status of every member that answers."""
+        """Return the status of every member that responds."""
         return [reply.status for reply in self.replies() if reply.status is not None]
 
     def counts(self) -> dict[str, int]:
-        """Return how many requests and batches there were so far, all members together."""
+        """Return the request and batch counts so far, summed across all members."""
         found: dict[str, int] = {}
         for status in self.statuses():
             for role, fact, name in _COUNTED:
@@ -58,19 +58,19 @@ class ZetcdCluster(Cluster):
         return found
 
     def view(self) -> list[MemberView]:
-        """Return how every member is; one that is not ready does not count as one that answers."""
+        """Return the status of every member, treating members that are not ready as unresponsive."""
         pairs = zip(self.endpoints, self.replies(), strict=True)
         return [_view(endpoint, reply) for endpoint, reply in pairs]
 
     def hand_over(self, view: list[MemberView], number: int) -> None:
-        """Ask the leader, over the native protocol."""
+        """Request a leadership transfer over the native protocol."""
         leader = [member.member_id for member in view].index(view[number].leader)
         with contextlib.suppress(ZetcdError), Client([self.native[leader]]) as client:
             client.move_leader(int(view[number].member_id, 16))
 
 
 def batches_between(before: dict[str, int], after: dict[str, int]) -> dict[str, float]:
-    """Return the mean sizes of the batches that were made between two looks at the counts."""
+    """Return the mean batch sizes for the period between two readings of the counters."""
     made = {name: after[name] - before.get(name, 0) for name in after}
     return {
         name: made[what] / made[by]
@@ -89,7 +89,7 @@ def _view(endpoint: str, reply: NodeReply) -> MemberView:
 
 
 def zetcd_cluster(directory: Directory, base_port: int, members: int = MEMBERS) -> ZetcdCluster:
-    """Return a cluster with zetcd's defaults: heartbeat 100 ms, election 1000 ms."""
+    """Return a cluster with zetcd's defaults of a 100 ms heartbeat interval and a 1000 ms election timeout."""
     options = LocalOptions(nodes=members, directory=directory.path, base_port=base_port)
     plans = []
     for number in range(members):

@@ -1,28 +1,30 @@
-# Base name of the objects. Defaults to the release name, or to RELEASE-zetcd-operator in a subchart that sets
-# `enabled`.
+# Base name for the chart's Kubernetes objects. Defaults to the release name, or to RELEASE-zetcd-operator when used
+# as a subchart with `enabled` set.
 fullnameOverride: ""
 
 image:
-  # Members also use this repository if their cluster's spec has a version but no image.
+  # This repository is also used for members if their cluster's spec sets a version but no image.
   repository: localhost/zetcd
   # Defaults to the chart's appVersion.
   tag: ""
 imagePullSecrets: []
 
-# One replica is active, and the others wait to take over its Lease. Members keep running without the operator.
+# Number of operator replicas. One is active, and the others wait to take over its Lease. Members keep running if the
+# operator is down.
 replicas: 2
 
-# Manage only this release's namespace. Outside it, the operator then reads only Node objects.
+# Manage clusters only in this release's namespace. Outside that namespace, the operator then only reads Node
+# objects.
 ownNamespaceOnly: false
 
 waits:
   # How long the other members must have been ready before the operator restarts or removes a member.
   settle: 30s
-  # A member that does not come up within this time is replaced.
+  # How long the operator waits for a member to come up before replacing it.
   patience: 10m
-  # How long clients have to reload their certificates at each step of a CA rotation.
+  # How long clients are given to reload their certificates at each step of a CA rotation.
   overlap: 24h
-  # Interval between checks of a cluster while nothing changes.
+  # Interval between periodic checks of a cluster when nothing has changed.
   resync: 30s
 
 resources:
@@ -33,7 +35,7 @@ tolerations: []
 priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
-# If empty, the pods prefer different nodes.
+# Pod affinity rules. If empty, the pods are scheduled on different nodes where possible.
 affinity: {}
 # The pod's security context. Defaults to the non-root user and group 65532, with the runtime's seccomp profile.
 securityContext: {}

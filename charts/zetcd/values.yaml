@@ -1,8 +1,8 @@
-# `zetcd manual kubernetes` and `zetcd manual platforms` explain these values. Unknown keys are refused, except
-# `enabled`, which a parent chart may set.
+# These values are documented in `zetcd manual kubernetes` and `zetcd manual platforms`. Unknown keys are rejected,
+# except for `enabled`, which a parent chart may set.
 
-# Base name of the objects. Defaults to the release name, or to RELEASE-zetcd in a subchart that sets `enabled`. It
-# cannot be changed after installation.
+# Base name for the chart's Kubernetes objects. Defaults to the release name, or to RELEASE-zetcd when used as a
+# subchart with `enabled` set. It cannot be changed after installation.
 fullnameOverride: ""
 
 # Number of members: 1, 3, 5 or 7. It cannot be changed after installation.
@@ -18,7 +18,7 @@ image:
   pullSecrets: []
 
 storage:
-  # Size of each member's volume, in Mi, Gi or Ti. Choose seven times the quota.
+  # Size of each member's volume, in Mi, Gi or Ti. The recommended size is seven times the quota.
   size: 12Gi
   # The StorageClass, or empty for the default class. Never use NFS.
   className: ""
@@ -26,21 +26,22 @@ storage:
   # empty. Use this only for tests and Kubernetes events.
   ephemeral: false
 
-# Size of the store at which the NOSPACE alarm is raised. Defaults to a sixth of storage.size, at most 8Gi.
+# Store size at which the NOSPACE alarm is raised. Defaults to one sixth of storage.size, up to a maximum of 8Gi.
 quota: ""
 
-# Other settings from `zetcd manual configuration`, such as {auto-compaction-retention: 1h, raft: {founding-wait: 2}}.
+# Additional zetcd settings, such as {auto-compaction-retention: 1h, raft: {founding-wait: 2}}. See
+# `zetcd manual configuration`.
 config: {}
 
 tls:
-  # Managed, Provided or Disabled. After installation, the mode cannot be changed to or from Disabled.
+  # The TLS mode: Managed, Provided or Disabled. It cannot be changed to or from Disabled after installation.
   mode: Managed
-  # In Managed mode, create new CAs after their Secrets have been lost. With `helm template`, this replaces both CAs.
-  # Set it for a single command only, and never with Argo CD.
+  # In Managed mode, create new CAs if their Secrets have been lost. With `helm template`, this replaces both CAs.
+  # Enable it for a single command only, and never with Argo CD.
   newAuthorities: false
-  # Require client certificates. Turn this off for clients that have only a password.
+  # Require client certificates. Disable this if clients authenticate with only a password.
   clientAuth: true
-  # In Managed mode, additional DNS names and IP addresses at which clients reach the members.
+  # In Managed mode, additional DNS names and IP addresses that clients use to reach the members.
   extraNames: []
   extraAddresses: []
   # In Managed mode, the number of days for which certificates are valid. The CAs are valid for ten years.
@@ -49,7 +50,7 @@ tls:
   generation: 1
   # In Managed mode, the name of another release in this namespace whose client certificates this cluster accepts.
   clientAuthorityOf: ""
-  # In Provided mode, the names of Secrets with ca.crt, tls.crt and tls.key, as cert-manager writes them.
+  # In Provided mode, the names of Secrets that contain ca.crt, tls.crt and tls.key in cert-manager's format.
   secrets:
     peer: ""
     server: ""
@@ -57,12 +58,12 @@ tls:
     client: ""
 
 auth:
-  # The Secret and key that hold the root user's password. If authentication is off, the pods enable it with that
-  # password.
+  # The Secret and key that contain the root user's password. If authentication is disabled, the pods enable it using
+  # this password.
   rootPassword: {name: "", key: password}
 
 encryption:
-  # Secret whose entry `keys` is the encryption-key-file. Restart the pods after a change.
+  # Secret whose `keys` entry is used as the encryption-key-file. Restart the pods after changing it.
   keys: {name: ""}
 
 native:
@@ -72,52 +73,55 @@ native:
 backup:
   # URL of the archive, such as s3://bucket/prod. If empty, backups are disabled.
   to: ""
-  # A ReadWriteMany PersistentVolumeClaim to use instead of an object store. `to` is then a directory on that volume,
-  # such as prod, which pods see as /backup/prod.
+  # A ReadWriteMany PersistentVolumeClaim to use instead of an object store. If this is set, `to` specifies a
+  # directory on that volume. For example, prod appears in the pods as /backup/prod.
   claim: ""
-  # Secret whose entries, such as AWS_ACCESS_KEY_ID, become environment variables for backups. Members do not get them.
+  # Secret whose entries, such as AWS_ACCESS_KEY_ID, are set as environment variables for backups. They are not
+  # exposed to members.
   credentials: {name: ""}
   # Use the cloud provider's workload identity for pod.serviceAccountName.
   metadataCredentials: false
-  # Public keys (age1...) for which the archive is encrypted.
+  # Public keys (age1...) used to encrypt the archive.
   recipients: []
-  # Secret whose entry `identity` holds the secret key needed to verify or restore an encrypted archive.
+  # Secret whose `identity` entry contains the secret key required to verify or restore an encrypted archive.
   identity: {name: ""}
-  # Each change is archived within this many seconds.
+  # Maximum delay before a change is archived, in seconds.
   every: 10
   # How far back a point-in-time restore can go. If empty, nothing is ever deleted from the archive.
   window: 168h
   keepDaily: 30
   # Interval between test restores, or empty to disable them.
   proveEvery: 24h
-  # Resources of the archiver and restore containers. Add limits if a ResourceQuota requires them.
+  # Resource requirements for the archiver and restore containers. Add limits if a ResourceQuota requires them.
   resources:
     requests: {cpu: 50m, memory: 128Mi}
 
-# If the archive already holds other clusters, a new, empty cluster starts only if all of them are listed here. Copy the
-# list from `kubectl logs POD -c restore`.
+# If the archive already contains backups of other clusters, they must all be listed here before a new, empty cluster
+# can start. Copy the list from the output of `kubectl logs POD -c restore`.
 foundBeside: []
 
 # Restores a backup into empty volumes, unless the cluster is already serving. Remove these values after the restore.
 restore:
-  # URL of an archive, or its directory on the claim. The claim, credentials and identity are those of `backup`.
+  # URL of the archive, or its directory on the claimed volume. The claim, credentials and identity settings are
+  # taken from `backup`.
   archive: ""
   # Set at most one of revision, time and mark. By default, the latest point in the archive is restored.
   revision: 0
   time: ""
   mark: ""
-  # The cluster as `zetcd backup list` names it, if the archive has several.
+  # The name of the cluster to restore, as shown by `zetcd backup list`. Set this if the archive contains more than
+  # one cluster.
   cluster: ""
   # Restore a snapshot instead of an archive. Each pod waits for you to copy a zetcd or etcd snapshot file into it.
   snapshot: false
 
-# Defaults to requests of 250m and 512Mi, and a memory limit of 1Gi plus half of the quota.
-# If you set your own memory limit, set config.gateway.write-response-bytes-max to an eighth of it.
-# Do not set a CPU limit, because throttling delays heartbeats and causes elections.
+# Defaults to requests of 250m CPU and 512Mi of memory, and a memory limit of 1Gi plus half of the quota. If you set
+# your own memory limit, set config.gateway.write-response-bytes-max to one eighth of that limit. Do not set a CPU
+# limit, because throttling delays heartbeats and triggers elections.
 resources: {}
 
 spread:
-  # Whether members run on different hosts, and in different zones: Required, Preferred or Disabled.
+  # Whether to spread members across hosts and across zones. Each value is Required, Preferred or Disabled.
   hosts: Required
   zones: Preferred
 
@@ -148,7 +152,8 @@ pod:
 
 service:
   type: ClusterIP
-  # SingleStack, PreferDualStack or RequireDualStack, for both Services. Defaults to the cluster's primary IP family.
+  # IP family policy for both Services: SingleStack, PreferDualStack or RequireDualStack. By default, they use the
+  # cluster's primary IP family.
   ipFamilyPolicy: ""
   annotations: {}
 
@@ -161,9 +166,9 @@ networkPolicy:
 monitoring:
   # Create a PodMonitor and a PrometheusRule for the Prometheus Operator.
   enabled: false
-  # Labels by which your Prometheus selects the PodMonitor and the PrometheusRule.
+  # Labels that your Prometheus instance uses to select the PodMonitor and the PrometheusRule.
   labels: {}
-  # Names of alerts to leave out, such as ZetcdNotArchived.
+  # Names of alerts to exclude, such as ZetcdNotArchived.
   exceptAlerts: []
-  # Create a ConfigMap with the Grafana dashboard, labelled grafana_dashboard.
+  # Create a ConfigMap that contains the Grafana dashboard and has the grafana_dashboard label.
   dashboard: false

@@ -1,4 +1,4 @@
-"""The fixtures that several tests of the charts use."""
+"""Fixtures shared by the Helm chart tests."""
 
 import pytest
 

@@ -1,4 +1,7 @@
-"""Prints the objects that the operator makes for the spec on its input. It runs with the code of every release."""
+"""Reads a spec from standard input and prints the objects that the operator creates for it.
+
+This script must work with the code of every release.
+"""
 
 import json
 import sys

@@ -1,4 +1,4 @@
-"""The Job that makes the certificates where Helm sees no cluster, as a process against a stand-in for the apiserver."""
+"""Tests the Job that issues certificates when Helm has no cluster access, using a fake apiserver."""
 
 import base64
 import os

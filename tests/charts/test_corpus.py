@@ -1,6 +1,7 @@
-"""Values and specs of each release give the same names, selectors and claims today, and need no more of a quota.
+"""Tests that Helm values and operator specs from each release still produce compatible objects.
 
-The cases are in tests/testdata/charts. The released charts and operator come from the history of the clone.
+Names, selectors and volume claims must be unchanged, and pods must not use more resource quota than before. The test
+cases are in tests/testdata/charts. The released charts and operator are taken from the git history.
 """
 
 import json
@@ -26,7 +27,7 @@ pytestmark = [
     pytest.mark.skipif(not is_in_history(), reason="a shallow clone lacks the releases"),
 ]
 
-#: Every release since the first one with charts needs a corpus.
+#: Every release must have a corpus, starting with the first one that included charts.
 CORPUS = {
     release: yaml.safe_load((ROOT / f"tests/testdata/charts/corpus-{release}.yaml").read_text())
     for release in list(RELEASES)[2:]
@@ -46,7 +47,7 @@ def cases(*sections):
 
 @pytest.fixture(scope="module")
 def charts(tmp_path_factory):
-    """Return the directories of charts by release, each with a parent chart named "subchart"."""
+    """Return each release's charts directory, with an added parent chart named "subchart"."""
     found = {"today": shutil.copytree(ROOT / "charts", tmp_path_factory.mktemp("today") / "charts")}
     for release in CORPUS:
         found[release] = tmp_path_factory.mktemp(release) / "charts"
@@ -69,7 +70,7 @@ def amounts(container):
 
 
 def charged(pod):
-    """Return what a ResourceQuota counts for a pod: the most that runs at one time."""
+    """Return a pod's ResourceQuota usage, which is the highest total of the containers that run at one time."""
     sidecars, most = Counter(), Counter()
     for each in pod.get("initContainers", ()):
         most |= sidecars + amounts(each)
@@ -79,7 +80,10 @@ def charged(pod):
 
 
 def stated_by_all(pod):
-    """Return what a ResourceQuota can demand of a pod without a LimitRange."""
+    """Return the resource requests and limits that every container in a pod specifies.
+
+    Without a LimitRange, these are the only ones that a ResourceQuota can require of the pod.
+    """
     containers = (*pod.get("initContainers", ()), *pod["containers"])
     return set.intersection(*(set(amounts(each)) for each in containers))
 
@@ -96,7 +100,7 @@ def assert_upgrade(before, after):
 
 
 def lasting(objects):
-    """Leave out the certificates, which a Job makes where Helm sees no cluster."""
+    """Filter out the certificate objects, which are handled by a Job when Helm has no cluster access."""
     return {k: v for k, v in objects.items() if "Secret/" not in k and "-certificates" not in k}
 
 
@@ -120,7 +124,7 @@ def test_values_upgrade_an_installed_release(charts, apiserver, release, chart, 
         assert after[name]["data"] == before[name]["data"]
 
 
-#: Both 0.3.0 and 0.4.0 accept these, and only 0.4.0 gives the archiver limits.
+#: Values that both 0.3.0 and 0.4.0 accept. Only 0.4.0 sets resource limits on the archiver.
 VALUES_OF_BOTH = {
     "tls": {"mode": "Disabled"},
     "resources": {"limits": {"cpu": 4, "memory": "4Gi"}},
@@ -170,7 +174,7 @@ def test_a_value_of_0_4_0_outside_backup_keeps_the_limits_of_the_archiver(charts
 @pytest.mark.parametrize("release", CORPUS)
 def test_the_defaults_of_a_release_can_be_reused_or_passed_as_values(charts, release, tmp_path):
     defaults = charts[release] / "zetcd/values.yaml"
-    # `helm upgrade --reuse-values` puts them in the place of this chart's.
+    # Simulate `helm upgrade --reuse-values`, which replaces the current chart's defaults with the old release's.
     reusing = shutil.copytree(charts["today"] / "zetcd", tmp_path / "zetcd")
     shutil.copy(defaults, reusing)
     backup = {"to": "s3://bucket/prod", "keep": "7d"}
@@ -195,7 +199,7 @@ def test_a_spec_keeps_its_objects_and_restarts_no_pod(release, section, spec):  
 
 
 def fields_of(schema, path=""):
-    """Return whether each field of a schema is required, by its path and type."""
+    """Map the path and type of each field in a schema to whether the field is required."""
     found = {}
     for name, each in schema.get("properties", {}).items():
         found[f"{path}.{name}", each.get("type")] = name in schema.get("required", ())

@@ -1,4 +1,4 @@
-"""The manual's health check for Argo CD, run by Lua on what the operator reports."""
+"""Runs the manual's Argo CD health check in Lua against the statuses that the operator reports."""
 
 import json
 import re
@@ -30,7 +30,7 @@ def health_of(status, generation=1):
     (check,) = yaml.safe_load(block[1]).values()
     resource = {"metadata": {"generation": generation}}
     resource |= {"status": status | {"observedGeneration": 1}} if status else {}
-    # Argo CD does not open these libraries.
+    # Remove the Lua libraries that Argo CD does not load.
     script = "getmetatable('').__index, string, math, io = nil\n"
     script += f"obj = {as_lua(resource)}\nprint((function()\n{check}\nend)().status)"
     done = subprocess.run(["lua", "-"], input=script, capture_output=True, text=True, check=True)

@@ -1,4 +1,7 @@
-"""What `helm lint` and `helm template` make of the operator's charts. tests/kubernetes/operator installs them."""
+"""Tests the operator's charts with `helm lint` and `helm template`.
+
+The installation tests are in tests/kubernetes/operator.
+"""
 
 import re
 import subprocess

@@ -1,4 +1,4 @@
-"""The charts as subcharts, under Flux and Argo CD, and with what platforms ask of pods."""
+"""Tests that the charts work as subcharts and under Flux and Argo CD, and meet platform pod requirements."""
 
 import re
 import shutil
@@ -25,7 +25,7 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 def template(apiserver=None, chart=CHART, **values):
-    """Render as Argo CD does, or with an apiserver as `helm upgrade` does."""
+    """Render a chart offline like Argo CD or, if an apiserver is given, like `helm upgrade`."""
     seeing = apiserver and (
         *("--dry-run=server", f"--kubeconfig={apiserver.kubeconfig}", "--kube-version=1.34.0"),
         "--disable-openapi-validation",
@@ -45,7 +45,7 @@ def install(apiserver, objects):
 
 @pytest.fixture
 def parent(tmp_path):
-    """Return a chart that has a Service of the release's name, and whose subcharts have versions as Flux makes them."""
+    """Return a parent chart with a Service named after the release and subcharts with Flux-style versions."""
     parent, dependencies = tmp_path / "shop", []
     for name in ("zetcd", "zetcd-operator"):
         about = shutil.copytree(CHART.with_name(name), parent / "charts" / name) / "Chart.yaml"
@@ -178,7 +178,7 @@ def test_the_names_of_the_operator_and_the_earlier_ones_mean_the_same():
 
 
 def test_the_manual_deletes_only_the_claims_of_the_members():
-    """The claims of a parent chart have the label of the instance, too."""
+    """The instance label alone is not enough, because a parent chart's volume claims also have it."""
     page = (CHART.parents[1] / "docs/kubernetes.md").read_text()
     (selector,) = re.findall(r"delete pvc --selector (\S+)", page)
     labels = dict(each.split("=") for each in selector.split(","))

@@ -1,4 +1,4 @@
-"""The commands of the rendered pods, as processes on loopback: what fills a volume, and what empties it."""
+"""Tests how volumes are populated and wiped by running the rendered pods' commands as local processes."""
 
 import json
 import os
@@ -34,12 +34,12 @@ def until(condition, what):
 
 
 class Pods:
-    """The pods of a release. Their paths are below a directory, and their ports on loopback."""
+    """Simulates a release's pods, mapping their paths into a directory and their ports to loopback."""
 
     def __init__(self, directory):
         self._directory, self._ports, self._processes = directory, free_ports(9), {}
         self.namespace = "team"
-        #: More variables for the containers that start from now on.
+        #: Additional environment variables for any containers that are started later.
         self.variables = {}
 
     def install(self, **values):
@@ -106,10 +106,11 @@ class Pods:
         assert self._processes[number, "restore"].wait(PATIENCE_SECONDS) == 0, self.log(number)
 
     def run(self, number):
-        """Start a member and its archiver, as the kubelet does when the init container has ended."""
+        """Start a member and its archiver once the init container has exited, as the kubelet would."""
         self.await_prepared(number)
         self.start(number, "zetcd")
-        # Later than in a pod: an archiver that finds no log waits some seconds.
+        # Wait for the log to exist, because the archiver sleeps for several seconds if it finds no log. A real pod does
+        # not wait here.
         until((self.volume(number) / "data/wal").exists, "the log")
         self.start(number, "backup")
 
@@ -126,7 +127,7 @@ class Pods:
                 children = psutil.Process(process.pid).children(recursive=True)
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
-            # They have ports and files.
+            # Wait for the child processes to exit and release their ports and files.
             until(lambda left=children: all(map(has_ended, left)), "the end of its processes")
         for number in numbers:
             shutil.rmtree(self.volume(number), ignore_errors=True)
@@ -192,7 +193,8 @@ def test_an_archive_is_restored_at_one_point_and_never_founded_beside(new_pods, 
     copy.start(1, "restore")
     copy.start(0, "restore")
     copy.run(1)
-    # The end moves on before the first pod restarts and the last one starts. A lease makes no revision.
+    # Advance the archive before the first pod restarts and the last pod starts. Granting a lease does not create a
+    # revision.
     live.type("zetcdctl", "lease", "grant", "600")
     live.type("zetcdctl", "put", "key", "second")
     live.await_archived("second")
@@ -258,7 +260,7 @@ def test_a_member_beside_those_of_0_3_0_is_started_only_after_its_first_scrub(ne
         pods.start(number, "zetcd")
     pods.await_ready()
     until(lambda: pods.probe(2).returncode == 0, "a member that cannot scrub")
-    # With this many keys, the scrub ends some seconds after the member is ready.
+    # Write enough keys that the scrub finishes several seconds after the member becomes ready.
     with Client(pods.url(0), timeout=PATIENCE_SECONDS) as client:
         for batch in range(120):
             client.txn().then(*(put(f"{batch}/{n}", "v") for n in range(125))).commit()
@@ -288,7 +290,7 @@ def test_found_beside_does_not_cover_a_later_cluster_with_the_same_id(new_pods, 
     pods = new_pods("main", **values)
 
     def found_and_lose(names):
-        """Return the names that the next pod asks for."""
+        """Bootstrap and destroy a cluster, and return the foundBeside names that the next pod requires."""
         pods.install(foundBeside=names, **values)
         pods.start(0, "restore")
         pods.run(0)
@@ -303,7 +305,7 @@ def test_found_beside_does_not_cover_a_later_cluster_with_the_same_id(new_pods, 
         return json.loads(re.search(r"foundBeside: (\[.*\])", pods.log(0))[1])
 
     first = found_and_lose([])
-    # The next cluster gets the folder that the first one had.
+    # Make the next cluster reuse the first cluster's archive directory.
     shutil.rmtree(tmp_path / "main/prod")
     assert found_and_lose(first) != first
 

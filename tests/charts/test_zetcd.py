@@ -1,4 +1,4 @@
-"""What `helm lint` and `helm template` make of charts/zetcd. tests/kubernetes installs it."""
+"""Tests charts/zetcd with `helm lint` and `helm template`. The installation tests are in tests/kubernetes."""
 
 import base64
 import json
@@ -70,7 +70,7 @@ def helm(*arguments, values, chart=CHART, options=("--set=tls.newAuthorities=tru
 
 
 def render(**values):
-    """Return the objects by kind and name."""
+    """Render the chart and return its objects, keyed by kind and name."""
     return objects_of(helm("template", "main", values=values))
 
 
@@ -252,7 +252,7 @@ def test_texts_stay_texts():
     )
     assert configs_of(objects)[0].log_outputs == (AWKWARD,)
     assert pod_of(objects)["metadata"]["annotations"]["note"] == AWKWARD
-    # The kubelet makes one $ of two, and expands nothing there.
+    # The kubelet treats $$ as a literal $ and does not expand a variable there.
     escaped = AWKWARD.replace("$", "$$")
     assert f"--to={BUCKET}{escaped}" in containers_of(objects)["backup"]["args"]
     assert f"--to-mark={escaped}" in containers_of(objects)["restore"]["args"]

@@ -1,7 +1,7 @@
-"""Members whose data directories are kept: what is written to them, and how it is read back.
+"""Creates the recorded data directories for the compatibility tests, and reads their contents back.
 
-As a program it writes them and prints the archive. `record.py` runs it with the modules of a released version,
-so it may use only names that this version has.
+When run as a script, this module creates the directories and writes them to standard output as a tar archive.
+`record.py` runs it against a released version, so it must only use APIs that exist in that version.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from tests.ports import free_ports
 from zetcd.client import Client, delete, put, version
 from zetcd.messages.kv import KeyValue
 
-#: Small segments and frequent checkpoints, so that little data has several of each.
+#: Use small segments and frequent checkpoints, so that a small amount of data produces several of each.
 SETTINGS: Final = """
 max-request-bytes = 131072
 snapshot-count = 100
@@ -40,7 +40,7 @@ lease-checkpoint-interval = "200ms"
 checkpoints-kept = 1
 log-bytes-min = 0
 """
-#: Bytes of keys. LMDB takes 511 and no more.
+#: The key sizes to test, in bytes. LMDB's maximum key size is 511.
 KEY_SIZES: Final = (1, 2, 100, 500, 510, 511, 512, 600, 5_000, 60_000)
 VALUE_SIZES: Final = (0, 1, 1_000, 4_000, 4_096, 20_000, 100_000)
 LEASE_SECONDS: Final = 1_000_000
@@ -50,7 +50,7 @@ _HISTORY_SECONDS: Final = 20.0
 
 
 class FixedNode(Node):
-    """A member whose peer URL is always the same, since its id follows from that."""
+    """A member with a fixed peer URL, which is required because the member id is derived from it."""
 
     @property
     def peer_url(self) -> str:
@@ -58,9 +58,9 @@ class FixedNode(Node):
 
 
 class FixedCluster(Cluster):
-    """Members at fixed peer URLs, so that their directories can be used again.
+    """A cluster whose members have fixed peer URLs, so that their data directories can be reused.
 
-    No other test listens at these addresses, and the tests of this folder run one after the other.
+    The addresses cannot conflict, because no other test uses them and the tests in this directory run sequentially.
     """
 
     def __init__(self, directory: Path, size: int, settings: str = SETTINGS) -> None:
@@ -75,11 +75,11 @@ class FixedCluster(Cluster):
             node.write_config(members, settings)
 
 
-# --- what is written --------------------------------------------------------------------------------
+# --- writing the test data --------------------------------------------------------------------------
 
 
 def write_sizes(client: Client) -> None:
-    """Write keys and values of all sizes."""
+    """Write keys and values in a range of sizes."""
     for size in KEY_SIZES:
         client.put(_repeated("key", size), b"%d" % size)
     for size in VALUE_SIZES:
@@ -87,7 +87,7 @@ def write_sizes(client: Client) -> None:
 
 
 def write_changes(client: Client, first_lease: int) -> None:
-    """Write every kind of log entry, and history that the compaction leaves in part."""
+    """Write every type of log entry, as well as key history that is then partially compacted."""
     _write_history(client)
     client.compact(client.get(b"history/0").header.revision - 20)
     for lease in range(first_lease, first_lease + 3):
@@ -111,11 +111,11 @@ def _repeated(word: str, size: int) -> bytes:
     return (f"{word} of {size} bytes " * (size // 10 + 1)).encode()[:size]
 
 
-# --- what is there ----------------------------------------------------------------------------------
+# --- reading the contents ---------------------------------------------------------------------------
 
 
 def contents_of(client: Client) -> dict[str, object]:
-    """Return all that clients can see and that outlives a restart, as JSON has it."""
+    """Return all persistent, client-visible state in a JSON-compatible form."""
     revision = client.get(b"last").header.revision
     compacted = _compact_revision(client)
     at_compaction = client.get_prefix(b"", revision=compacted)
@@ -159,11 +159,11 @@ def _text(content: bytes) -> str:
     return f"{len(content)} bytes, SHA-256 {hashlib.sha256(content).hexdigest()}"
 
 
-# --- the program ------------------------------------------------------------------------------------
+# --- recording --------------------------------------------------------------------------------------
 
 
 def make(directory: Path, size: int, end: Callable[[Cluster], None]) -> None:
-    """Run a cluster in ``directory``, write, note what is there, and ``end`` it."""
+    """Run a cluster in ``directory``, write the test data, record its contents, and stop it with ``end``."""
     with FixedCluster(directory, size) as cluster:
         with client_of(cluster) as client:
             write_sizes(client)
@@ -176,19 +176,19 @@ def make(directory: Path, size: int, end: Callable[[Cluster], None]) -> None:
 
 
 def has_grown(client: Client, cluster: Cluster) -> bool:
-    """Write some more; say whether each log begins behind a checkpoint, its first segment released."""
+    """Write more data, and return whether every member has released its first log segment after a checkpoint."""
     client.put(b"filler", _repeated("filler", 30_000))
     return not any(any(node.data_dir.glob("wal/00000000-*.wal")) for node in cluster.nodes)
 
 
 def stop_all(cluster: Cluster) -> None:
-    """Stop every member cleanly, the last one without a quorum."""
+    """Stop every member cleanly, including the last one, which no longer has a quorum."""
     for node in cluster.nodes:
         assert node.stop() == 0
 
 
 def pack(directory: Path) -> bytes:
-    """Return the data directories below ``directory``, and what is in them."""
+    """Return a compressed tar archive of the data directories in ``directory`` and their expected contents."""
     packed = io.BytesIO()
     filters = [{"id": lzma.FILTER_LZMA2, "preset": 9 | lzma.PRESET_EXTREME}]
     with (
@@ -202,9 +202,9 @@ def pack(directory: Path) -> bytes:
 
 
 def unpack(archive: Path, name: str, directory: Path) -> dict[str, Any]:
-    """Unpack the members called ``name`` below ``directory``; return what was in them when they ended."""
+    """Extract the recorded cluster ``name`` into ``directory``, and return its contents at shutdown."""
     with tarfile.open(archive) as packed:
-        # Modes are kept: the data directory is its owner's alone.
+        # Preserve file modes, because a data directory must be accessible only to its owner.
         packed.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
         wanted = [each for each in packed.getmembers() if each.name.startswith(f"{name}/")]
         packed.extractall(directory, wanted)
@@ -213,7 +213,7 @@ def unpack(archive: Path, name: str, directory: Path) -> dict[str, Any]:
 
 
 def _is_kept(path: Path) -> bool:
-    """Leave out stores that were in use: no other boot of the machine believes them."""
+    """Return whether to archive a path. Killed members' stores are skipped, as they are invalid after a reboot."""
     is_useless = path.match("*-killed/*/data/db/*.mdb")
     return path.name == "contents.json" or ("data" in path.parts and not is_useless)
 
@@ -226,7 +226,7 @@ def _plain(entry: tarfile.TarInfo) -> tarfile.TarInfo:
 
 
 def packed() -> bytes:
-    """Run lone members and clusters of three; return what `pack` makes of them."""
+    """Run single-member and three-member clusters, and return their data directories as archived by `pack`."""
     with tempfile.TemporaryDirectory() as scratch:
         directory = Path(scratch)
         for size, name in ((1, "one"), (3, "three")):

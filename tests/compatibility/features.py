@@ -1,9 +1,10 @@
-"""Members that use what 0.2.0 added: users, limits, keys with a time to live, encrypted disks, archives.
+"""Records members that use the features added in 0.2.0: users, limits, key TTLs, encryption and archives.
 
-Since 0.3.0 their logs also have writes that must never be executed: a fenced one, and one above its budget.
+Starting with 0.3.0, the recorded logs also contain two writes that must never be applied: one that was fenced and one
+that exceeded its budget.
 
-As a program it runs them and prints their data directories and archives. `record.py` runs it with the modules of
-a released version, so it may use only names that this version has.
+When run as a script, this module runs the members and writes their data directories and archives to standard output.
+`record.py` runs it against a released version, so it must only use APIs that exist in that version.
 """
 
 from __future__ import annotations
@@ -40,10 +41,11 @@ from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.limits import LimitListRequest, LimitListResponse
 
-#: Beside the data directory: the keys of an encrypted disk, the archive, and the key of an encrypted one.
+#: The names of the disk encryption key file, the archive and the archive's key file, all stored next to the data
+#: directory.
 DISK_KEYS, ARCHIVE, ARCHIVE_KEY = "disk.keys", "archive", "archive.key"
 PASSWORDS: Final = {"root": "password of root", "app": "password of app"}
-#: Those that a limit has in each release; later versions append more.
+#: The number of fields in a limit for each release. Later releases append new fields.
 _LIMIT_FIELDS: Final = {"0.2.0": 8, "0.3.0": 11, "0.4.0": 11}
 _SET_UP: Final = """
 role add app
@@ -57,25 +59,25 @@ auth enable
 
 
 def run(program: str, *arguments: str | Path) -> str:
-    """Run one of zetcd's programs; return what it prints."""
+    """Run a zetcd program and return its output."""
     command = [Path(sys.executable).with_name(program), *arguments]
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 def cluster_in(directory: Path) -> Cluster:
-    """Return the lone member in ``directory``; it has the disk keys that lie there."""
+    """Return a single-member cluster in ``directory`` that uses any disk encryption keys stored there."""
     keys = directory / DISK_KEYS
     encryption = f'encryption-key-file = "{keys}"\n' if keys.exists() else ""
     return FixedCluster(directory, 1, f"bcrypt-cost = 4\n{encryption}{SETTINGS}")
 
 
 def logged_in(node: Node, user: str = "root") -> Client:
-    """Return a client of ``node`` that logs in as ``user``."""
+    """Return a client that connects to ``node`` and logs in as ``user``."""
     return Client(node.endpoint, timeout=30.0, user=user, password=PASSWORDS[user])
 
 
 def everything_of(node: Node, release: str) -> dict[str, Any]:
-    """Return the keys and leases of a member, and its users, roles and limits, as ``release`` shows them."""
+    """Return a member's keys, leases, users, roles and limits in the format used by ``release``."""
     with logged_in(node) as client:
         found = contents_of(client) | {
             "users": {name: client.user_get(name).roles for name in client.user_list().users},
@@ -90,7 +92,7 @@ def everything_of(node: Node, release: str) -> dict[str, Any]:
 
 
 def write_fenced(node: Node) -> None:
-    """Fence the first writes of a session, then send one of them."""
+    """Fence a session's first few request ids, and then send a write that uses one of them."""
     from zetcd.messages.fence import FenceRequest  # noqa: PLC0415 - 0.2.0 lacks it
 
     sent = [pack_frame(FrameType.HELLO, 0, encode(ClientHello(features=("fence",))))]
@@ -141,7 +143,7 @@ def _write(node: Node) -> None:
 
 
 def make(directory: Path, end: Callable[[Cluster], None], *, is_encrypted: bool) -> None:
-    """Run a member in ``directory``, write, archive, note what is there, and ``end`` it."""
+    """Run a member in ``directory``, write and archive data, record its contents, and stop it with ``end``."""
     (directory / ARCHIVE).mkdir(parents=True)
     recipients = []
     if is_encrypted:
@@ -159,7 +161,7 @@ def make(directory: Path, end: Callable[[Cluster], None], *, is_encrypted: bool)
 
 
 def _kept(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
-    """Leave out what belongs to this machine, and stores that were in use: no other boot believes them."""
+    """Exclude machine-specific files and killed members' stores, which are not trusted after a reboot."""
     path = Path(entry.name)
     if path.name in ("log", "config.toml") and path.parent.name.startswith("node"):
         return None
@@ -171,7 +173,7 @@ def _kept(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
 
 
 def packed() -> bytes:
-    """Run the members; return their directories."""
+    """Run the members and return a compressed tar archive of their directories."""
     content = io.BytesIO()
     with (
         tempfile.TemporaryDirectory() as scratch,

@@ -1,6 +1,7 @@
-"""The annotation in which the operator keeps what must survive it, with every part of a spec in use.
+"""A sample of the annotation in which the operator persists its state, using every part of the spec.
 
-As a program it prints that and the digest of the pods' template. `record.py` runs it with a released version.
+When run as a script, this module prints the annotation and the digest of the pod template. `record.py` runs it against
+a released version.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Records what a released version stores, accepts and answers, for the tests beside this file to replay.
+"""Records a released version's stored data, interfaces and responses for the compatibility tests to replay.
 
     .venv/bin/python tests/compatibility/record.py RELEASE CHECKOUT [NAME ...]
 
-CHECKOUT is a checkout of that release with its ``.venv``. Each file is recorded once: what a file below
-``tests/testdata/released`` says was true of the release, so a change of one is a broken promise.
+CHECKOUT is a checkout of that release, including its ``.venv``. Each file is recorded only once. The files in
+``tests/testdata/released`` capture how a release actually behaved, so changing one means breaking compatibility.
 """
 
 from __future__ import annotations
@@ -14,17 +14,17 @@ import sys
 from pathlib import Path
 from typing import Final
 
-#: The commit of each release.
+#: The git commit for each release.
 RELEASES: Final = {"0.1.0": "0a9f755", "0.2.0": "0011828", "0.3.0": "09eadafa", "0.4.0": "0b99ca0e"}
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
-#: The releases that refuse the formats of today.
+#: The releases that reject the current data formats.
 OLDER_FORMATS: Final = ("0.1.0", "0.2.0", "0.3.0")
 #: The release for which ``downgrade enable`` prepares a cluster.
 DOWNGRADE_TARGET: Final = OLDER_FORMATS[-1]
-#: That of the first release.
+#: The git commit for the first release.
 REVISION: Final = RELEASES["0.1.0"]
 FOLDER: Final = Path(__file__).parents[1] / "testdata" / "released"
-#: What is recorded of each release. Each name has a module here that prints it.
+#: The recordings for each release. Each is produced by the module of the same name in this directory.
 RECORDED: Final = {
     "0.1.0": ("session", "directories", "restored", "surface"),
     "0.2.0": ("session", "directories", "features", "surface"),
@@ -34,14 +34,15 @@ RECORDED: Final = {
 
 
 def recorded(release: str, name: str) -> Path:
-    """Return the file with what the module ``name`` printed under ``release``."""
+    """Return the path of the output that module ``name`` produced with ``release``."""
     suffix = "json" if name in ("session", "surface", "operator_record") else "tar.xz"
     return FOLDER / f"{name}-{RELEASES[release]}.{suffix}"
 
 
 def record(release: str, checkout: Path, name: str) -> None:
-    """Run the module ``name`` with the modules of the checkout; keep what it prints."""
-    # The checkout comes first, and neither this directory nor the current one may hide it.
+    """Run module ``name`` against the code in the checkout, and save its output."""
+    # Put the checkout first on the import path, and keep the script's directory and the working directory from
+    # shadowing it.
     path = f"{checkout}{os.pathsep}{Path(__file__).parents[2]}"
     environment = {**os.environ, "PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
     command = [checkout / ".venv/bin/python", Path(__file__).with_name(f"{name}.py")]

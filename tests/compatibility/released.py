@@ -1,4 +1,4 @@
-"""The programs of a released version, from the history of this repository; they run in today's environment."""
+"""Extracts released versions from the git history so that they can run in the current Python environment."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _ROOT: Final = Path(__file__).parents[2]
 
 
 def is_in_history(revision: str = REVISION) -> bool:
-    """Say whether this is a clone that has the released commit."""
+    """Return whether this is a git clone that contains the given release commit."""
     command = ["git", "-C", str(_ROOT), "cat-file", "-e", f"{revision}^{{commit}}"]
     try:
         return subprocess.run(command, check=False, capture_output=True).returncode == 0
@@ -28,25 +28,25 @@ def is_in_history(revision: str = REVISION) -> bool:
 
 
 def open_archive(*paths: str, revision: str = REVISION) -> tarfile.TarFile:
-    """Return what the released commit has below ``paths``."""
+    """Return a tar archive of ``paths`` as of the given release commit."""
     command = ["git", "-C", str(_ROOT), "archive", revision, *paths]
     packed = subprocess.run(command, check=True, capture_output=True).stdout
     return tarfile.open(fileobj=io.BytesIO(packed))
 
 
 def unpack(directory: Path, revision: str = REVISION) -> dict[str, str]:
-    """Write the released sources to ``directory``; return the environment in which they are run."""
+    """Extract a release's source code to ``directory``, and return the environment variables for running it."""
     with open_archive("zetcd", "hatch_build.py", revision=revision) as archive:
         archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
         archive.extractall(directory)
     subprocess.run([sys.executable, directory / "hatch_build.py"], check=True)
-    # The current directory has today's sources, and comes first without the second one.
+    # Without PYTHONSAFEPATH, the current source code in the working directory would take precedence.
     return {"PYTHONPATH": str(directory), "PYTHONSAFEPATH": "1"}
 
 
 @cache
 def environment_of(release: str) -> dict[str, str]:
-    """Return the environment in which the programs of ``release`` run; they are unpacked once for all tests."""
+    """Return the environment variables for running ``release``, which is extracted only once for all tests."""
     directory = Path(tempfile.mkdtemp(prefix=f"zetcd-{release}-"))
     atexit.register(shutil.rmtree, directory, ignore_errors=True)
     return unpack(directory, RELEASES[release])

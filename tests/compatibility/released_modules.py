@@ -1,6 +1,6 @@
-"""The modules of the released version, imported into a process that has today's, too.
+"""Imports a released version's modules into the same process as the current ones.
 
-Their package has another name here, and their own imports are rewritten to it.
+The released package is loaded under a different name, and its internal imports are rewritten to match.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from typing import Final
 from tests.compatibility import released
 from tests.compatibility.record import REVISION
 
-#: What the package ``zetcd`` of the released version is called.
+#: The name under which the released ``zetcd`` package is imported.
 PACKAGE: Final = f"zetcd_{REVISION}"
 _IMPORT: Final = re.compile(r"^( *(?:from|import) )zetcd\b", re.MULTILINE)
 
 
 def released_module(name: str) -> ModuleType:
-    """Return a module of the released version, for example ``raft.log``."""
+    """Import a module, such as ``raft.log``, from the released version."""
     _install()
     return import_module(f"{PACKAGE}.{name}")
 
@@ -42,7 +42,7 @@ class _Importer(MetaPathFinder, InspectLoader):
     """Finds and loads the modules of `PACKAGE`."""
 
     def __init__(self, sources: dict[str, str]) -> None:
-        """Take ``sources`` by their paths."""
+        """Store ``sources``, which maps file paths to source code."""
         self._sources = sources
 
     def find_spec(
@@ -53,7 +53,7 @@ class _Importer(MetaPathFinder, InspectLoader):
         return spec_from_loader(fullname, self) if is_known else None
 
     def _path_of(self, fullname: str) -> str:
-        """Return where a module is, empty if there is none."""
+        """Return the path of a module, or an empty string if it does not exist."""
         path = "zetcd" + fullname.removeprefix(PACKAGE).replace(".", "/")
         candidates = (f"{path}/__init__.py", f"{path}.py")
         return next((each for each in candidates if each in self._sources), "")

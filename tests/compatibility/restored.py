@@ -1,7 +1,7 @@
-"""A member that was restored from a snapshot file, and then led, wrote and made checkpoints.
+"""Records a member that was restored from a snapshot and then served writes and created checkpoints as leader.
 
-As a program it makes that member and prints its data directory. `record.py` runs it with the modules of a released
-version, so it may use only names that this version has.
+When run as a script, this module creates the member and writes its data directory to standard output. `record.py` runs
+it against a released version, so it must only use APIs that exist in that version.
 """
 
 from __future__ import annotations
@@ -16,22 +16,22 @@ from typing import Final
 from tests.compatibility.directories import FixedCluster, pack, stop_all
 from tests.integration.cluster import Cluster, Node, client_of, wait_until
 
-#: Folder of the member in the archive.
+#: The name of the member's directory in the tar archive.
 NAME: Final = "restored"
 SAVED: Final = {f"saved/{number}": f"{number}" for number in range(20)}
-#: As much as pays for a checkpoint.
+#: Enough data to trigger a checkpoint.
 LATER: Final = {f"later/{number}": f"{number} " * 1_000 for number in range(250)}
 
 
 def write(cluster: Cluster, keys: dict[str, str]) -> None:
-    """Put ``keys``."""
+    """Write the given keys and values to the cluster."""
     with client_of(cluster) as client:
         for key, value in keys.items():
             client.put(key.encode(), value.encode())
 
 
 def save(directory: Path) -> Path:
-    """Write to another cluster; return its snapshot file."""
+    """Write the `SAVED` keys to a separate cluster, save a snapshot, and return its path."""
     file = directory / "saved.db"
     with Cluster(directory, 1) as cluster:
         write(cluster, SAVED)
@@ -41,7 +41,7 @@ def save(directory: Path) -> Path:
 
 
 def restore(file: Path, node: Node) -> None:
-    """Make the data directory of ``node``, the only member, from ``file``."""
+    """Restore the snapshot ``file`` into the data directory of ``node`` as a single-member cluster."""
     program = Path(sys.executable).with_name("zetcdutl")
     command = [
         program,
@@ -59,12 +59,12 @@ def restore(file: Path, node: Node) -> None:
 
 
 def marked_index(node: Node) -> int:
-    """Return the index of the newest checkpoint that the log of ``node`` has marked."""
+    """Return the index of the latest checkpoint that is marked in the log of ``node``."""
     return int(node.actor("wal-0").facts["marked_index"])
 
 
 def packed() -> bytes:
-    """Restore a member, let it make checkpoints, stop it; return its directory."""
+    """Restore a member, run it until it has created a checkpoint, stop it, and return its packed directory."""
     with tempfile.TemporaryDirectory() as scratch, tempfile.TemporaryDirectory() as kept:
         file = save(Path(scratch))
         directory = Path(kept) / NAME

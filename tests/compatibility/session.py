@@ -1,7 +1,7 @@
-"""A session of a user: a program, raw frames and command lines, with what each is answered.
+"""Records the responses to a user session made up of client calls, raw frames and command lines.
 
-As a program it prints what a new member answers. `record.py` runs it with the modules of a released version, so
-it may use only names that this version has.
+When run as a script, this module prints the responses from a new member. `record.py` runs it against a released
+version, so it must only use APIs that exist in that version.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from zetcd.messages.watch import WatchCreateRequest
 
 Answers = dict[str, Any]
 PATIENCE_MS: Final = 20_000
-#: Command lines for a running member: ``@`` stands for its configuration file.
+#: Commands to run while the member is running. ``@`` is replaced with its configuration file.
 COMMANDS: Final = """
 zetcdctl put k1 v1
 zetcdctl -w json put k1 v2 --prev-kv
@@ -72,7 +72,7 @@ zetcd config check @
 zetcd supervise @
 zetcd check @
 """.strip().splitlines()
-#: The same for a member that has stopped; ``%`` stands for its data directory.
+#: Commands to run while the member is stopped. ``%`` is replaced with its data directory.
 COMMANDS_STOPPED: Final = """
 zetcd status --config @ -w json
 zetcd check @ --json
@@ -85,7 +85,7 @@ zetcdutl hashkv %/../exported -w json
 zetcdutl defrag --data-dir %
 zetcdctl --command-timeout 1s get k1
 """.strip().splitlines()
-#: What 0.2.0 added, for the member after its next start; ``&`` stands for an archive.
+#: Commands added in 0.2.0, which are run after the member has restarted. ``&`` is replaced with an archive directory.
 COMMANDS_SINCE_0_2: Final = """
 zetcdctl -w json put brief 1 --ttl 1000
 zetcdctl -w json role add app
@@ -106,7 +106,7 @@ zetcd backup get & app/ --prefix --json
 zetcd backup log & app/1 --json
 zetcd backup get & app/1 --to-revision 100000
 """.strip().splitlines()
-#: What 0.3.0 added.
+#: Commands added in 0.3.0.
 COMMANDS_SINCE_0_3: Final = """
 zetcdctl -w json children app/
 zetcdctl -w json history app/1
@@ -116,7 +116,7 @@ zetcdctl member replace absent
 
 
 def program(endpoint: str) -> Iterator[object]:
-    """Yield what the client returns, as a program written against it uses it."""
+    """Use the Python client as an application would, and yield the result of each call."""
     with zetcd.Client([endpoint], timeout=10.0) as client:
         yield client.put(b"a", b"1")
         yield client.put(b"a", b"2", prev_kv=True)
@@ -164,7 +164,7 @@ async def _asynchronous(endpoint: str) -> list[object]:
 
 
 def frames() -> list[bytes]:
-    """Return frames of the native protocol, as clients in any language send them."""
+    """Return raw native protocol frames like those that a client in any language would send."""
     requests = [
         PutRequest(b"f", b"1", prev_kv=True),
         RangeRequest(b"f", limit=5),
@@ -187,7 +187,7 @@ def frames() -> list[bytes]:
 
 
 def answered(endpoint: str, sent: list[bytes]) -> Iterator[object]:
-    """Send frame after frame; yield the header and the body of the first answer to each."""
+    """Send the frames one at a time, and yield the header and body of the first response to each."""
     with zmq.Context() as context, context.socket(zmq.DEALER) as socket:
         socket.linger = 0
         socket.connect(endpoint)
@@ -199,7 +199,7 @@ def answered(endpoint: str, sent: list[bytes]) -> Iterator[object]:
 
 
 def run(line: str, node: Node) -> list[object]:
-    """Run a command line; return its exit code, and what it printed: JSON as such, other text by lines."""
+    """Run a command and return its exit code and output, parsed as JSON or else split into lines."""
     places = {"@": node.config_path, "%": node.data_dir, "&": node.directory / "archive"}
     program, *arguments = line.translate({ord(k): str(v) for k, v in places.items()}).split()
     command = [str(Path(sys.executable).with_name(program)), *arguments]
@@ -223,7 +223,10 @@ def run(line: str, node: Node) -> list[object]:
 
 
 def session(directory: Path, *connections: list[bytes]) -> Answers:
-    """Start a member in ``directory`` and return all answers, as JSON has them; each connection sends its frames."""
+    """Run the session against a new member in ``directory``, and return all responses in JSON-compatible form.
+
+    Each item in `connections` is a list of frames to send over one connection.
+    """
     with FixedCluster(directory, 1) as cluster:
         (node,) = cluster.nodes
         found: Answers = {
@@ -245,7 +248,7 @@ def session(directory: Path, *connections: list[bytes]) -> Answers:
 
 
 def common(first: Any, second: Any) -> Any:
-    """Return what two runs agree on; of the rest only the type is a promise."""
+    """Merge the results of two runs, keeping identical values and recording only the type of those that differ."""
     if isinstance(first, dict) and isinstance(second, dict):
         return {key: common(first[key], second[key]) for key in first if key in second}
     if isinstance(first, list) and isinstance(second, list):

@@ -1,6 +1,6 @@
-"""What others rely on, derived from the code: names and signatures, options, settings, errors, messages.
+"""Extracts the public interface from the code: names, signatures, options, settings, errors and messages.
 
-As a program it prints all of it. `record.py` runs it with the modules of a released version.
+When run as a script, this module prints the entire interface. `record.py` runs it against a released version.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ Tree = dict[str, Any]
 
 
 def surface() -> Tree:
-    """Return everything, as JSON has it."""
+    """Return the entire public interface in a JSON-compatible form."""
     found = {
         "client": {name: _public(getattr(zetcd.client, name)) for name in zetcd.client.__all__},
         "errors": dict(_errors()),
@@ -59,7 +59,7 @@ def surface() -> Tree:
         },
         "metrics": {each.name: [each.kind.name, *each.labels] for each in DEFINITIONS.values()},
     }
-    # What JSON does not tell apart must not differ either.
+    # Round-trip through JSON so that values with the same JSON form compare equal.
     return json.loads(json.dumps(found, default=_plain))  # type: ignore[no-any-return]
 
 
@@ -71,7 +71,7 @@ def _plain(value: object) -> object:
 
 
 def _public(thing: object) -> Tree:
-    """Return parameters of a function, or those of each public method and the attributes of a class."""
+    """Describe a function's parameters, or a class's attributes and the parameters of its public methods."""
     if not inspect.isclass(thing):
         return {"parameters": _parameters(thing)} if callable(thing) else {"value": thing}
     members = {
@@ -84,7 +84,7 @@ def _public(thing: object) -> Tree:
 
 
 def _parameters(function: Any) -> dict[str, str]:
-    """Return how each parameter may be given, in order, and its default where there is one."""
+    """Return the kind and default value (if any) of each parameter, in order."""
     return {
         each.name: each.kind.name.lower()
         + ("" if each.default is inspect.Parameter.empty else f" = {each.default!r}")
@@ -113,7 +113,7 @@ def _errors() -> Iterator[tuple[str, object]]:
 
 
 def _messages() -> Iterator[tuple[str, object]]:
-    """Yield each message: its tag, and the fields in their order with type and default."""
+    """Yield each message's tag and its fields in order, with their types and defaults."""
     for module in pkgutil.iter_modules(zetcd.messages.__path__):
         loaded = importlib.import_module(f"zetcd.messages.{module.name}")
         for name, thing in sorted(vars(loaded).items()):
@@ -129,7 +129,7 @@ def _messages() -> Iterator[tuple[str, object]]:
 
 
 def _fields(message: type[Message]) -> dict[str, str]:
-    """Return the type of each field, in order, and its default where there is one."""
+    """Return the type and default value (if any) of each field, in order."""
     found = {"tag": str(message.__struct_config__.tag)}
     for each in msgspec.structs.fields(message):
         default = "made anew" if each.default is msgspec.NODEFAULT else repr(each.default)
@@ -142,7 +142,7 @@ def _fields(message: type[Message]) -> dict[str, str]:
 
 
 def _command(command: click.Command) -> Tree:
-    """Return the options and arguments of a command, and its subcommands."""
+    """Return a command's options, arguments and subcommands."""
     found: Tree = {
         "parameters": {
             name: _parameter(each)
@@ -183,7 +183,7 @@ def _settings(section: type[Any]) -> Tree:
 
 
 if __name__ == "__main__":
-    # A line for each thing, so that a difference can be read.
+    # Print one line per item to keep diffs readable.
     for section, things in surface().items():
         for thing, told in things.items():
             print(json.dumps({"section": section, "name": thing, "is": told}))

@@ -1,4 +1,4 @@
-"""The lowest versions that pyproject.toml allows are enough."""
+"""Tests that the minimum dependency versions in pyproject.toml are sufficient."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ PROJECT = Path(__file__).parents[2] / "pyproject.toml"
 
 
 def test_the_lowest_protobuf_is_that_of_the_generated_modules() -> None:
-    """They refuse an older one when they are imported."""
+    """The generated modules fail to import with an older protobuf runtime."""
     generated = re.search(r"Protobuf Python Version: ([\d.]+)", Path(rpc_pb2.__file__).read_text())
     assert generated is not None
     dependencies = tomllib.loads(PROJECT.read_text())["project"]["dependencies"]

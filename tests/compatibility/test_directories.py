@@ -1,4 +1,4 @@
-"""What a released version stored opens whole: data directories that it wrote, with today's programs."""
+"""Tests that the current version can open data directories written by earlier releases without data loss."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.integration
 
 
 def run(program: str, *arguments: str | Path, code: int = ExitCode.OK) -> str:
-    """Run one of zetcd's programs, which is to end with ``code``; return what it prints."""
+    """Run a zetcd program, check that it exits with ``code``, and return its output."""
     command = [str(Path(sys.executable).with_name(program)), *map(str, arguments)]
     done = subprocess.run(command, capture_output=True, check=False, text=True, timeout=100)
     assert done.returncode == code, done.stdout + done.stderr
@@ -30,8 +30,8 @@ def run(program: str, *arguments: str | Path, code: int = ExitCode.OK) -> str:
 
 
 def check_offline(node: Node, expected: dict[str, Any], scratch: Path) -> None:
-    """Read the files of a stopped member with every program that does."""
-    # A store that was in use is discarded at the next start, so nobody judges it.
+    """Read a stopped member's files with every offline tool."""
+    # A store that was not closed cleanly is discarded at the next start, so it is not checked.
     has_store = (node.data_dir / "db/data.mdb").exists()
     command = ("check", "--json", "--from", "oldest", node.config_path)
     report = json.loads(run("zetcd", *command, code=ExitCode.OK if has_store else 1))

@@ -1,4 +1,4 @@
-"""A roll-back is safe or refused: the released programs on what today's have written."""
+"""Tests that rolling back to an earlier release with current data either works or is safely rejected."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ pytestmark = [
     pytest.mark.timeout(400),
     pytest.mark.skipif(not released.is_in_history(), reason="the clone lacks the released commits"),
 ]
-#: Small segments, so that the files are compared quickly.
+#: Use small segments so that the files can be compared quickly.
 SETTINGS = """
 max-request-bytes = 131072
 [wal]
@@ -44,8 +44,8 @@ STORE_REFUSED = "store has schema version"
 
 
 def run(program: str, *arguments: str | Path, release: str = "") -> tuple[int, str]:
-    """Run a program of ``release``, or today's; return its exit code and what it said."""
-    # The script ``zetcd`` names a module that 0.1.0 lacks.
+    """Run a program from ``release`` (by default, the current version), and return its exit code and output."""
+    # Use -m, because the installed ``zetcd`` script imports a module that does not exist in 0.1.0.
     command = ["-m", program] if program == "zetcd" else [Path(sys.executable).with_name(program)]
     done = subprocess.run(
         [sys.executable, *command, *arguments],
@@ -69,7 +69,7 @@ def prepare(node: Node, endpoint: str = "") -> None:
 
 
 def wait_upgraded(node: Node) -> None:
-    """Return once the member's log shows the cluster's version."""
+    """Wait until the member's log has been upgraded to the cluster's version."""
 
     def is_upgraded() -> bool:
         path = max(node.data_dir.glob("wal/*.wal"))
@@ -80,7 +80,7 @@ def wait_upgraded(node: Node) -> None:
 
 
 def assert_refused(node: Node, release: str, *reasons: str) -> None:
-    """The stopped member does not start with ``release``, which leaves its log and checkpoints alone."""
+    """Assert that ``release`` refuses to start the member and does not modify its log or checkpoints."""
 
     def digests() -> dict[Path, bytes]:
         paths = [*node.data_dir.glob("wal/*.wal"), *node.data_dir.glob("member/snap/*.checkpoint")]
@@ -142,7 +142,7 @@ def archiving(node: Node, archive: Path) -> Iterator[None]:
 
 @contextmanager
 def writing(cluster: Cluster) -> Iterator[list[bytes]]:
-    """Put new keys all the time; yield those that were acknowledged."""
+    """Write new keys continuously in the background, and yield a list of the acknowledged ones."""
     acknowledged: list[bytes] = []
     done = threading.Event()
 
@@ -187,7 +187,8 @@ def test_a_prepared_cluster_goes_back_under_a_writer_and_forward_again(tmp_path:
             code, said = downgrade(second, "cancel")
             assert code == 1
             assert f"first upgrade {first.name}" in said
-            # As after a loss of power, and as a new member.
+            # Roll back one member without its store, as after a power loss, and another with no data, like a new
+            # member.
             restart(second, DOWNGRADE_TARGET, loses_store=True)
             assert third.stop() == 0
             shutil.rmtree(third.data_dir)
@@ -215,7 +216,7 @@ def test_the_previous_release_takes_data_and_archive_without_preparation(tmp_pat
         code, said = downgrade(node, "enable", PREVIOUS_RELEASE)
         assert (code, said.partition(":")[0]) == (0, "Nothing to prepare")
         written = set()
-        # Each release must notice that the other one has written since it last ran.
+        # Each release must detect the writes that the other release made in the meantime.
         for end in (node.stop, node.kill):
             for release in (PREVIOUS_RELEASE, ""):
                 key = b"key/%d" % len(written)
@@ -239,7 +240,8 @@ def test_no_release_executes_a_fenced_write(tmp_path: Path) -> None:
         wait_upgraded(node)
         write_fenced(node)
         with client_of(cluster) as client:
-            # Compressed, cut into parts, and too large to be converted in one transaction.
+            # Write values that are compressed and split into parts, and whose total size is too large to convert in one
+            # transaction.
             for _ in range(12):
                 large = os.urandom(30_000).hex().encode()
                 client.put(b"kept", large)
@@ -261,7 +263,7 @@ def test_no_release_executes_a_fenced_write(tmp_path: Path) -> None:
 
         assert node.stop() == 0
         for release in OLDER_FORMATS:
-            # Without its store, as after a loss of power, only the log can refuse.
+            # Remove the store, as after a power loss, so that only the log format can cause the rejection.
             shutil.rmtree(node.data_dir / "db", ignore_errors=True)
             assert_refused(node, release, LOG_REFUSED)
         restart(node)

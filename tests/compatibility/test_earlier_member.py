@@ -1,4 +1,4 @@
-"""A member of the released version among today's: nobody gives it what it cannot execute."""
+"""Tests that a member running an earlier release is never sent log entries that it cannot apply."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def restart(node: Node, environment: dict[str, str]) -> None:
 
 
 def stored_version(node: Node, other: Node) -> int:
-    """Return the log version that the store of ``node`` has for ``other``."""
+    """Return the log version that ``node`` has recorded in its store for ``other``."""
     store = LmdbBackend(
         store_to_open(node.config), map_bytes=node.config.map_bytes(), readonly=True
     )
@@ -38,7 +38,7 @@ def stored_version(node: Node, other: Node) -> int:
 
 
 def refusal_of(client: Client) -> str:
-    """Return why a put with a time to live is refused; empty if it is taken."""
+    """Attempt a put with a TTL, and return the error message, or an empty string if it is accepted."""
     try:
         client.put(b"brief", b"1", ttl=60)
     except NotCapable as error:
@@ -70,7 +70,7 @@ def test_a_time_to_live_is_refused_until_the_last_member_is_upgraded(tmp_path: P
                     client.put(b"brief", b"1", ttl=60)
                 return str(caught.value)
 
-            # Members that were upgraded say so soon after they serve.
+            # Upgraded members announce their new version shortly after they start serving.
             wait_until(lambda: f"first upgrade {earlier.name}," in refusal(), "one is left")
             assert client.leases().leases == ()
             assert_same_history(cluster)
@@ -104,7 +104,7 @@ def test_a_time_to_live_is_refused_again_after_a_roll_back(tmp_path: Path) -> No
         wait_until(lambda: stored_version(today, back) > 0, "the upgrade is published")
         assert last.stop() == 0
         restart(back, environment)
-        # This write needs the other member, which has therefore been heard.
+        # This write needs the rolled-back member for a quorum, which ensures that a message from it has been received.
         with Client(today.endpoint, timeout=30.0) as client:
             client.put(b"ordinary", b"1")
             assert back.name in refusal_of(client)

@@ -1,4 +1,4 @@
-"""Users, limits, encrypted disks and archives that a release stored are whole for today's programs."""
+"""Tests that the current version can read users, limits, encrypted disks and archives from earlier releases."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ pytestmark = pytest.mark.integration
 
 @contextmanager
 def started(cluster: Cluster) -> Iterator[Node]:
-    """Run a lone member that answers no read without a log-in."""
+    """Run a single member that requires authentication for all reads."""
     (node,) = cluster.nodes
 
     def is_ready() -> bool:
@@ -44,7 +44,7 @@ def started(cluster: Cluster) -> Iterator[Node]:
 
 
 def archive_options(directory: Path, monkeypatch: pytest.MonkeyPatch) -> list[str | Path]:
-    """Return what it takes to read the archive in ``directory``."""
+    """Return the options needed to read the archive in ``directory``."""
     if not (directory / ARCHIVE_KEY).exists():
         return []
     monkeypatch.setenv("ZETCD_ENCRYPTION_KEY_FILE", str(directory / DISK_KEYS))
@@ -94,7 +94,7 @@ def test_an_archive_is_restored_whole(
     options += ["--initial-cluster", f"{node.name}={node.peer_url}"]
     options += ["--initial-advertise-peer-urls", node.peer_url]
     run("zetcd", "backup", "restore", "--from", directory / ARCHIVE, *options)
-    # Since 0.4.0, HashKV leaves out history, but not for revisions from before a restore (`zetcd.core.mvcc.hash`).
+    # Since 0.4.0, HashKV excludes history, except for revisions that predate a restore (see `zetcd.core.mvcc.hash`).
     differs = dict.fromkeys(["members"] if release in OLDER_FORMATS else ["members", "hashes"])
     with started(cluster):
         assert everything_of(node, release) | differs == expected | differs
@@ -107,7 +107,7 @@ def test_an_archive_is_continued_after_the_upgrade(release: str, tmp_path: Path)
     with started(cluster_in(tmp_path / "users-stopped")) as node:
         with logged_in(node) as client:
             client.put(b"last", b"2")
-            # The log notes a commit with its next entry.
+            # Write again, because an entry's commit is only recorded in the log along with the next entry.
             client.put(b"next", b"")
         assert node.stop() == 0
     run("zetcd", "backup", "run", node.config_path, "--to", archive, "--once")

@@ -1,4 +1,4 @@
-"""Released versions read a log that has fences, so a time-out does not prevent a roll-back."""
+"""Tests that earlier releases can read logs with fences, so a client timeout does not prevent a rollback."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each stored format says its version, and a member refuses a version that it does not know by that name."""
+"""Tests that every on-disk format is versioned, and that members reject and report unknown versions."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ pytestmark = pytest.mark.integration
 
 
 def with_version(header: bytes, offset: int, version: int) -> bytes:
-    """Return a header with another ``version``, which stands at ``offset``, and a right checksum at its end."""
+    """Return a copy of a header with ``version`` written at ``offset`` and the trailing checksum updated."""
     changed = header[:offset] + struct.pack(">I", version) + header[offset + 4 : -4]
     return changed + struct.pack(">I", google_crc32c.value(changed))
 
 
 def change_log(node: Node) -> str:
-    """Change the first segment; its header has 88 bytes, the version at 8."""
+    """Give the first log segment an unknown version. The version is at offset 8 of the 88-byte header."""
     path = min((node.data_dir / "wal").glob("*.wal"))
     content = path.read_bytes()
     path.write_bytes(with_version(content[:88], 8, segment.FORMAT_VERSIONS[-1] + 1) + content[88:])
@@ -37,7 +37,10 @@ def change_log(node: Node) -> str:
 
 
 def change_checkpoint(node: Node) -> str:
-    """Change the only checkpoint, which the member needs without its store; the trailer's version is at 8."""
+    """Give the only checkpoint an unknown version, and invalidate the store so that the checkpoint is needed.
+
+    The version is at offset 8 of the checkpoint's trailer.
+    """
     (path,) = (node.data_dir / "member/snap").glob("*.checkpoint")
     content = path.read_bytes()
     later = with_version(content[-64:], 8, checkpoint_format.FORMAT_VERSION + 1)
@@ -47,7 +50,7 @@ def change_checkpoint(node: Node) -> str:
 
 
 def change_store(node: Node) -> str:
-    """Change the identity in the table of everything that is no key."""
+    """Write an unknown schema version to the identity record in the store's metadata table."""
     store = str(node.data_dir / "db")
     with lmdb.open(store, max_dbs=8, map_size=1 << 30) as environment:
         with environment.begin(write=True) as transaction:

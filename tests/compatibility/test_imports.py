@@ -1,4 +1,4 @@
-"""What a program could import from 0.4.0, it can import today."""
+"""Tests that everything that could be imported from 0.4.0 can still be imported."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ from zetcd.compat.imports import current_name
 
 pytestmark = pytest.mark.skipif(not released.is_in_history(), reason="needs the git history")
 
-#: The modules that docs/python-modules.md names for programs.
+#: The public modules listed in docs/python-modules.md.
 PUBLIC = ("zetcd.client", "zetcd.messages", "zetcd.errors", "zetcd.curve_keys")
-#: Internal names that were deleted together with their mechanism.
+#: Internal names that were removed along with the feature they implemented.
 DELETED = Path(__file__).parents[1] / "testdata/released/deleted-names.txt"
 
 
 @cache
 def released_names():
-    """Return each module of 0.4.0, with the names that it defined or listed in ``__all__``."""
+    """Map each module in 0.4.0 to the names that it defined or listed in ``__all__``."""
     with released.open_archive("zetcd", revision=RELEASES["0.4.0"]) as archive:
         return {
             each.name.removesuffix(".py").removesuffix("/__init__").replace("/", "."): sorted(
@@ -106,7 +106,7 @@ def test_a_module_that_never_existed_is_not_found():
 
 
 def test_finding_an_old_path_imports_nothing():
-    """A finder runs under the global import lock, where an import can deadlock with another thread."""
+    """A finder runs with the global import lock held, so an import inside it could deadlock with another thread."""
     program = """
 import sys, zetcd
 before = set(sys.modules)

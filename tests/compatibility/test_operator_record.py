@@ -1,4 +1,4 @@
-"""Today's operator continues with the record of a released one, and restarts no pod for it."""
+"""Tests that the current operator can take over state from an earlier release without restarting pods."""
 
 from __future__ import annotations
 

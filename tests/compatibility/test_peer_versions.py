@@ -1,4 +1,4 @@
-"""The frames of each release are recognised as that release's."""
+"""Tests that a peer's release is correctly identified from the frames it sends."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from zetcd.runtime.peers.links import KIND_RAFT, PeerFrame
 
 
 def heard(versions: PeerVersions, message, release: str, now: float = 0.0) -> None:
-    """Pass ``message`` in a frame without a version, with as many fields as ``release`` has for it."""
+    """Deliver ``message`` in an unversioned frame, with the number of fields that it had in ``release``."""
     name = f".{type(message).__name__}"
     (fields,) = [each["is"] for each in surface_of(release) if each["name"].endswith(name)]
     body = memoryview(encode([0] * len(fields)))

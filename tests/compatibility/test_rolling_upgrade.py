@@ -1,4 +1,4 @@
-"""Members of a released version and of today's in one cluster, upgraded one by one under load."""
+"""Tests a rolling upgrade from an earlier release to the current version under load."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from tests.robustness.faults.fault import Stage
 from tests.robustness.faults.snapshots import NeedsSnapshot, events
 from tests.robustness.round import Verdict, run_round
 
-#: In front of a command that runs today's programs, where the released ones are the rule.
+#: A command prefix that runs the current version in an environment that defaults to the released one.
 TODAY: Final = ["env", "-u", "PYTHONPATH"]
 
 
 class RollingUpgrade(NeedsSnapshot):
-    """Leaders and snapshots of both versions, then nobody of the released one is left."""
+    """A scenario that upgrades every member, exercising leaders and snapshots from both versions."""
 
     name = "rolling upgrade"
 
@@ -28,21 +28,22 @@ class RollingUpgrade(NeedsSnapshot):
         self._release, self._revision = release, RELEASES[release]
 
     def missing(self) -> str:
-        """Say that the released version cannot be had."""
+        """Return a reason to skip the test if the released version is not available."""
         is_here = released.is_in_history(self._revision)
         return "" if is_here else f"{self._revision} is not in this clone's history"
 
     def setting(self, directory: Path) -> ArenaSetting:
-        """Return a cluster of the released version."""
+        """Return the settings for a cluster that runs the released version."""
         setting = super().setting(directory)
         setting.environment = released.environment_of(self._release)
         setting.snapshot, setting.has_snapshot_proxies = "", False
         return setting
 
     def inject(self, stage: Stage) -> None:
-        """Upgrade each member; the second one comes back as it was first, to a leader of today's version.
+        """Upgrade each member. The second one first rejoins on the old release, under an upgraded leader.
 
-        Going back needs no preparation before the last member is upgraded, or if the formats are the same.
+        A rollback requires no preparation if the last member has not been upgraded yet, or if both versions use the
+        same formats.
         """
         first, second = stage.arena.arena_followers()
         third = stage.arena.arena_leader()
@@ -62,7 +63,7 @@ class RollingUpgrade(NeedsSnapshot):
             stage.strikes += 1
 
     def _catch_up(self, stage: Stage, node: ArenaNode, prefix: list[str]) -> None:
-        """Start ``node`` so late that the leader has to send it a snapshot."""
+        """Keep ``node`` stopped until it needs a snapshot from the leader to catch up, and then restart it."""
         before = events(node, "snapshot fetched")
         stage.expect(node.stop() == 0, f"{node.name} did not stop cleanly")
         self.release_logs(stage, node)

@@ -1,4 +1,4 @@
-"""A program, frames and command lines of a released version are answered today as they were then."""
+"""Tests that client calls, frames and commands recorded from earlier releases still get the same responses."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _SIZES: Final = "sizes of files and positions in the log are no promise"
 _PARTS: Final = (
     "parts have names; lines are compared here, and a new part has moved those of the others"
 )
-#: What need not be answered as it was, and why.
+#: The responses that are allowed to differ from the recording, each with the reason.
 EXEMPT: Final = {
     "16 zetcdctl lease keep-alive --once 1f41": "corrected: a lease that has ended is told as etcdctl tells it",
     "program 17": _LOCK,
@@ -34,12 +34,12 @@ EXEMPT: Final = {
 
 _WELCOME: Final = "5a0102"
 _SESSION_ID_AT: Final = 6
-#: Sizes of files and times of day may differ in answers that are otherwise as they were.
+#: File sizes and timestamps, which may differ between otherwise identical responses.
 _VARYING_FIELDS: Final = frozenset({"totalSize", "earliest", "latest"})
 
 
 def differences(old: Any, new: Any, place: str) -> Iterator[str]:
-    """Yield where ``new`` is not what ``old`` was; it may have more fields, and more at the end of a list."""
+    """Yield the differences between ``old`` and ``new``, ignoring added fields and items appended to lists."""
     if isinstance(old, dict) and list(old) == ["any"]:
         if type(new).__name__ != old["any"]:
             yield f"{place}: {new!r} is no {old['any']}"
@@ -59,19 +59,23 @@ def differences(old: Any, new: Any, place: str) -> Iterator[str]:
 
 
 def answers_of(release: str) -> dict[str, Any]:
-    # A member names its own version.
+    # Members report their own version, so substitute the current one.
     text = recorded(release, "session").read_text().replace(f'"{release}"', f'"{__version__}"')
     answers = {each["name"]: each["answer"] for each in map(json.loads, text.splitlines())}
     for name, answer in answers.items():
         if name.startswith("frame ") and answer[0].startswith(_WELCOME):
-            # It counts the sessions so far, and a client on a busy machine connects twice.
+            # Accept any session id. It is a running count of sessions, and a client may connect twice on a busy
+            # machine.
             answer[1][_SESSION_ID_AT] = {"any": "int"}
     return answers
 
 
 @pytest.fixture(scope="module")
 def today(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
-    """One session for all releases. For each later one, a connection sends the frames that it encodes differently."""
+    """Run a single session against the current version, for comparison with every release.
+
+    Each later release gets an extra connection for the frames that it encodes differently.
+    """
     connections: list[list[bytes]] = []
     for release in RELEASES:
         names = [name for name in answers_of(release) if name.startswith("frame ")]

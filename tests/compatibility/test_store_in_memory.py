@@ -1,4 +1,7 @@
-"""Today's member and one of 0.4.0, which knows only the disk, take turns on one data directory."""
+"""Tests alternating between the current version and 0.4.0 on the same data directory.
+
+Version 0.4.0 only supports on-disk stores.
+"""
 
 from __future__ import annotations
 

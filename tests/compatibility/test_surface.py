@@ -1,4 +1,4 @@
-"""Whatever was written against a released version finds today what it found there."""
+"""Tests that the public interface is backward compatible with every released version."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def surface_of(release: str) -> list[dict[str, Any]]:
 RELEASED: Final = [each for release in RELEASES for each in surface_of(release)]
 SECTIONS: Final = list(dict.fromkeys(each["section"] for each in RELEASED))
 LIMITS: Final = ("low", "high")
-#: What differs on purpose, word by word, and why it breaks nobody.
+#: The exact text of each intentional difference, mapped to the reason why it does not break compatibility.
 CORRECTED: Final[dict[str, str]] = {
     "supervisor.start-seconds-max.default was 60.0, is 300.0": "a large store is copied from its checkpoint",
     "supervisor.drain-seconds.default was 1.5, is 5.0": "accepted writes are finished on a slow disk too",
@@ -42,7 +42,7 @@ CORRECTED: Final[dict[str, str]] = {
 
 
 def lost(old: Any, new: Any, place: str) -> Iterator[str]:
-    """Yield what ``old`` allows and ``new`` does not, or means differently."""
+    """Yield everything in ``old`` that has been removed, restricted or changed in ``new``."""
     if isinstance(old, dict) and isinstance(new, dict):
         for key, value in old.items():
             if key in LIMITS:
@@ -58,18 +58,18 @@ def lost(old: Any, new: Any, place: str) -> Iterator[str]:
 
 
 def _without_nested_fields(told: Any) -> Any:
-    """Return a field whose default is a message without that message's fields: they are compared by themselves."""
+    """Strip the nested fields from a default value that is a message, since they are compared separately."""
     return re.sub(r"^(\w+) = \1\(.*\)$", r"\1 = \1()", told) if isinstance(told, str) else told
 
 
 def narrowed(key: str, old: float, new: float | None, place: str) -> Iterator[str]:
-    """Yield a limit that is tighter than it was; none at all is not."""
+    """Report a limit that has become stricter. Removing a limit is allowed."""
     if new is not None and ((new > old) if key == "low" else (new < old)):
         yield f"{place}.{key} was {old}, is {new}"
 
 
 def misplaced(old: dict[str, str], new: dict[str, str], place: str) -> Iterator[str]:
-    """Yield what is new and not at the end, or without a default: fields, parameters given by place."""
+    """Report new fields or positional parameters that were not added at the end or have no default."""
     if list(new)[: len(old)] != list(old):
         yield f"{place} had {list(old)}, has {list(new)}"
     yield from (
@@ -82,7 +82,7 @@ def by_place(parameters: dict[str, str]) -> dict[str, str]:
 
 
 def unordered(section: str, old: Any, new: Any, place: str) -> Iterator[str]:
-    """Yield the differences in order that matter in ``section``."""
+    """Yield the ordering changes in ``section`` that would break compatibility."""
     if section == "messages" and "tag" in old:
         yield from misplaced(old, new, place)
     if section == "client":

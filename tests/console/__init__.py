@@ -1,1 +1,1 @@
-"""Tests of the console in a real browser; a package, so that its browser ends with its last test."""
+"""Browser tests for the console. This is a package so that the browser is closed after its last test."""

@@ -1,4 +1,4 @@
-"""Starts Debian's Chromium, and opens the console of a member in it."""
+"""Helpers for starting Debian's Chromium and opening a member's console in it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from playwright.sync_api import expect, sync_playwright
 from tests.integration.cluster import Cluster
 
 CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser")
-#: Objects as k8s.io/api 0.37 encodes them, as JSON and as stored, by key.
+#: Sample Kubernetes objects as encoded by k8s.io/api 0.37, with the JSON and stored forms for each key.
 OBJECTS = json.loads((Path(__file__).parents[1] / "testdata/console/objects.json").read_text())
 PATIENCE_MS = 60_000
 WIDE = {"width": 1280, "height": 800}
@@ -22,7 +22,7 @@ _SETTINGS = "bcrypt-cost = 4\nheartbeat-interval = 250\nelection-timeout = 2500\
 
 
 def console_cluster(directory):
-    """Return three members; only the first one's console may change keys."""
+    """Return a three-member cluster in which only the first member's console allows editing."""
     return Cluster(directory, extra=_SETTINGS, extra_of={0: 'console = "edit"\n'})
 
 
@@ -34,7 +34,7 @@ def put_objects(client):
 @contextlib.contextmanager
 def chromium(program=CHROMIUM):
     expect.set_options(timeout=PATIENCE_MS)
-    # Chromium's own requests would leave the machine.
+    # Prevent Chromium's background requests from leaving this machine.
     arguments = ["--disable-gpu", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=program, args=arguments)
@@ -47,7 +47,7 @@ def url_of(node, place=""):
 
 
 def press(page, name):
-    """Click the button with this name; in a dialog if one is open."""
+    """Click the button with the given name. If a dialog is open, only its buttons are considered."""
     page.locator("body:not(:has(dialog)), dialog").get_by_role(
         "button", name=name, exact=True
     ).click()

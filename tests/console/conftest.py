@@ -1,4 +1,7 @@
-"""One browser and one cluster for all tests of the console. A test leaves the cluster healthy and without users."""
+"""The browser and cluster shared by all console tests.
+
+Each test must leave the cluster healthy and without any users.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ def cluster(tmp_path_factory):
 
 @pytest.fixture
 def node(cluster):
-    """The member whose console may change keys."""
+    """The member whose console allows editing."""
     return cluster.nodes[0]
 
 
@@ -40,7 +43,7 @@ def client(node):
 
 @pytest.fixture
 def page(browser):
-    """A tab in which no script may fail, no rule of the page's policy may be broken, and nothing may alert."""
+    """A browser tab that fails the test on any script error, security policy violation or alert."""
     complaints = []
     with browser.new_context(viewport=WIDE) as context:
         context.set_default_timeout(PATIENCE_MS)

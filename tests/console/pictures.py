@@ -1,6 +1,7 @@
-"""Takes pictures of every page, light and dark, wide and at 390 px: `make console-pictures`.
+"""Takes screenshots of every page in light and dark mode, at desktop width and at 390 px.
 
-They go to build/console-pictures, to be looked at. The manual's are copied to docs/images.
+Run this script with `make console-pictures`. The screenshots are saved in build/console-pictures for review, and those
+used in the manual are copied to docs/images.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from zetcd.client import Client
 
 ROOT = Path(__file__).parents[2]
 FOLDER = ROOT / "build" / "console-pictures"
-#: In the README and the manual.
+#: The screenshots used in the README and the manual.
 PUBLISHED = {
     "overview-wide-light": "console-overview",
     "member-down-wide-light": "console-member-down",
@@ -56,7 +57,7 @@ def fill(client):
 
 
 def load(client, seconds):
-    """Write and read at a rate that varies, so that the charts have lines."""
+    """Send reads and writes at a varying rate so that the charts have data to show."""
     chance, until = random.Random(7), time.monotonic() + seconds
     while time.monotonic() < until:
         pause, change_at = chance.uniform(0.04, 0.15), time.monotonic() + 7

@@ -1,4 +1,4 @@
-"""The console works by keyboard, on a phone and behind a proxy; other origins get nothing of it."""
+"""Tests that the console works by keyboard, on phones and behind a proxy, and blocks cross-origin access."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_every_page_fits_and_axe_finds_nothing(browser, node, client, viewport, 
         (f"watch?prefix=look/&from={start}", [], "longlong"),
         (f"leases?start={lease}", [], "longlong"),
     ]
-    # axe is injected as a script, which the page's policy forbids.
+    # Bypass the page's Content Security Policy, which would block the injected axe script.
     with browser.new_context(viewport=viewport, color_scheme=scheme, bypass_csp=True) as context:
         context.set_default_timeout(PATIENCE_MS)
         page, axe = context.new_page(), Axe()
@@ -47,7 +47,7 @@ def test_every_page_fits_and_axe_finds_nothing(browser, node, client, viewport, 
 
 
 def tab_to(page, role, name):
-    """Press Tab until an element has the focus, then Enter."""
+    """Press Tab until the given element has focus, and then press Enter."""
     target = page.get_by_role(role, name=name, exact=True)
     expect(target).to_be_visible()
     for _ in range(40):
@@ -87,7 +87,7 @@ def test_a_poll_keeps_the_focus(page, node, client):
 
 @contextlib.contextmanager
 def proxy(node):
-    """Yield the URL of a server that has the member below /ops/store, and an empty page elsewhere."""
+    """Yield the URL of a reverse proxy that serves the member under /ops/store and an empty page elsewhere."""
 
     class Handler(BaseHTTPRequestHandler):
         def serve(self):
@@ -132,7 +132,7 @@ def test_another_origin_can_neither_frame_the_page_nor_read_its_files_and_calls(
     with proxy(node) as url, browser.new_context() as context:
         page = context.new_page()
         page.goto(url)
-        # The default of cors allows this one, as in etcd.
+        # As in etcd, the default cors setting allows this request.
         assert page.evaluate(is_readable, [f"{member}/v3/maintenance/status", "POST"])
         assert not page.evaluate(is_readable, [f"{member}/v3/zetcd/children", "POST"])
         assert not page.evaluate(is_readable, [f"{member}/console/main.js", "GET"])

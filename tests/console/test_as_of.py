@@ -1,4 +1,4 @@
-"""The keys as they were at a typed time."""
+"""Tests viewing the keys as of a time that the user enters."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def test_a_typed_time_finds_a_key_that_was_deleted_later(page, node, client):
     assert "at=" not in page.url
 
 
-#: At 00:30 on 27 December in Berlin.
+#: This is 00:30 on December 27 in Berlin.
 NOW = "2026-12-26T23:30:00Z"
 TIMES = {
     "0:10": "2026-12-26T23:10:00Z",

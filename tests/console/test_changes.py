@@ -1,4 +1,4 @@
-"""Changing keys: every change compares the revision, and can be undone."""
+"""Tests editing keys in the console. Every change is conditional on the key's revision and can be undone."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def value_of(client, key):
 
 
 def edit(page, node, key):
-    """Open the editor of a key, and return its text box."""
+    """Open the editor for a key and return its text box."""
     page.goto(url_of(node, f"keys?key={key}"))
     press(page, "Edit")
     press(page, "Allow changes")

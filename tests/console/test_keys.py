@@ -1,4 +1,4 @@
-"""Reading keys, their history, watches and leases."""
+"""Tests viewing keys, key history, watches and leases in the console."""
 
 from __future__ import annotations
 

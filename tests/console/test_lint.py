@@ -1,4 +1,4 @@
-"""The console's files pass Prettier, ESLint and TypeScript's checker."""
+"""Checks the console's source files with Prettier, ESLint and the TypeScript type checker."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How names are written: long ones, emoji, and scripts that need characters without a shape."""
+"""Tests how the console displays long names, emoji, and writing systems that use invisible characters."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from tests.console.browser import url_of
 
 pytestmark = pytest.mark.timeout(600)
 
-#: A heart, a family, a keycap, the flag of Scotland; "I want" in Persian, and a half form in Hindi.
+#: Names that are displayed unchanged: a heart, a family, a keycap, the Scottish flag, "I want" in Persian, and a Hindi
+#: half form.
 AS_THEY_ARE = (
     "\u2764\ufe0f",
     "\U0001f468\u200d\U0001f469\u200d\U0001f467",
@@ -18,7 +19,7 @@ AS_THEY_ARE = (
     "\u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645",
     "\u0915\u094d\u200d\u0937",
 )
-#: The same characters where nothing would show them.
+#: Names in which invisible characters have no visible effect, and are therefore shown as escapes.
 SPELLED = {
     "ad\u200cmin": "ad\\u{200c}min",
     "a\ufe0f": "a\\u{fe0f}",

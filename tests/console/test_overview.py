@@ -1,4 +1,4 @@
-"""The overview says what `zetcdctl status` says: in every golden scenario, and while members are killed."""
+"""Tests that the overview matches `zetcdctl status` in every golden scenario and while members are killed."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def golden_verdicts():
 
 
 def open_with(page, node, overviews):
-    """Open a page that gets the last of these overviews instead of the member's."""
+    """Open the console with the member's overview response replaced by the last item in `overviews`."""
 
     def answer(route):
         route.fulfill(json={"overview": msgspec.json.encode(overviews[-1]).decode()})
@@ -53,7 +53,7 @@ def test_page_and_command_say_the_same_in_every_golden_scenario(page, node):
     cells = page.locator("td:is([data-heading=Role], [data-heading=State])")
     for verdict in verdicts:
         overviews.append(Overview(time=NOW, verdict=verdict))
-        # This makes the page poll at once.
+        # Make the page poll immediately.
         page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
         summary, table, *findings = verdict_text(verdict).split("\n\n")
         said = " ".join([summary, *findings]).replace("`", "")

@@ -1,4 +1,4 @@
-"""The page Sizes with `zetcdctl du`, and the search for keys."""
+"""Tests the Sizes page together with `zetcdctl du`, as well as key search."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Signing in: a user sees what its roles allow, and an expired token keeps what was typed."""
+"""Tests that signed-in users see what their roles allow, and do not lose their input when a token expires."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ def test_an_expired_token_keeps_what_was_typed(page, node, root):
     for name in ("Edit", "Allow changes"):
         press(page, name)
     page.get_by_role("textbox", name="Value").fill("typed")
-    # This makes the token invalid.
+    # Changing the password invalidates the user's token.
     root.user_change_password(NAME, "pw")
     press(page, "Save")
     expect(page.get_by_text("Your sign-in has expired.")).to_be_visible()

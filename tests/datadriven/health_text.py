@@ -1,14 +1,14 @@
-"""Builds what a member knows of its cluster from one line for each member.
+"""Builds a member's view of its cluster from a text description with one line per member.
 
-A line is a name and any of these words:
+Each line consists of a member name followed by any of these keywords:
 
     leader  learner  recovering  unfit  removed
-    down        it does not run
-    unstarted   it was added and has never run
-    foreign     it runs with another history
-    old         it runs a version that sends no report
-    unheard     it runs, and the leader does not hear it
-    unreached   it runs, and the judging member does not reach it
+    down        the member is not running
+    unstarted   the member was added but has never started
+    foreign     the member is running with a different cluster history
+    old         the member is running a version that does not send health reports
+    unheard     the member is running, but the leader receives no messages from it
+    unreached   the member is running, but the member that assesses health cannot reach it
     lag=N  stalled=SECONDS  elections=N  restarts=N  fsync=MS  store=PERCENT  expires=DAYS
     alarm=NAME,NAME  version=V  url=URL  keyless=N  required
     live=PERCENT  grows=LIVE,HISTORY (percent an hour)  compacts  disarms
@@ -40,7 +40,7 @@ QUOTA = 100 * 2**20
 
 
 class Described:
-    """One line."""
+    """A member description parsed from one line of text."""
 
     def __init__(self, number, line):
         name, *words = line.split()
@@ -138,7 +138,7 @@ def described(text):
 
 
 def view_of(lines, at=0):
-    """Return the view of the member in one line."""
+    """Return the cluster view of the member described by the line at index `at`."""
     own, lines = lines[at], [each for each in lines if not each.has("removed")]
     reached = [
         each

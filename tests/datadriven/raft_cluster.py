@@ -1,7 +1,7 @@
-"""Several raft cores on one thread, each with the simplest wal and apply, and a network.
+"""Runs several Raft cores on one thread, with a fake network and minimal fake wal and apply actors.
 
-Nothing happens by itself: a test says which message is delivered, which write reaches the disk and
-who crashes, in any order. What was handed to the wal and not processed is lost in a crash.
+Nothing happens automatically. The test decides which messages are delivered, which writes reach the disk and which
+members crash, in any order. A crash loses all writes that the fake wal actor has not processed yet.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from zetcd.messages.storage import (
 
 
 class FixedTimeouts:
-    """Draws the timeout that the test chose, so that it decides who campaigns first."""
+    """A fake random source with a fixed election timeout, so that the test controls who campaigns first."""
 
     def __init__(self, offset: int) -> None:
         self.offset = offset
@@ -44,7 +44,7 @@ class FixedTimeouts:
 
 
 class FakeWal:
-    """A log on an imaginary disk, with a queue of writes before it."""
+    """A simulated on-disk log with a queue of pending writes."""
 
     def __init__(self, snapshot: SnapshotMetadata) -> None:
         self.hard_state = HardState()
@@ -58,7 +58,7 @@ class FakeWal:
         return self.entries[-1].index if self.entries else self.snapshot.index
 
     def write_next(self) -> StorageAppend:
-        """Make the oldest write durable and return it."""
+        """Persist the oldest pending write and return it."""
         write = self.queue.popleft()
         if write.snapshot is not None:
             self.snapshot = write.snapshot
@@ -74,7 +74,7 @@ class FakeWal:
         return write
 
     def read_next(self) -> LogReadResp:
-        """Answer the oldest read."""
+        """Serve the oldest pending read."""
         read = self.reads.popleft()
         found = [entry for entry in self.entries if read.low <= entry.index < read.high]
         if found and found[0].index != read.low:
@@ -89,7 +89,7 @@ class FakeWal:
         return LogReadResp(read.target, read.low, tuple(taken))
 
     def state(self, tail_count: int) -> WalState:
-        """Return what recovery finds."""
+        """Return the state that would be recovered from disk after a restart."""
         runs = [
             TermRun(next(iter(group)).index, term)
             for term, group in groupby(self.entries, key=lambda entry: entry.term)
@@ -99,7 +99,7 @@ class FakeWal:
 
 
 class FakeApply:
-    """A state machine that is the list of what it applied."""
+    """A state machine that simply records the entries it has applied."""
 
     def __init__(self, state: ApplyState) -> None:
         self.index = state.applied_index
@@ -124,20 +124,20 @@ class FakeApply:
         return self.index
 
     def state(self) -> ApplyState:
-        """Return what a restarted raft is told."""
+        """Return the apply state that the Raft core receives when it restarts."""
         return ApplyState(self.index, self.term, self.conf_state)
 
 
 @dataclass
 class FakeMember:
-    """One node: core, disk and state machine."""
+    """A simulated node with a Raft core, a disk and a state machine."""
 
     options: RaftOptions
     wal: FakeWal
     apply: FakeApply
     rng: RandomSource
     node: RawNode = field(init=False)
-    #: Entries of the newest part of the log that recovery hands over.
+    #: How many of the latest log entries are passed to the core during recovery.
     tail_count: int = 1_000_000
     is_up: bool = True
     traces: list[str] = field(default_factory=list)
@@ -146,14 +146,14 @@ class FakeMember:
         self.start()
 
     def start(self) -> None:
-        """Build the core from what the disk and the state machine hold."""
+        """Create the Raft core from the contents of the disk and the state machine."""
         start = RaftStart.of(self.wal.state(self.tail_count), self.apply.state())
         self.node = RawNode(self.options, start, self.rng, self.traces.append)
         self.node.check()
         self.is_up = True
 
     def crash(self) -> None:
-        """Lose everything that is only in memory; apply, a process of its own, survives."""
+        """Discard all work that is only in memory. The apply actor is a separate process, so its state survives."""
         self.is_up = False
         self.wal.queue.clear()
         self.wal.reads.clear()
@@ -161,12 +161,12 @@ class FakeMember:
 
 
 class FakeCluster:
-    """Members by id, and the messages between them in the order they were sent."""
+    """A set of members keyed by id, and the in-flight messages between them in the order they were sent."""
 
     def __init__(self) -> None:
         self.members: dict[int, FakeMember] = {}
         self.network: list[PeerMessage] = []
-        #: Pairs of ids that cannot talk, both ways.
+        #: Pairs of member ids that cannot communicate in either direction.
         self.cut: set[tuple[int, int]] = set()
 
     def add(
@@ -179,7 +179,7 @@ class FakeCluster:
         start_index: int = 1,
         rng: RandomSource | None = None,
     ) -> FakeMember:
-        """Add a member whose log begins behind a snapshot at ``start_index`` and term 1."""
+        """Add a member whose log starts after a snapshot at index ``start_index`` and term 1."""
         start_term = 1 if start_index else 0
         snapshot = SnapshotMetadata(start_index, start_term, conf_state)
         wal = FakeWal(snapshot)
@@ -194,16 +194,16 @@ class FakeCluster:
         return (min(sender, to), max(sender, to)) in self.cut
 
     def send(self, message: PeerMessage) -> bool:
-        """Put a message on the wire unless it is cut; return whether it was put."""
+        """Queue a message for delivery unless its link is cut, and return whether it was queued."""
         if message.to not in self.members or self.is_cut(message.sender, message.to):
             return False
         self.network.append(message)
         return True
 
-    # --- one step of one part -------------------------------------------------------------------
+    # --- stepping individual components ---------------------------------------------------------
 
     def ready(self, node_id: int) -> Ready | None:
-        """Carry out one `Ready` as far as putting things into queues; None if there is none."""
+        """Queue the work from a node's next `Ready` and return it, or return None if there is no `Ready`."""
         member = self.members[node_id]
         if not member.is_up or not member.node.has_ready():
             return None
@@ -221,7 +221,7 @@ class FakeCluster:
         return ready
 
     def write(self, node_id: int) -> StorageAppend | None:
-        """Let the disk take the oldest write, and release what is attached to it."""
+        """Persist the oldest pending write, and send the responses that were waiting for it."""
         member = self.members[node_id]
         if not member.is_up or not member.wal.queue:
             return None
@@ -235,7 +235,7 @@ class FakeCluster:
         return write
 
     def apply(self, node_id: int) -> int | None:
-        """Let apply do the oldest task; return the applied index."""
+        """Process the oldest task in the apply queue, and return the applied index."""
         member = self.members[node_id]
         if not member.is_up or not member.apply.queue:
             return None
@@ -245,7 +245,7 @@ class FakeCluster:
         return index
 
     def read(self, node_id: int) -> LogReadResp | None:
-        """Let the wal answer the oldest read."""
+        """Serve the oldest pending log read."""
         member = self.members[node_id]
         if not member.is_up or not member.wal.reads:
             return None
@@ -255,20 +255,20 @@ class FakeCluster:
         return response
 
     def deliver(self, message: PeerMessage) -> None:
-        """Hand one message over; the caller has taken it off the wire."""
+        """Deliver a message that the caller has already removed from the network."""
         member = self.members[message.to]
         if member.is_up:
             member.node.step(message)
             member.node.check()
 
     def take(self, to: int) -> list[PeerMessage]:
-        """Take everything addressed to ``to`` off the wire."""
+        """Remove and return all in-flight messages addressed to ``to``."""
         taken = [message for message in self.network if message.to == to]
         self.network = [message for message in self.network if message.to != to]
         return taken
 
     def settle(self, node_ids: tuple[int, ...] = (), *, rounds_max: int = 1000) -> None:
-        """Let everything happen, in order, until nothing is left to do."""
+        """Process all pending work and messages in order until the cluster is idle."""
         ids = node_ids or tuple(sorted(self.members))
         for _ in range(rounds_max):
             is_busy = False

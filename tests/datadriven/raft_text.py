@@ -1,4 +1,4 @@
-"""Writes raft messages and states as short text for scenario files."""
+"""Formats Raft messages and states as compact text for scenario files."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _CHANGE_LETTERS = {
 
 
 def data_text(kind: int, data: bytes) -> str:
-    """Return the payload of an entry: text, ``v4`` for a change, ``<100 bytes>`` for a long one."""
+    """Format an entry's payload as text, as ``v4`` for a membership change, or as ``<100 bytes>`` if it is long."""
     if kind == m.EntryType.CONF_CHANGE:
         change = decode_conf_change(data)
         return f"{_CHANGE_LETTERS[change.type]}{change.node_id}"
@@ -27,7 +27,7 @@ def data_text(kind: int, data: bytes) -> str:
 
 
 def entry_text(entry: m.LogEntry) -> str:
-    """Return ``term/index payload``."""
+    """Format an entry as ``term/index payload``."""
     return f"{entry.term}/{entry.index} {data_text(entry.type, entry.data)}"
 
 
@@ -47,7 +47,7 @@ def snapshot_text(snapshot: m.SnapshotMetadata) -> str:
 
 
 def _details(message: m.PeerMessage) -> str:
-    """Return the fields that matter, beside sender, receiver and term."""
+    """Format a message's relevant fields other than the sender, receiver and term."""
     match message:
         case m.PreVote() | m.Vote():
             transfer = " transfer" if isinstance(message, m.Vote) and message.is_transfer else ""
@@ -95,13 +95,13 @@ def _details(message: m.PeerMessage) -> str:
 
 
 def message_text(message: m.PeerMessage) -> str:
-    """Return one message on one line."""
+    """Format a message as a single line."""
     head = f"{message.sender}->{message.to} {type(message).__name__} term={message.term}"
     return f"{head} {_details(message)}".rstrip()
 
 
 def append_lines(append: StorageAppend) -> list[str]:
-    """Return what the wal is to do."""
+    """Format a write request for the wal actor."""
     lines = ["wal:"]
     state = append.hard_state
     if state is not None:
@@ -128,7 +128,7 @@ def read_text(read: LogRead | LogReadResp) -> str:
 
 
 def ready_lines(ready: Ready) -> list[str]:
-    """Return everything a core asks for."""
+    """Format all of the work that a core requests in a `Ready`."""
     lines: list[str] = []
     soft = ready.soft_state
     if soft is not None:
@@ -149,7 +149,7 @@ def ready_lines(ready: Ready) -> list[str]:
 
 
 def status_lines(status: CoreStatus) -> list[str]:
-    """Return a member on one line, and its view of its peers if it leads."""
+    """Format a member's status on one line, followed by each peer's progress if the member is the leader."""
     learner = " learner" if status.is_learner else ""
     member = "" if status.is_member else " not-a-member"
     transfer = f" transferee={status.transferee}" if status.transferee else ""

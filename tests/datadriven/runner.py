@@ -1,4 +1,4 @@
-"""Runs scenario files: what is done to a core, and what comes of it, as text that people review.
+"""Runs data-driven scenario files, which list commands for a core and their expected output as readable text.
 
 A scenario is a sequence of blocks, separated by blank lines::
 
@@ -8,9 +8,9 @@ A scenario is a sequence of blocks, separated by blank lines::
     ----
     output
 
-Each command is given to a handler, whose answer must equal the recorded output. With
-``ZETCD_REWRITE=1`` in the environment the answers are recorded instead: read the difference before
-you keep it, for the recorded output is the specification.
+Each command is passed to a handler, and the handler's output must match the recorded output. If ``ZETCD_REWRITE=1`` is
+set in the environment, the recorded output is updated instead. Review the diff before committing it, because the
+recorded output serves as the specification.
 """
 
 from __future__ import annotations
@@ -25,21 +25,21 @@ SEPARATOR = "----"
 
 @dataclass(frozen=True)
 class Command:
-    """One block of a scenario."""
+    """The parsed command from one block of a scenario."""
 
     verb: str
     words: tuple[str, ...] = ()
     options: dict[str, str] = field(default_factory=dict)
     body: str = ""
-    #: Of the command, from 1.
+    #: The command's line number, starting at 1.
     line: int = 0
 
     def number(self, name: str, default: int) -> int:
-        """Return an option as a number."""
+        """Parse an option as an integer."""
         return int(self.options.get(name, str(default)), 0)
 
     def numbers(self, name: str) -> tuple[int, ...]:
-        """Return an option as comma-separated numbers."""
+        """Parse an option as a comma-separated list of integers."""
         text = self.options.get(name, "")
         return tuple(int(part, 0) for part in text.split(",") if part)
 
@@ -49,7 +49,7 @@ Handler = Callable[[Command], str]
 
 @dataclass
 class Block:
-    """A command with the text around it."""
+    """A command together with its comment, source text and expected output."""
 
     comment: list[str]
     source: list[str]
@@ -58,7 +58,7 @@ class Block:
 
 
 def parse(text: str) -> list[Block]:
-    """Return the blocks of a scenario; a trailing comment without a command is refused."""
+    """Parse a scenario into blocks. A trailing comment without a command is an error."""
     blocks: list[Block] = []
     lines = text.splitlines()
     at = 0
@@ -86,7 +86,7 @@ def parse(text: str) -> list[Block]:
 
 
 def _command(source: list[str], line: int) -> Command:
-    """Return the command that begins with the first line of ``source``."""
+    """Parse the command that starts on the first line of ``source``."""
     verb, *parts = source[0].split()
     words = tuple(part for part in parts if "=" not in part)
     options = dict(part.split("=", 1) for part in parts if "=" in part)
@@ -94,7 +94,7 @@ def _command(source: list[str], line: int) -> Command:
 
 
 def is_rewriting() -> bool:
-    """Return whether outputs are recorded instead of compared."""
+    """Return whether outputs should be recorded rather than compared."""
     return os.environ.get("ZETCD_REWRITE") == "1"
 
 

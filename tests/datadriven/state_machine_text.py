@@ -1,4 +1,4 @@
-"""The state machine as verbs and text; shared by the scenarios of mvcc and lease.
+"""Scenario commands and output formatting for the state machine, shared by the mvcc and lease tests.
 
 Writing   put KEY [VALUE] [lease= prev-kv ignore-value ignore-lease] · delete KEY [END] [prev-kv]
           txn, with a body of lines "if FIELD KEY RELATION OPERAND", "then OPERATION", "else OPERATION"
@@ -79,7 +79,7 @@ def show_event(event: Event) -> str:
 
 
 def show(response: Message) -> list[str]:
-    """Return a response as lines."""
+    """Format a response as lines of text."""
     if isinstance(response, ErrorBody):
         return [f"error {response.text}"]
     if isinstance(response, PutResponse):
@@ -142,7 +142,7 @@ def delete_of(command: Command) -> DeleteRangeRequest:
 
 
 def operation_of(line: str) -> RequestOp:
-    """Return the operation of one line of a body."""
+    """Parse one line of a command body into an operation."""
     verb, *parts = line.split()
     words = tuple(part for part in parts if "=" not in part)
     command = Command(verb, words, dict(part.split("=", 1) for part in parts if "=" in part))
@@ -155,7 +155,7 @@ def operation_of(line: str) -> RequestOp:
 
 
 def txn_of(body: str) -> TxnRequest:
-    """Return the transaction of a body."""
+    """Parse a command body into a transaction."""
     compares: list[Compare] = []
     branches: dict[str, list[RequestOp]] = {"then": [], "else": []}
     for line in body.splitlines():
@@ -171,7 +171,7 @@ def txn_of(body: str) -> TxnRequest:
 
 
 class Scenario:
-    """Executes the verbs on one machine."""
+    """Executes scenario commands against one state machine."""
 
     def __init__(self) -> None:
         self.machine = Machine()
@@ -294,7 +294,7 @@ class Scenario:
         return lines or ["nothing is due"]
 
     def do_stale_expire(self, command: Command) -> list[str]:
-        """An old leader's proposal arrives with the term it had."""
+        """Simulate a lease expiry that a former leader proposed in an earlier term."""
         request = LeaseExpireRequest((int(command.words[0]),), self.machine.term - 1)
         output = self.machine.apply(self.machine.entry(request))
         return [f"{len(output.revisions)} revisions"]

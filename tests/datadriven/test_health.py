@@ -1,4 +1,4 @@
-"""Scenarios of `zetcd.health`: the first member of each judges."""
+"""Runs the `zetcd.health` scenarios, each of which is assessed from its first member's point of view."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Scenarios of `zetcd.core.lease` inside the state machine."""
+"""Runs the `zetcd.core.lease` scenarios against the state machine."""
 
 from __future__ import annotations
 

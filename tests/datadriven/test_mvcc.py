@@ -1,4 +1,4 @@
-"""Scenarios of `zetcd.core.mvcc` inside the state machine."""
+"""Runs the `zetcd.core.mvcc` scenarios against the state machine."""
 
 from __future__ import annotations
 

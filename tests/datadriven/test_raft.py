@@ -1,6 +1,6 @@
-"""Plays the raft scenarios of ``tests/testdata/raft``.
+"""Runs the Raft scenarios in ``tests/testdata/raft``.
 
-Verbs (ids are words; ``key=value`` are options)::
+Commands (ids are positional arguments, and options have the form ``key=value``)::
 
     add-nodes COUNT [voters=] [learners=] [log=] [term=] [vote=] [commit=] [OPTION=]
                                      log= is terms of the entries from index 2 on, as 1,1,2x3
@@ -69,16 +69,16 @@ _NOT_OPTIONS = frozenset({"voters", "learners", "log", "term", "vote", "commit",
 
 
 class RaftScenario:
-    """A cluster and the verbs that act on it."""
+    """A simulated cluster and the scenario commands that operate on it."""
 
     def __init__(self) -> None:
         self.cluster = FakeCluster()
         self.is_quiet = False
-        #: Lines already reported of each member's trace.
+        #: The number of trace lines already reported for each member.
         self.traced: dict[int, int] = {}
 
     def __call__(self, command: Command) -> str:
-        """Carry out one command and return what it shows."""
+        """Execute one command and return its output."""
         verb = getattr(self, "do_" + command.verb.replace("-", "_"))
         lines = verb(command)
         if command.verb in {"status", "raft-log", "network"}:
@@ -89,7 +89,7 @@ class RaftScenario:
         return "\n".join([*lines, *self.new_traces()])
 
     def new_traces(self) -> list[str]:
-        """Return what members have reported since the last command."""
+        """Return the trace lines that members have emitted since the previous command."""
         lines = []
         for node_id, member in sorted(self.cluster.members.items()):
             lines += ["* " + line for line in member.traces[self.traced.get(node_id, 0) :]]
@@ -102,7 +102,7 @@ class RaftScenario:
     def member(self, command: Command) -> FakeMember:
         return self.cluster.members[int(command.words[0])]
 
-    # --- building -------------------------------------------------------------------------------
+    # --- cluster setup --------------------------------------------------------------------------
 
     def options(self, command: Command, node_id: int) -> RaftOptions:
         given = {
@@ -244,7 +244,7 @@ class RaftScenario:
         )
         return [f"log begins at {log.first_index}"]
 
-    # --- the parts of a node --------------------------------------------------------------------
+    # --- node components ------------------------------------------------------------------------
 
     def do_process_ready(self, command: Command) -> list[str]:
         return self.each(command, self.one_ready)
@@ -259,7 +259,7 @@ class RaftScenario:
         return self.each(command, self.one_read)
 
     def each(self, command: Command, part: Callable[[int], list[str] | None]) -> list[str]:
-        """Let one part of each named node do one step."""
+        """Run one step of the given component on each of the specified nodes."""
         lines: list[str] = []
         ids = self.ids(command)
         for node_id in ids:
@@ -291,7 +291,7 @@ class RaftScenario:
         return None if response is None else [read_text(response)]
 
     def do_stabilize(self, command: Command) -> list[str]:
-        """Let everything happen, showing each step, until nothing is left to do."""
+        """Process all pending work until the cluster is idle, showing each step."""
         lines: list[str] = []
         ids = self.ids(command)
         for _ in range(200):
@@ -320,7 +320,7 @@ class RaftScenario:
     # --- network --------------------------------------------------------------------------------
 
     def select(self, command: Command) -> list[PeerMessage]:
-        """Return the messages on the wire that the options name, in order."""
+        """Return the in-flight messages that match the command's options, in order."""
         ids = self.ids(command)
         sender = command.number("from", 0)
         kind = command.options.get("type", "")
@@ -350,7 +350,7 @@ class RaftScenario:
         return [message_text(message) for message in selected]
 
     def do_inject_append(self, command: Command) -> list[str]:
-        """Deliver an append that nobody has sent; ``entries`` are ``term:text,...``."""
+        """Deliver a fabricated append message. ``entries`` has the form ``term:text,...``."""
         prev_term, prev_index = (int(part) for part in command.options["prev"].split("/"))
         entries: list[LogEntry] = []
         for text in command.options.get("entries", "").split(","):
@@ -370,7 +370,7 @@ class RaftScenario:
         return [message_text(message)]
 
     def do_inject_snapshot(self, command: Command) -> list[str]:
-        """Deliver an offer of a snapshot that nobody in the cluster has sent."""
+        """Deliver a fabricated snapshot message."""
         term, index = (int(part) for part in command.options["at"].split("/"))
         snapshot = SnapshotMetadata(index, term, ConfState(command.numbers("voters")))
         message = InstallSnapshot(
@@ -428,7 +428,7 @@ class RaftScenario:
         member.node.resume_apply(member.apply.state())
         return [f"apply is at {member.apply.index}"]
 
-    # --- views ----------------------------------------------------------------------------------
+    # --- inspection -----------------------------------------------------------------------------
 
     def do_status(self, command: Command) -> list[str]:
         ids = self.ids(command)
@@ -460,7 +460,7 @@ class RaftScenario:
 
 
 def _log_of(text: str) -> tuple[LogEntry, ...]:
-    """Return entries from index 2 on with the terms in ``text``, such as ``1,1,2x3``."""
+    """Build log entries starting at index 2 from a list of terms in ``text``, such as ``1,1,2x3``."""
     terms: list[int] = []
     for part in text.split(",") if text else []:
         term, _, count = part.partition("x")
@@ -473,10 +473,10 @@ def _log_of(text: str) -> tuple[LogEntry, ...]:
 
 @pytest.mark.parametrize("path", sorted(SCENARIOS.glob("*.txt")), ids=lambda path: path.stem)
 def test_scenario(path: Path) -> None:
-    """What the cores do is what the scenario says."""
+    """The Raft cores produce the output recorded in the scenario file."""
     run(path, RaftScenario())
 
 
 def test_there_are_scenarios() -> None:
-    """The directory is found and no scenario was lost."""
+    """Guard against the scenario directory or its files going missing."""
     assert len(list(SCENARIOS.glob("*.txt"))) >= 40

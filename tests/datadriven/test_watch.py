@@ -1,4 +1,4 @@
-"""Scenarios of the watch hub: what clients say, what apply commits, what each watcher is sent."""
+"""Runs the watch hub scenarios, which check the responses to client requests and committed changes."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ SCENARIOS = sorted((Path(__file__).parents[1] / "testdata" / "watch").glob("*.tx
 
 
 class Scenario:
-    """The verbs of a scenario; every answer is what the clients received since the last one."""
+    """Implements the scenario commands. Each command outputs the responses that clients have newly received."""
 
     def __init__(self) -> None:
         self.stage = Stage(progress_interval=10.0, fragment_bytes=400)
-        #: Batches committed but still in the mailbox of watch.
+        #: Batches that have been committed but are still in the watch actor's mailbox.
         self.held: list[RevisionEvents] = []
 
     def handle(self, command: Command) -> str:
@@ -81,7 +81,7 @@ class Scenario:
         self.stage.say(credit, session_id=command.number("session", 1))
 
     def do_starve(self, command: Command) -> None:
-        """Take all credit of a stream but some messages."""
+        """Reduce a stream's credit to the given number of messages."""
         stream_id, session_id = command.number("stream", 1), command.number("session", 1)
         left = command.number("messages", 0)
         stream = self.stage.hub.gateways[0].sessions[session_id].streams[stream_id]
@@ -91,7 +91,7 @@ class Scenario:
     # --- the store ---------------------------------------------------------------------------------
 
     def _commit(self, command: Command) -> RevisionEvents | None:
-        """`put=key:value` and `delete=key` words in order, as one revision."""
+        """Commit the command's `put:key:value` and `delete:key` arguments in order, as one revision."""
         changes: list[tuple[bytes, bytes | None]] = []
         for word in command.words:
             verb, key, *value = word.split(":")
@@ -107,7 +107,7 @@ class Scenario:
             self.held.clear()
 
     def do_silent_commit(self, command: Command) -> None:
-        """The store has it; the batch is still on its way, or lost."""
+        """Commit to the store without notifying the hub, as if the batch were delayed or lost."""
         item = self._commit(command)
         if item is not None and "lost" not in command.options:
             self.held.append(item)
@@ -120,13 +120,13 @@ class Scenario:
         self.stage.store.compact_revision = command.number("rev", 0)
 
     def do_resync(self, command: Command) -> None:
-        """A new incarnation of apply."""
+        """Simulate a restart of the apply actor."""
         self.stage.hub.resynchronise()
 
     # --- the node ----------------------------------------------------------------------------------
 
     def do_restart(self, command: Command) -> None:
-        """Watch restarts and the gateway registers stream 1; `id:next:key:end` words name watchers."""
+        """Restart the watch actor and register stream 1 again, with one watcher per `id:next:key:end` argument."""
         self.stage.new_hub()
         resumes: list[WatchResume] = []
         for word in command.words:
@@ -136,7 +136,7 @@ class Scenario:
         self.stage.register(1, 1, resumes)
 
     def do_stick(self, command: Command) -> None:
-        """The gateway takes nothing."""
+        """Make the gateway stop accepting messages."""
         self.stage.stuck_gateways.add(0)
 
     def do_unstick(self, command: Command) -> None:
@@ -148,7 +148,7 @@ class Scenario:
     def do_groups(self, command: Command) -> None:
         del command
 
-    # --- what is shown ------------------------------------------------------------------------------
+    # --- output -------------------------------------------------------------------------------------
 
     def _output(self) -> str:
         fresh, self.stage.fresh = self.stage.fresh, []
@@ -163,7 +163,7 @@ def _bytes(text: str) -> bytes:
 
 
 def show(response: WatchResponse) -> str:
-    """Return one line: sequence, watcher, flags, header revision, events."""
+    """Format a response on one line, with its sequence number, watcher, header revision, flags and events."""
     flags = [name for name in ("created", "canceled", "fragment") if getattr(response, name)]
     if response.compact_revision:
         flags.append(f"compact_revision={response.compact_revision}")

@@ -1,7 +1,7 @@
-"""Command line of the comparison with etcd.
+"""Command-line interface for the differential tests against etcd.
 
-python -m tests.differential                          the run of `make test-all`
-python -m tests.differential --count 100000 --seed 7  a long one
+python -m tests.differential                          the run used by `make test-all`
+python -m tests.differential --count 100000 --seed 7  a longer run
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from tests.surroundings.site import opened_site
 
 
 def main() -> int:
-    """Run; return 1 if anything differs that is not known."""
+    """Run the comparison, and return 1 if there are any unexpected differences."""
     parser = argparse.ArgumentParser(prog="python -m tests.differential", description=__doc__)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=3_200, help="number of requests")
@@ -30,7 +30,7 @@ def main() -> int:
     print("surroundings:", surroundings or "loopback")
     started = time.monotonic()
     try:
-        # A build may download modules, which is impossible inside the namespaces.
+        # Build etcd first, because Go modules cannot be downloaded from inside the network namespaces.
         build_program("etcd")
         with (
             tempfile.TemporaryDirectory(prefix="zetcd-differential-") as directory,

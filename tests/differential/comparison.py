@@ -1,4 +1,4 @@
-"""What must be the same in two answers, and what cannot be: ids, terms, sizes and names of members."""
+"""Normalizes responses for comparison by masking values that differ: ids, terms, sizes and member names."""
 
 from __future__ import annotations
 
@@ -15,16 +15,17 @@ from tests.differential.steps import Call, Create, Dialogue, Ignored, Step
 from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
-#: Seconds that a lease may have run between grant and question, in a slow test.
+#: How many seconds may pass between granting a lease and querying its TTL in a slow test run.
 _TTL_SLACK = 600
-#: Go's sort keeps the order of equals up to here (it inserts); what it does beyond is chance.
+#: Go uses a stable insertion sort for up to this many elements. For longer lists, the order of equal elements is
+#: unpredictable.
 _STABLE_SORT_MAX = 12
-#: Lines of two answers that are shown without comparing them.
+#: Two responses with at most this many lines in total are shown in full rather than as a diff.
 _SHOWN_WHOLE_MAX = 12
 
 
 def comparable(answer: Answer, peer: Peer) -> Answer:
-    """Return an answer without what is each store's own."""
+    """Return a copy of a response with store-specific values masked."""
     messages = [
         _comparable(message, request, peer)
         for message, request in zip(answer.messages, answer.requests, strict=True)
@@ -37,7 +38,7 @@ def comparable(answer: Answer, peer: Peer) -> Answer:
 
 
 def describe(ours: Answer, theirs: Answer) -> str:
-    """Return two answers as text: everything if it is short, else what differs."""
+    """Format two responses in full if they are short, and as a diff otherwise."""
     mine, others = _lines(ours), _lines(theirs)
     if len(mine) + len(others) > _SHOWN_WHOLE_MAX:
         lines = list(difflib.unified_diff(others, mine, "etcd", "zetcd", lineterm="", n=2))
@@ -54,7 +55,7 @@ def _lines(answer: Answer) -> list[str]:
 
 
 def describe_step(step: Step) -> str:
-    """Return a step as text of a few lines."""
+    """Format a step as a few lines of text."""
     if isinstance(step, Call):
         metadata = f" {step.metadata}" if step.metadata else ""
         return f"{step.method}{metadata} {_short(step.request)}"
@@ -73,7 +74,7 @@ def describe_step(step: Step) -> str:
 
 def _short(message: Message) -> str:
     text = text_format.MessageToString(message, as_one_line=True)
-    # Long values are runs of one character, or chance.
+    # Abbreviate long values, which are either a repeated character or random bytes.
     text = re.sub(r"((?:\\[0-9]{3}|.)(?:\\[0-9]{3}|[^\\ ])?)\1{50,}", r"\1…", text)
     return text if len(text) < 1500 else f"{text[:1000]} … ({len(text)} characters)"
 
@@ -90,7 +91,7 @@ def _comparable(message: M, request: Message | None, peer: Peer) -> M:
 
 
 def _mask(message: Message, peer: Peer) -> None:
-    """Take out what differs between any two clusters; whether it was there at all stays."""
+    """Mask the values that differ between any two clusters, preserving only whether they were set."""
     for part in parts(message):
         if isinstance(part, pb.ResponseHeader):
             part.cluster_id = min(part.cluster_id, 1)
@@ -100,14 +101,14 @@ def _mask(message: Message, peer: Peer) -> None:
             part.lease = peer.common_id(part.lease)
         elif isinstance(part, pb.Member):
             part.ID = min(part.ID, 1)
-            # The scheme of peers is each store's own, the ports are the test's.
+            # The peer URL scheme differs between the stores, and the ports are chosen by the test.
             part.peerURLs[:] = ["" for _ in part.peerURLs]
             part.clientURLs[:] = [url.split(":")[0] for url in part.clientURLs]
         elif isinstance(part, (pb.LeaseGrantResponse, pb.LeaseKeepAliveResponse, pb.LeaseStatus)):
             part.ID = peer.common_id(part.ID)
         elif isinstance(part, pb.LeaseTimeToLiveResponse):
             part.ID = peer.common_id(part.ID)
-            # etcd has them in the order of a Go map.
+            # Sort the keys, because etcd returns them in Go map iteration order.
             part.keys[:] = sorted(part.keys)
             if part.grantedTTL - _TTL_SLACK < part.TTL <= part.grantedTTL:
                 part.TTL = part.grantedTTL
@@ -128,7 +129,7 @@ def _mask_status(status: pb.StatusResponse) -> None:
 
 
 def _mask_for(request: Message | None, message: Message) -> None:
-    """Take out what depends on the request."""
+    """Apply the masking that depends on the request."""
     if isinstance(message, pb.RangeResponse) and isinstance(request, pb.RangeRequest):
         _mask_ties(request, message)
     elif isinstance(message, pb.TxnResponse) and isinstance(request, pb.TxnRequest):
@@ -146,7 +147,7 @@ def _mask_ties_of(request: pb.TxnRequest, response: pb.TxnResponse) -> None:
 
 
 def _mask_ties(request: pb.RangeRequest, response: pb.RangeResponse) -> None:
-    """Leave only what was sorted by, where equals may come in any order."""
+    """Reduce the results to their sort field in cases where the order of ties is unpredictable."""
     name = {1: "version", 2: "create_revision", 3: "mod_revision", 4: "value"}.get(
         request.sort_target
     )
@@ -159,7 +160,7 @@ def _mask_ties(request: pb.RangeRequest, response: pb.RangeResponse) -> None:
 
 
 def parts(message: Message) -> Iterator[Message]:
-    """Yield a message and everything in it."""
+    """Yield a message and all of its nested messages."""
     yield message
     for field, value in message.ListFields():
         if field.message_type is None:

@@ -1,4 +1,4 @@
-"""Requests that every run makes first, because chance would seldom make them."""
+"""Fixed requests that start every run, covering cases that random generation would rarely produce."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ from zetcd.gateway.etcd.proto import health_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 _MIB = 1024 * 1024
-#: No message: a field of a length that does not come.
+#: A malformed message that declares a field length but ends before the field's data.
 _CUT_SHORT = b"\x0a\x7f"
 
 
 def fixed_steps() -> Iterator[Step]:
-    """Yield them; the store is empty."""
+    """Yield the fixed steps, which expect to start with an empty store."""
     yield from _empty_store()
     yield from _bytes()
     yield from _sizes()
@@ -50,7 +50,7 @@ def _empty_store() -> Iterator[Step]:
         (
             Ignored(pb.WatchRequest(progress_request=pb.WatchProgressRequest())),
             Ignored(pb.WatchRequest()),
-            # No key: from the beginning on.
+            # An empty key refers to the start of the keyspace.
             Create(pb.WatchCreateRequest()),
             Create(pb.WatchCreateRequest(range_end=b"\0")),
             Create(pb.WatchCreateRequest(key=b"b", range_end=b"a")),
@@ -80,7 +80,7 @@ def _bytes() -> Iterator[Step]:
         "/v3lockpb.Lock/Lock",
     ):
         yield RawCall(path, _CUT_SHORT)
-    # A field that nobody knows is skipped.
+    # Unknown fields are ignored.
     yield RawCall("/etcdserverpb.KV/Range", b"\x0a\x01a\xf8\x7f\x01")
     yield RawCall("/etcdserverpb.KV/Nothing", b"")
     yield RawCall("/etcdserverpb.Nothing/Range", b"")
@@ -164,7 +164,7 @@ def _leases() -> Iterator[Step]:
 
 
 def _fragments() -> Iterator[Step]:
-    """Events of more than a message, in fragments and in one."""
+    """Yield watches whose events exceed the message size limit, with and without fragmentation."""
     value = bytes(_MIB)
     for each in range(3):
         yield Call("KV.Put", pb.PutRequest(key=b"frag/%d" % each, value=value))
@@ -196,7 +196,7 @@ def _rest() -> Iterator[Step]:
     yield SnapshotCall()
     for action in range(4):
         for version in ("", "3.6", "3.6.0", "3.7", "3.5", "x", "v3.6"):
-            # In etcd that would begin one.
+            # Skip this request, because it would start a real downgrade in etcd.
             if action == pb.DowngradeRequest.ENABLE and version.startswith("3.6"):
                 continue
             request = pb.DowngradeRequest(action=action, version=version)  # type: ignore[arg-type]
@@ -204,6 +204,6 @@ def _rest() -> Iterator[Step]:
     for alarm in range(4):
         yield Call("Maintenance.Alarm", pb.AlarmRequest(action=2, memberID=0, alarm=alarm))  # type: ignore[arg-type]
         yield Call("Maintenance.Alarm", pb.AlarmRequest(action=0, memberID=5, alarm=alarm))  # type: ignore[arg-type]
-    # An action that is none of etcd's is left out: it ends etcd with a nil dereference.
+    # Unknown alarm actions are not tested, because they crash etcd with a nil pointer dereference.
     token = (("token", "no-such-token"), ("client-api-version", "3.6.0"))
     yield Call("KV.Range", pb.RangeRequest(key=b"a"), token)

@@ -1,7 +1,7 @@
-"""Requests from a seed: usual ones, odd ones and wrong ones, of every field.
+"""Generates random requests from a seed, with typical, unusual and invalid values for every field.
 
-What comes next depends on the answers so far (current and compacted revision), so that most requests
-mean something. Where two stores answer alike, the same seed is the same run.
+The generator tracks the current and compacted revisions from earlier responses, so that most requests are meaningful.
+As long as both stores respond identically, the same seed produces the same run.
 """
 
 from __future__ import annotations
@@ -25,10 +25,11 @@ from zetcd.gateway.etcd.proto import v3election_pb2, v3lock_pb2
 
 INT64_MAX = 2**63 - 1
 OPERATIONS_MAX = 128
-#: A lease that no test outlives, and one that is raised to etcd's minimum.
+#: A lease TTL that is long enough to outlast any test.
 LONG_TTL = 100_000
 
-#: Ordinary names, prefixes of each other, ends of the key space, and one longer than an index keeps.
+#: Test keys, including ordinary names, keys that are prefixes of each other, both ends of the keyspace, and keys that
+#: are too long for the index to store in full.
 KEYS = (
     *(b"k/%d" % number for number in range(24)),
     *(b"a", b"b", b"c", b"k", b"k/", b"k0", b"k/1\0", b"k/1/x"),
@@ -38,20 +39,20 @@ ENDS = (b"", b"\0", b"k0", b"l", b"\xff", b"b", b"k/2", b"\xff\xff\xff")
 
 
 class Generator:
-    """Draws steps; `observe` tells it where the store stands."""
+    """Generates random steps based on the store state that is reported through `observe`."""
 
     def __init__(self, seed: int) -> None:
         self.random = Random(seed)
         self.revision = 1
         self.compacted = 0
-        #: Ids that were granted with their own number.
+        #: The ids of the leases that were granted with an explicit id.
         self.leases: list[int] = []
-        #: How many leases the stores have named themselves.
+        #: The number of leases whose ids were chosen by the stores.
         self.chosen = 0
         self._next_lease = 1000
 
     def observe(self, revision: int, compacted: int | None = None) -> None:
-        """Learn the revision of an answer, and that of a compaction that succeeded."""
+        """Record a response's revision and, after a successful compaction, the compacted revision."""
         self.revision = max(self.revision, revision)
         if compacted is not None:
             self.compacted = max(self.compacted, compacted)
@@ -74,7 +75,7 @@ class Generator:
         )
         return make()
 
-    # --- parts ----------------------------------------------------------------------------------
+    # --- request fields -------------------------------------------------------------------------
 
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
@@ -96,7 +97,7 @@ class Generator:
         return self.random.randbytes(self.random.randrange(20_000))
 
     def any_revision(self) -> int:
-        """Return a revision to read at: mostly none, sometimes an old one, seldom a wrong one."""
+        """Return a revision to read at, which is usually 0, sometimes a past revision and occasionally invalid."""
         if self.chance(0.6):
             return 0
         if self.chance(0.7):
@@ -115,7 +116,7 @@ class Generator:
         )
 
     def bound(self) -> int:
-        """Return a bound of a filter by revision."""
+        """Return a random bound for a revision filter."""
         if self.chance(0.9):
             return 0
         return self.random.choice((1, self.revision // 2, self.revision, -1, INT64_MAX))
@@ -179,7 +180,8 @@ class Generator:
         number = self.random.choice((0, 1, 2, self.revision, self.revision // 2, -1))
         kind = self.random.choice(("version", "create_revision", "mod_revision", "value", "lease"))
         if self.chance(0.85):
-            # What the target means; else an operand of another kind, or below none at all.
+            # Usually pick the operand type that matches the target. The remaining cases use an arbitrary type or,
+            # below, no operand at all.
             names = ("version", "create_revision", "mod_revision", "value", "lease")
             kind = names[compare.target]
         if kind == "value":
@@ -197,7 +199,8 @@ class Generator:
         if kind < 0.85 or depth >= 3:
             delete = self.delete_range()
             if delete.range_end == b"\0":
-                # Whether it meets a put is the known difference of `fixed`.
+                # Avoid open-ended deletes. Whether they overlap with a put is a known difference from etcd that `fixed`
+                # already covers.
                 delete.range_end = b"k0"
             return pb.RequestOp(request_delete_range=delete)
         if kind < 0.995:
@@ -217,7 +220,8 @@ class Generator:
             _without_refusals(request)
         for branch in (request.success, request.failure):
             if deletes_what_a_sibling_puts(branch):
-                # A known difference, which `fixed` meets; here revisions would differ ever after.
+                # This known difference is covered by `fixed`. Triggering it here would make the two stores' revisions
+                # diverge for the rest of the run.
                 del branch[:]
         return request
 
@@ -285,7 +289,7 @@ class Generator:
         )
 
     def recipe(self) -> Step:
-        """Return a lock or a step of an election that need not wait."""
+        """Return a lock or election request that does not block."""
         name = self.random.choice((b"lock/a", b"lock/b"))
         key = name + b"/%x" % (self.leases[0] if self.leases else 5)
         leader = v3election_pb2.LeaderKey(name=name, key=key, rev=self.revision, lease=5)
@@ -317,7 +321,7 @@ class Generator:
         return self._usual_dialogue()
 
     def _early_dialogue(self) -> Step:
-        """Return a watcher of a revision that is yet to come."""
+        """Return a dialogue that starts a watch at a future revision."""
         ahead = self.random.randint(2, 4)
         create = self._watcher(1)
         create.start_revision = self.revision + ahead
@@ -372,7 +376,10 @@ class Generator:
 
 
 def _without_refusals(request: pb.TxnRequest) -> None:
-    """Take out most of what would refuse the whole transaction, which a single put may have as well."""
+    """Remove most of the invalid input that would cause the whole transaction to be rejected.
+
+    Standalone puts can trigger the same errors.
+    """
     seen: set[bytes] = set()
     for branch in (request.success, request.failure):
         kept = []
@@ -390,7 +397,7 @@ def _without_refusals(request: pb.TxnRequest) -> None:
             elif kind == "request_delete_range" and seen:
                 continue
             elif kind == "request_txn":
-                # Its keys count for the siblings.
+                # A nested transaction's keys can conflict with those of its sibling operations.
                 if seen:
                     continue
                 _without_refusals(operation.request_txn)

@@ -1,6 +1,6 @@
-"""Differences from etcd that stay, each with its reason. A run fails when it does not meet one of them.
+"""The accepted differences from etcd and their reasons. A run fails unless it encounters all of them.
 
-What may stay different is what no client can depend on, or what zetcd does on purpose.
+A difference is only acceptable if it is intentional or if no client can depend on it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 
 class Met(NamedTuple):
-    """What was asked, and two answers that are not the same."""
+    """A test step and the differing responses from zetcd and etcd."""
 
     step: Step
     ours: Answer
@@ -29,7 +29,7 @@ class Met(NamedTuple):
 
 @dataclass(frozen=True)
 class Known:
-    """One difference."""
+    """A known difference between zetcd and etcd."""
 
     name: str
     reason: str
@@ -47,7 +47,7 @@ def _malformed(met: Met) -> bool:
 
 
 def _is_equal_after(met: Met, change: Callable[[Message], None]) -> bool:
-    """Return whether the answers are the same once ``change`` was made to each part of ours."""
+    """Return whether the responses match after applying ``change`` to every part of zetcd's response."""
     ours = deepcopy(met.ours)
     for message in ours.messages:
         for part in parts(message):

@@ -1,4 +1,4 @@
-"""One of the two stores: runs steps against it and returns what came back, as it came."""
+"""Runs test steps against one of the two stores and returns the unmodified responses."""
 
 from __future__ import annotations
 
@@ -32,27 +32,28 @@ from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 SECONDS_MAX = 60.0
-#: Between two requests for progress, of which a store answers only those that come when all is sent.
+#: Interval between progress requests. They have to be repeated because a store only responds to those that arrive after
+#: all events have been sent.
 _PROGRESS_SECONDS = 0.02
 _SHA256_BYTES = 32
 
 
 @dataclass
 class Answer:
-    """What a step came to: a status, the messages, and for watches the events of each watcher."""
+    """The result of a step, consisting of a status, the response messages and each watcher's events."""
 
     code: str = "OK"
     text: str = ""
     messages: list[Message] = field(default_factory=list)
-    #: What each message answers, where it is the answer to a single call.
+    #: The request for each response message, or None if the message is not the response to a single call.
     requests: list[Message | None] = field(default_factory=list)
     events: dict[int, list[kv_pb2.Event]] = field(default_factory=dict)
-    #: Broken rules that each store must keep by itself.
+    #: Violations of invariants that are checked separately for each store.
     complaints: list[str] = field(default_factory=list)
 
 
 class Peer:
-    """A client of one store, with the ids of leases that this store has chosen."""
+    """A client for one store that also tracks the lease ids chosen by that store."""
 
     def __init__(
         self, name: str, target: str, credentials: grpc.ChannelCredentials | None = None
@@ -68,7 +69,7 @@ class Peer:
     # --- unary ------------------------------------------------------------------------------
 
     def begin(self, call: Call) -> Callable[[], Answer]:
-        """Send a call; return what waits for its answer."""
+        """Send a call and return a function that waits for its response."""
         if call.method not in self._callables:
             self._callables[call.method] = self.client._callable(call.method)
         request = self._with_real_ids(call.request)
@@ -88,7 +89,7 @@ class Peer:
         return wait
 
     def run(self, step: Step) -> Answer:
-        """Run a step to its end."""
+        """Run a step to completion."""
         if isinstance(step, Call):
             return self.begin(step)()
         if isinstance(step, RawCall):
@@ -139,7 +140,7 @@ class Peer:
             return _refused(error)
 
     def _snapshot(self) -> Answer:
-        """Read a snapshot; keep only whether it is whole: what is in it is each store's own affair."""
+        """Download a snapshot and record only whether it is complete, since its contents differ between stores."""
         stream = self.client.stream(
             "Maintenance.Snapshot", pb.SnapshotRequest(), pb.SnapshotResponse
         )
@@ -159,7 +160,7 @@ class Peer:
             answer.complaints.append("remaining_bytes do not go down to nothing")
         return answer
 
-    # --- leases that the store has named ------------------------------------------------------
+    # --- lease ids chosen by the store --------------------------------------------------------
 
     def real_id(self, lease: int) -> int:
         number = lease - CHOSEN_LEASES
@@ -199,7 +200,7 @@ def _refused(error: grpc.RpcError) -> Answer:
 
 
 class _Conversation:
-    """One watch stream: what is sent when, and what came back for which watcher."""
+    """Runs a dialogue on one watch stream and collects the responses for each watcher."""
 
     def __init__(self, peer: Peer, dialogue: Dialogue) -> None:
         self._peer = peer
@@ -263,7 +264,7 @@ class _Conversation:
         return self._wait_progress()
 
     def _wait_progress(self) -> bool:
-        """Ask until all is sent; then take in what was asked for too often."""
+        """Request progress until all events have been sent, and then consume any extra progress responses."""
         deadline = time.monotonic() + SECONDS_MAX
         progress = pb.WatchRequest(progress_request=pb.WatchProgressRequest())
         while time.monotonic() < deadline:

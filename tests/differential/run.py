@@ -1,4 +1,4 @@
-"""One run: steps from a seed, both answers, and what they differ in."""
+"""Runs one differential test: generates steps from a seed and compares both stores' responses."""
 
 from __future__ import annotations
 
@@ -18,26 +18,27 @@ from tests.differential.steps import Call, Dialogue, Step
 from tests.surroundings.site import Site
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
-#: A run that has gone apart shows nothing more: revisions differ for ever.
+#: Stop after this many differences. Once the stores diverge, their revisions never match again, so continuing reveals
+#: nothing new.
 _DIFFERENCES_MAX = 25
 
 
 @dataclass
 class Report:
-    """What a run came to."""
+    """The results of a run."""
 
     requests: int = 0
-    #: By method.
+    #: Counts by method.
     counts: Counter[str] = field(default_factory=Counter)
-    #: By status code, of single calls.
+    #: Number of unary calls, by status code.
     codes: Counter[str] = field(default_factory=Counter)
-    #: How often each known difference was met.
+    #: Number of times each known difference occurred.
     known: Counter[str] = field(default_factory=Counter)
     differences: list[str] = field(default_factory=list)
 
 
 def run(seed: int, count: int, directory: Path, site: Site | None = None) -> Report:
-    """Ask both stores the same until ``count`` requests were made, or too much differs."""
+    """Send the same ``count`` requests to both stores, stopping early if there are too many differences."""
     report = Report()
     generator = Generator(seed)
     with both(directory, site) as peers, ThreadPoolExecutor(2) as pool:

@@ -1,4 +1,4 @@
-"""The two stores of a run, each with one member: a real etcd and zetcd."""
+"""Starts the two single-member clusters that a run compares: a real etcd and zetcd."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ NAME = "node0"
 def started_etcd(
     directory: Path, machine: Machine | None = None, authority: Authority | None = None
 ) -> Iterator[str]:
-    """Yield the target of an etcd that serves; with TLS if there is an ``authority``."""
+    """Start etcd and yield its address once it is serving. Use TLS if ``authority`` is given."""
     program = build_program("etcd")
     client, peer = free_ports(2)
     host = machine.address if machine else "127.0.0.1"
@@ -42,7 +42,7 @@ def started_etcd(
                 *("--listen-peer-urls", peer_url, "--initial-advertise-peer-urls", peer_url),
                 *("--initial-cluster", f"{NAME}={peer_url}"),
                 *(("--cert-file", issued.certificate, "--key-file", issued.key) if issued else ()),
-                # Answers are compared, not durability.
+                # The test only compares responses, so durability does not matter.
                 *("--unsafe-no-fsync", "--log-level", "warn"),
             ],
             stdin=subprocess.DEVNULL,
@@ -99,7 +99,7 @@ def _serves(peer: Peer) -> bool:
 
 @contextlib.contextmanager
 def both(directory: Path, site: Site | None = None) -> Iterator[tuple[Peer, Peer]]:
-    """Yield clients of zetcd and of etcd, both new and empty."""
+    """Start an empty zetcd and an empty etcd, and yield a client for each."""
     authority = Authority(directory / "certificates") if site and site.surroundings.tls else None
     machine = site.network.machine() if site else None
     with (

@@ -1,6 +1,6 @@
-"""Finds what zetcd refuses and etcd accepts: a nested put, deleted by a later nested delete.
+"""Detects a case that etcd accepts but zetcd rejects: a nested put, then a nested delete of that key.
 
-etcd compares the puts of a nested transaction with deletes of those before it and not of those behind it.
+etcd checks the puts in a nested transaction against the deletes in earlier sibling transactions, but not in later ones.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 
 def deletes_what_a_sibling_puts(operations: Sequence[pb.RequestOp]) -> bool:
-    """Whether a nested transaction deletes a key that one before it puts, at any level."""
+    """Return whether a nested transaction, at any depth, deletes a key that an earlier sibling puts."""
     puts: set[bytes] = set()
     for operation in operations:
         if operation.WhichOneof("request") != "request_txn":

@@ -1,4 +1,4 @@
-"""What the two stores are asked: single calls, streams of keep-alives, and whole dialogues of watches."""
+"""Defines the steps to run against both stores: unary calls, keep-alive streams and watch dialogues."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ from google.protobuf.message import Message
 from tests.integration.etcd_api.stubs import Metadata
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
-#: Leases whose ids the stores choose: each has its own id, a request names it as this plus a number.
+#: Base for placeholder lease ids. Server-assigned ids differ between the two stores, so a request refers to such a
+#: lease by this value plus an offset.
 CHOSEN_LEASES = 1 << 40
 
 
 @dataclass(frozen=True)
 class Call:
-    """One request, one answer."""
+    """A unary call, with one request and one response."""
 
     method: str
     request: Message
@@ -23,13 +24,13 @@ class Call:
 
     @property
     def requests(self) -> int:
-        """Return how many requests it counts for."""
+        """Return the number of requests in this step."""
         return 1
 
 
 @dataclass(frozen=True)
 class RawCall:
-    """Bytes that may be no message, sent to a path that may not exist."""
+    """A call that sends raw, possibly malformed bytes to a path that may not exist."""
 
     path: str
     data: bytes
@@ -39,19 +40,19 @@ class RawCall:
 
 @dataclass(frozen=True)
 class KeepAlives:
-    """Keep-alives of one stream, answered in order."""
+    """A sequence of keep-alive requests on one stream. The responses arrive in order."""
 
     leases: tuple[int, ...]
 
     @property
     def requests(self) -> int:
-        """Return how many requests it counts for."""
+        """Return the number of requests in this step."""
         return len(self.leases)
 
 
 @dataclass(frozen=True)
 class StreamedRange:
-    """A RangeStream; its parts are merged, because each store cuts them where it likes."""
+    """A RangeStream call. Its chunks are merged, because each store may split the result differently."""
 
     request: pb.RangeRequest
 
@@ -60,17 +61,17 @@ class StreamedRange:
 
 @dataclass(frozen=True)
 class SnapshotCall:
-    """A whole snapshot; only its form can be compared."""
+    """A call that downloads a whole snapshot. Only the structure of the response can be compared."""
 
     requests = 1
 
 
 @dataclass(frozen=True)
 class Create:
-    """Create a watcher and wait for what its creation is answered with."""
+    """Create a watcher and wait for the response to the create request."""
 
     request: pb.WatchCreateRequest
-    #: Wait for the cancellation that must follow, because the revision is compacted.
+    #: Whether to also wait for the watcher to be canceled because its start revision has been compacted.
     is_cancelled: bool = False
 
 
@@ -83,26 +84,26 @@ class Cancel:
 
 @dataclass(frozen=True)
 class Ignored:
-    """A request that is answered with nothing."""
+    """A watch request that gets no response."""
 
     request: pb.WatchRequest
 
 
 @dataclass(frozen=True)
 class Barrier:
-    """Ask for progress until it is answered: then every event has arrived."""
+    """Send progress requests until one gets a response, which shows that all events have arrived."""
 
 
 @dataclass(frozen=True)
 class Dialogue:
-    """What happens on one watch stream, with writes by calls in between."""
+    """A sequence of actions on one watch stream, interleaved with calls that write keys."""
 
     actions: tuple[Create | Cancel | Ignored | Barrier | Call, ...] = ()
     metadata: Metadata = field(default=())
 
     @property
     def requests(self) -> int:
-        """Return how many requests it counts for."""
+        """Return the number of requests in this step."""
         return len(self.actions)
 
 

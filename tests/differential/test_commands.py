@@ -1,4 +1,4 @@
-"""zetcdctl and etcdctl 3.7 with the same command lines, each at an etcd of its own: users, roles, authentication."""
+"""Compares the user, role and auth commands of zetcdctl and etcdctl 3.7, each run against its own etcd."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ import pytest
 from bench.peers.build import BuildUnavailable, build_program
 from tests.differential.servers import started_etcd
 
-# Building etcd takes minutes where it was never built.
+# Building etcd for the first time takes minutes.
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(2400)]
 
 ROOT = ("--user", "root:pw")
 AL = ("--user", "al:a:l")
-#: Command lines in their order, and what is typed.
+#: The command lines to run, in order, each with its standard input.
 COMMANDS: tuple[tuple[tuple[str, ...], str], ...] = (
     (("auth", "status"), ""),
     (("auth", "enable"), ""),
@@ -87,18 +87,20 @@ COMMANDS: tuple[tuple[tuple[str, ...], str], ...] = (
     ((*ROOT, "auth", "disable"), ""),
     (("get", "foo"), ""),
 )
-#: What names one cluster, log lines of etcdctl's library, and what it says where stdin is no terminal.
+#: Matches output to ignore: cluster and member ids, log lines from etcdctl's client library, and the warning that is
+#: printed when stdin is not a terminal.
 OWN = re.compile(
     r'(?<="cluster_id":)\d+|(?<="member_id":)\d+|(?<="ClusterID" : )\d+|(?<="MemberID" : )\d+'
     r'|^\{"level".*\n|^stty: .*\n',
     re.MULTILINE,
 )
-#: etcdctl asks on stdout, zetcdctl on stderr: the output of a command holds its answer alone.
+#: Matches password prompts. etcdctl prompts on stdout, whereas zetcdctl prompts on stderr so that stdout contains only
+#: the command's result.
 QUESTION = re.compile(r"(?:Password(?: of \w+)?|Type password of \w+ again for confirmation): \n?")
 
 
 def done(program: Sequence[str], arguments: tuple[str, ...], typed: str) -> tuple[object, ...]:
-    """Return exit code, questions, output and errors of a command."""
+    """Run a command and return its exit code, prompts, stdout and stderr."""
     ended = subprocess.run(
         [*program, *arguments], input=typed, capture_output=True, text=True, check=False, timeout=60
     )

@@ -1,4 +1,4 @@
-"""The same requests to zetcd and to a real etcd 3.7: the same answers, but for the known differences."""
+"""Checks that zetcd and a real etcd 3.7 return the same responses, apart from the known differences."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from bench.peers.build import BuildUnavailable, build_program
 from tests.differential.known import KNOWN
 from tests.differential.run import run
 
-# Building etcd takes minutes where it was never built.
+# Building etcd for the first time takes minutes.
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(2400)]
 
 SEED = 1
@@ -25,10 +25,10 @@ def test_zetcd_answers_as_etcd_does(tmp_path: Path) -> None:
     report = run(SEED, COUNT, tmp_path)
     assert not report.differences, "\n\n".join(report.differences)
     assert report.requests >= COUNT
-    # Every kind of answer was really compared.
+    # Check that the run actually covered every kind of response.
     assert {"OK", "INVALID_ARGUMENT", "OUT_OF_RANGE", "NOT_FOUND", "UNIMPLEMENTED"} <= set(
         report.codes
     )
     assert report.counts["Dialogue"] > 100
-    # A difference that is gone must leave the table, and what is in it must be met.
+    # Every known difference must occur during the run. Remove a difference from the table if it no longer exists.
     assert [known.name for known in KNOWN if not report.known[known.name]] == []

@@ -1,4 +1,4 @@
-"""Whatever etcd serves under load, zetcd serves: the short forms of the stories in ``load``."""
+"""Checks that zetcd handles any load that etcd does, using short versions of the scenarios in ``load``."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from bench.peers.build import BuildUnavailable, build_program
 from tests.differential.load.run import run
 from tests.differential.load.stories import STORIES, Story
 
-# Building etcd takes minutes where it was never built.
+# Building etcd for the first time takes minutes.
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(2400)]
 
 
@@ -24,5 +24,5 @@ def test_zetcd_serves_what_etcd_serves(story: Story, tmp_path: Path) -> None:
     except BuildUnavailable as error:
         pytest.skip(f"no etcd to compare with: {error}")
     errors = run(story, story.short, "zetcd", tmp_path / "zetcd").errors
-    # etcd runs only to show whether the story asks too much, of the machine or of any store.
+    # etcd is only run on failure, to show whether the scenario is too demanding for this machine or for any store.
     assert not errors, f"etcd: {run(story, story.short, 'etcd', tmp_path / 'etcd').errors}"

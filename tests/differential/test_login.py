@@ -1,4 +1,4 @@
-"""`zetcd.client` at a real etcd that knows users: it logs in by itself, and again when its token is gone."""
+"""Checks that `zetcd.client` logs in to a real etcd automatically, and again if its token is invalid."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from zetcd.client import AsyncClient, Client, prefix_end
 from zetcd.errors import AuthFailed, InvalidAuthToken, PermissionDenied, UserEmpty
 from zetcd.messages.auth import PermissionType
 
-# Building etcd takes minutes where it was never built.
+# Building etcd for the first time takes minutes.
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(2400)]
 
 
 @pytest.fixture
 def url(tmp_path: Path) -> Iterator[str]:
-    """Yield the URL of an etcd where ``al`` may use what begins with ``/r/``."""
+    """Yield the URL of an etcd in which the user ``al`` has access to the prefix ``/r/``."""
     try:
         build_program("etcd")
     except BuildUnavailable as error:
@@ -42,7 +42,7 @@ def url(tmp_path: Path) -> Iterator[str]:
 
 
 def forget_tokens(url: str) -> None:
-    """Make every token void."""
+    """Invalidate all tokens."""
     with Client(url, user="root", password="pw", timeout=30) as root:
         root.auth_disable()
         root.auth_enable()

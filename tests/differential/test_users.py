@@ -1,4 +1,4 @@
-"""What tests of users and roles demand of zetcd is what a real etcd 3.7 does."""
+"""Checks that a real etcd 3.7 behaves the way zetcd's user and role tests expect."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = MARKS
 
-#: Each is made twice, and followed by the questions.
+#: Each of these calls is made twice and then followed by the status queries.
 _LIFE = (
     ("RoleAdd", pb.AuthRoleAddRequest(name="team")),
     ("RoleGrantPermission", grant("team", READ, b"m", b"\0")),
@@ -89,7 +89,7 @@ def test_etcd_judges_as_the_tables_say(etcd: Way) -> None:
 
 
 def comparable(root: Admin, name: str, request: Message) -> object:
-    """Return an answer without what differs between any two clusters."""
+    """Make an auth call and return its response without the cluster-specific fields."""
     try:
         answer = root(f"Auth.{name}", request)
     except Refused as refusal:

@@ -1,8 +1,8 @@
-"""Keeps the store's tables in sorted lists; implements `zetcd.core.mvcc.backend`.
+"""Implements `zetcd.core.mvcc.backend` in memory, storing the tables in sorted lists.
 
-For tests and for the simulator: pure Python, nothing on disk, the same results as LMDB. A
-transaction that fails is undone. One thread: a read transaction must not overlap the write
-transaction.
+This backend is for tests and the simulator. It is pure Python, never touches the disk, and returns the same results as
+LMDB. A failed transaction is rolled back. The backend is single-threaded, so a read transaction must not overlap the
+write transaction.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class MemoryTable:
     __slots__ = ("_has_many", "_is_fixed", "_keys", "_undo", "_values", "damage_error")
 
     def __init__(self, table: Table, undo: list[Callable[[], None]]) -> None:
-        """Start empty; ``undo`` collects how to take changes back."""
+        """Create an empty table that appends a rollback function to ``undo`` for each change."""
         self._has_many = table in MULTI_VALUE_TABLES
         self._is_fixed = table in FIXED_VALUE_TABLES
         self._keys: list[bytes] = []
@@ -118,7 +118,7 @@ class MemoryTable:
         return self
 
     def damaged(self, reason: str) -> Exception:
-        """See `ReadTable.damaged`; it fails the test, unless that has set ``damage_error``."""
+        """See `ReadTable.damaged`. Unless ``damage_error`` is set, the resulting error fails the test."""
         return getattr(self, "damage_error", AssertionError)(reason)
 
     def count(self) -> int:
@@ -161,14 +161,14 @@ class MemoryTable:
         return True
 
     def _replace(self, key: bytes, values: list[bytes]) -> None:
-        """Set all values of a key (none = remove it) and remember how to take that back."""
+        """Replace a key's values and record how to undo the change. An empty list removes the key."""
         assert 0 < len(key) <= KEY_BYTES_MAX
         before = self._values.get(key, [])
         self._undo.append(lambda: self._set(key, before))
         self._set(key, values)
 
     def _set(self, key: bytes, values: list[bytes]) -> None:
-        """Set all values of a key; none = remove it."""
+        """Replace a key's values. An empty list removes the key."""
         if values and key not in self._values:
             insort(self._keys, key)
         if values:
@@ -177,15 +177,15 @@ class MemoryTable:
             del self._keys[bisect_left(self._keys, key)]
 
     def used_bytes(self) -> int:
-        """Return the bytes of keys and values."""
+        """Return the total size of all keys and values, in bytes."""
         return sum(len(key) + sum(map(len, values)) for key, values in self._values.items())
 
 
 class MemoryBackend:
-    """The tables of one member in memory."""
+    """An in-memory backend that holds one member's tables."""
 
     def __init__(self) -> None:
-        """Start empty."""
+        """Create empty tables."""
         self._undo: list[Callable[[], None]] = []
         self._tables = {table: MemoryTable(table, self._undo) for table in Table}
         self._readers = 0
@@ -203,57 +203,57 @@ class MemoryBackend:
         return MemoryTransaction(self, is_write=True)
 
     def size(self, exact_from: int = 0) -> BackendSize:
-        """Return the bytes of keys and values; there is no file."""
+        """Return the total size of all keys and values, since there is no file to measure."""
         used = sum(self._tables[table].used_bytes() for table in Table)
         return BackendSize(used, used)
 
     def release_memory(self) -> None:
-        """Do nothing: a transaction leaves no memory behind."""
+        """Do nothing, because transactions leave no memory to release."""
 
     def reader_check(self) -> int:
-        """Return 0: readers in memory do not die on their own."""
+        """Return 0, because an in-memory backend cannot have stale readers."""
         return 0
 
     def open_reads(self) -> int:
-        """Return 0: nobody else reads what is in memory."""
+        """Return 0, because no other process can read an in-memory backend."""
         return 0
 
     @property
     def is_defragmenting(self) -> bool:
-        """Never: there is no file."""
+        """Always False, because there is no file to defragment."""
         return False
 
     def begin_defragmentation(self) -> None:
-        """Refuse: there is no file."""
+        """Raise an error, because there is no file to defragment."""
         raise OSError("a store in memory has no free pages")
 
     def defragment_step(self) -> str | None:
-        """Never called."""
+        """Fail, because this method must never be called on an in-memory backend."""
         raise AssertionError("there is no file")
 
     def sync(self) -> None:
-        """Do nothing: there is no disk."""
+        """Do nothing, because nothing is stored on disk."""
 
     def observe_commits(self, observe: Callable[[float], None]) -> None:
-        """Do nothing: a commit in memory takes no time worth knowing."""
+        """Do nothing, because in-memory commits are too fast to be worth measuring."""
 
     def close(self) -> None:
-        """Do nothing: a caller that keeps this object can open the same tables again."""
+        """Do nothing, so that a caller that retains this object can reopen the same tables."""
         assert not self._is_writing, "closed while a write transaction is open"
 
     def table(self, table: Table) -> MemoryTable:
-        """Return one table."""
+        """Return the given table."""
         return self._tables[table]
 
     def begin(self, *, is_write: bool) -> None:
-        """Count a transaction in."""
+        """Record the start of a transaction."""
         if is_write:
             self._is_writing = True
         else:
             self._readers += 1
 
     def end(self, *, is_write: bool, has_failed: bool) -> None:
-        """Count a transaction out; a failed write is undone."""
+        """Record the end of a transaction, and roll it back if it is a failed write."""
         if not is_write:
             self._readers -= 1
             return
@@ -276,7 +276,7 @@ class MemoryTransaction:
         backend.begin(is_write=is_write)
 
     def table(self, table: Table) -> MemoryTable:
-        """Return one table."""
+        """Return the given table."""
         return self._backend.table(table)
 
     def __enter__(self) -> Self:

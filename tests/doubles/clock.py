@@ -2,27 +2,27 @@
 
 
 class ManualClock:
-    """A clock that moves only when told to; for tests and simulation."""
+    """A manually advanced clock for tests and simulation."""
 
     def __init__(self, start: float = 0.0) -> None:
-        """Start at ``start`` seconds."""
+        """Create a clock whose initial time is ``start`` seconds."""
         self.seconds = start
         self.worked_seconds = 0.0
         self.waited_seconds = 0.0
 
     def now(self) -> float:
-        """Return the seconds last set."""
+        """Return the current simulated time, in seconds."""
         return self.seconds
 
     def worked(self) -> float:
-        """Return the seconds last set: what is done at a moment takes no time."""
+        """Return the work time that the caller last set. Simulated work takes no time by itself."""
         return self.worked_seconds
 
     def waited(self) -> float:
-        """Return the seconds last set."""
+        """Return the wait time that the caller last set."""
         return self.waited_seconds
 
     def advance(self, seconds: float) -> None:
-        """Move forward by ``seconds`` (not negative)."""
+        """Advance the clock by ``seconds``, which must not be negative."""
         assert seconds >= 0
         self.seconds += seconds

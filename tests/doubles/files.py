@@ -1,9 +1,9 @@
-"""A file system in memory that forgets what was not synced, for tests.
+"""An in-memory file system for tests that can lose unsynced data in a simulated crash.
 
-It keeps, beside the content that a running process sees, what the disk is sure to hold. A crash
-mixes the two as a machine may: each page that was written and not synced is lost or kept on its
-own, and of the changes of names that no sync of their directory has made durable a prefix is kept
-(file systems journal names in order).
+The file system tracks both the content that a running process sees and the content that is guaranteed to be on disk. A
+crash mixes the two, as it can on a real machine. Each unsynced page is lost or preserved independently. Directory
+changes that have not been synced survive only up to some point in their sequence, because file systems journal them in
+order.
 """
 
 from __future__ import annotations
@@ -15,28 +15,28 @@ from typing import Final
 
 from zetcd.runtime.files.durable import File, ReadFailed
 
-#: Unit in which unsynced content is lost or kept.
+#: The granularity at which unsynced data is lost or preserved in a crash.
 PAGE_BYTES: Final = 4096
 
 
 class _Node:
-    """One file, whatever its name."""
+    """A file's data, independent of its name, like an inode."""
 
     __slots__ = ("bad_pages", "content", "durable", "page_bytes", "pages")
 
     def __init__(self, content: bytes = b"", page_bytes: int = PAGE_BYTES) -> None:
-        #: What a reader sees.
+        #: The content that readers see.
         self.content = bytearray(content)
-        #: What the disk is sure to hold.
+        #: The content that is guaranteed to be on disk.
         self.durable = bytearray(content)
         self.page_bytes = page_bytes
-        #: Numbers of the pages in which the two may differ.
+        #: The dirty pages, by number. Their visible and durable content may differ.
         self.pages: set[int] = set()
-        #: Numbers of the pages of `PAGE_BYTES` that the disk cannot read.
+        #: The unreadable pages, by number, in units of `PAGE_BYTES`.
         self.bad_pages: set[int] = set()
 
     def write(self, content: bytes, offset: int) -> None:
-        """Write into memory."""
+        """Write to the simulated page cache."""
         if len(self.content) < offset:
             self.content.extend(bytes(offset - len(self.content)))
         self.content[offset : offset + len(content)] = content
@@ -44,7 +44,7 @@ class _Node:
         self.pages.update(range(offset // self.page_bytes, last + 1))
 
     def sync(self) -> None:
-        """Make what is in memory durable."""
+        """Make the cached writes durable."""
         size = self.page_bytes
         self.durable.extend(bytes(len(self.content) - len(self.durable)))
         for page in sorted(self.pages):
@@ -54,7 +54,7 @@ class _Node:
         self.pages.clear()
 
     def drop_cache(self) -> None:
-        """Make a reader see what the disk holds, but for pages that wait to be written."""
+        """Reload all pages except the dirty ones from the simulated disk."""
         seen, size = self.content, self.page_bytes
         self.content = bytearray(self.durable.ljust(len(seen), b"\0"))
         for page in sorted(self.pages):
@@ -68,7 +68,7 @@ class _Node:
         return other
 
     def after_crash(self, keeps: Callable[[int], bool]) -> _Node:
-        """Return what is left; an unsynced page is new if ``keeps`` says so, else as it was."""
+        """Return the file as it is after a crash. A dirty page survives only if ``keeps`` returns True."""
         left = bytearray(self.durable)
         for page in sorted(self.pages):
             if keeps(page):
@@ -81,7 +81,7 @@ class _Node:
 
 
 class MemoryFile:
-    """An open file of a `MemoryFileSystem`."""
+    """An open file in a `MemoryFileSystem`."""
 
     __slots__ = ("_is_read_only", "_node", "_system")
 
@@ -92,7 +92,7 @@ class MemoryFile:
         self._is_read_only = is_read_only
 
     def pwrite(self, content: bytes, offset: int) -> None:
-        """Write into memory."""
+        """Write to the simulated page cache."""
         assert not self._is_read_only
         self._system.note("pwrite")
         self._node.write(content, offset)
@@ -113,54 +113,54 @@ class MemoryFile:
         self._node.sync()
 
     def preallocate(self, size: int) -> None:
-        """Extend with zeros."""
+        """Extend the file with zeros."""
         self._system.note("preallocate")
         missing = size - len(self._node.content)
         if missing > 0:
             self._node.content.extend(bytes(missing))
 
     def drop_cache(self, offset: int = 0, size: int = 0) -> None:
-        """Read again from the disk what does not wait to be written; here always the whole file."""
+        """Reload the clean pages from the simulated disk. This always applies to the whole file."""
         self._system.note("drop_cache")
         self._node.drop_cache()
 
     def size(self) -> int:
-        """Return the bytes of the file."""
+        """Return the file size in bytes."""
         return len(self._node.content)
 
     def close(self) -> None:
-        """Release the lock, if this file is one."""
+        """Release the lock on this file, if there is one."""
         self._system.unlock(self._node)
 
 
 class MemoryFileSystem:
-    """Files in memory. Paths are plain strings; directories exist once made."""
+    """An in-memory file system. Paths are plain strings, and directories exist as soon as they are created."""
 
     def __init__(self, *, page_bytes: int = PAGE_BYTES) -> None:
-        """Start empty.
+        """Create an empty file system.
 
         Args:
-            page_bytes: unit of loss in a crash; 512 models single sectors.
+            page_bytes: the granularity of data loss in a crash. Use 512 to model individual sectors.
         """
         self._page_bytes = page_bytes
         self._names: dict[str, _Node] = {}
         self._durable_names: dict[str, _Node] = {}
-        #: Changes of names that are not durable: path and its new node, None = removed.
+        #: Directory changes that are not durable yet. Each is a path and its new node, or None if the path was removed.
         self._changes: list[tuple[str, _Node | None]] = []
         self._locked: list[_Node] = []
-        #: Bytes that copies may take.
+        #: The space available for copies, in bytes.
         self.room_bytes = 1 << 62
         #: Number of calls so far, by kind.
         self.calls: dict[str, int] = {}
-        #: Called with the kind before each call that touches the disk; may raise `OSError`.
+        #: Hook that runs before each disk operation and receives the kind of operation. It may raise `OSError`.
         self.before_call: Callable[[str], None] | None = None
-        #: Called after that: looks, and changes nothing.
+        #: Hook that runs after `before_call`. It may inspect the state but must not change it.
         self.observer: Callable[[str], None] | None = None
-        #: The file whose fdatasync is under way; only within `before_call`.
+        #: The file whose fdatasync is in progress. Only valid inside `before_call`.
         self.syncing: _Node | None = None
 
     def note(self, kind: str) -> None:
-        """Count a call, and let it fail if a test wants that."""
+        """Count a call and run the test's hooks, which may inject a failure."""
         self.calls[kind] = self.calls.get(kind, 0) + 1
         if self.before_call is not None:
             self.before_call(kind)
@@ -168,7 +168,7 @@ class MemoryFileSystem:
             self.observer(kind)
 
     def fail_call(self, number: int, error: int = errno.EIO) -> None:
-        """Let the ``number``-th call from now on and all later ones raise ``error``."""
+        """Make the ``number``-th call from now, and every call after it, raise ``error``."""
         left = number
 
         def count_down(kind: str) -> None:
@@ -182,10 +182,10 @@ class MemoryFileSystem:
     # --- FileSystem ------------------------------------------------------------------------------
 
     def make_directory(self, path: str) -> None:
-        """Do nothing: every path is allowed."""
+        """Do nothing, because a file can be created at any path."""
 
     def open(self, path: str, *, is_new: bool = False, is_read_only: bool = False) -> MemoryFile:
-        """Open an existing file, or make a new one that must not exist."""
+        """Open an existing file, or create a file that must not exist yet."""
         self.note("open")
         if is_new:
             if path in self._names:
@@ -202,7 +202,7 @@ class MemoryFileSystem:
         return sorted(path[len(prefix) :] for path in self._names if path.startswith(prefix))
 
     def rename(self, old_path: str, new_path: str) -> None:
-        """Rename a file; a power loss may leave both names, never none."""
+        """Rename a file. After a power loss, one or both of the names exist."""
         self.note("rename")
         self._rebind(new_path, self._names[old_path])
         self._rebind(old_path, None)
@@ -215,7 +215,7 @@ class MemoryFileSystem:
         self._rebind(path, None)
 
     def sync_directory(self, path: str) -> None:
-        """Make the names in ``path`` durable, and no others."""
+        """Make the entries of the directory ``path`` durable, without affecting other directories."""
         self.note("sync_directory")
         left: list[tuple[str, _Node | None]] = []
         for changed, node in self._changes:
@@ -228,11 +228,11 @@ class MemoryFileSystem:
         self._changes = left
 
     def room(self, path: str) -> int:
-        """Return `room_bytes`, wherever ``path`` is."""
+        """Return `room_bytes`, regardless of ``path``."""
         return self.room_bytes
 
     def lock(self, path: str) -> File:
-        """Take the lock; a second taker gets `BlockingIOError`."""
+        """Acquire the lock, or raise `BlockingIOError` if it is already held."""
         self.note("lock")
         if path not in self._names:
             self._rebind(path, _Node(page_bytes=self._page_bytes))
@@ -245,11 +245,11 @@ class MemoryFileSystem:
     # --- faults ----------------------------------------------------------------------------------
 
     def unlock(self, node: _Node) -> None:
-        """Give a lock back; nothing happens if ``node`` is not one."""
+        """Release the lock on ``node``, if there is one."""
         self._locked = [each for each in self._locked if each is not node]
 
     def unlock_all(self) -> None:
-        """Give every lock back, as the kernel does for a process that was killed."""
+        """Release all locks, as the kernel does when a process is killed."""
         self._locked.clear()
 
     def _rebind(self, path: str, node: _Node | None) -> None:
@@ -260,11 +260,11 @@ class MemoryFileSystem:
             self._names[path] = node
 
     def unsynced_pages(self) -> list[tuple[str, int]]:
-        """Return (path, page number) of everything written and not synced, sorted."""
+        """Return a sorted list of (path, page number) pairs for all unsynced pages."""
         return sorted((path, page) for path, node in self._names.items() for page in node.pages)
 
     def unsynced_names(self) -> int:
-        """Return how many changes of names are not synced."""
+        """Return the number of unsynced directory changes."""
         return len(self._changes)
 
     def crash(
@@ -274,12 +274,12 @@ class MemoryFileSystem:
         names_kept: int = 0,
         directory: str = "",
     ) -> MemoryFileSystem:
-        """Return the file system that a new process finds after the power failed now.
+        """Return the file system as a new process would find it if the power failed now.
 
         Args:
-            keeps_page: whether an unsynced page, by path and page number, reached the disk.
-            names_kept: how many of the unsynced changes of names reached it, oldest first.
-            directory: return what is in it only; empty = everything.
+            keeps_page: takes the path and number of an unsynced page and returns whether the page reached the disk.
+            names_kept: the number of unsynced directory changes that reached the disk, counting from the oldest.
+            directory: include only the files in this directory, or all files if empty.
         """
         names = dict(self._durable_names)
         for path, node in self._changes[:names_kept]:
@@ -295,16 +295,16 @@ class MemoryFileSystem:
         return left
 
     def forget_unsynced(self) -> None:
-        """Do what Linux does when fdatasync fails: what was not written counts as clean from then on.
+        """Mark dirty pages as clean without writing them, as Linux does when fdatasync fails.
 
-        It stays in the cache and is read from there, but the disk does not have it and never will. Called
-        from `before_call`, it is about the file that is being synced, else about all.
+        The pages remain readable from the cache, but never reach the disk. When called from `before_call`, this method
+        affects only the file that is being synced. Otherwise, it affects all files.
         """
         for node in self._names.values() if self.syncing is None else (self.syncing,):
             node.pages.clear()
 
     def process_crash(self) -> MemoryFileSystem:
-        """Return what a new process finds after this one was killed: all of it, still unsynced."""
+        """Return the file system as it is after the process is killed. Nothing is lost and nothing is synced."""
         left = MemoryFileSystem(page_bytes=self._page_bytes)
         copies: dict[int, _Node] = {}
 
@@ -323,15 +323,15 @@ class MemoryFileSystem:
         return bytes(self._names[path].content)
 
     def damage(self, path: str, content: bytes) -> None:
-        """Change a file, also for those who have it open: durable at once."""
+        """Overwrite a file in place. The change is immediately durable and is visible through open handles."""
         node = self._names[path]
         node.content, node.durable = bytearray(content), bytearray(content)
         node.pages.clear()
 
     def spoil(self, path: str, offset: int) -> None:
-        """Let reads of the page at ``offset`` fail from now on."""
+        """Make all future reads of the page at ``offset`` fail."""
         self._names[path].bad_pages.add(offset // PAGE_BYTES)
 
     def replace_content(self, path: str, content: bytes) -> None:
-        """Damage a file: durable at once."""
+        """Simulate damage by replacing a file. The change is immediately durable."""
         self._names[path] = self._durable_names[path] = _Node(content, self._page_bytes)

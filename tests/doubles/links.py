@@ -1,8 +1,8 @@
-"""Peer links in memory: the promises of `zetcd.runtime.peers.links` without sockets.
+"""In-memory peer links that provide the guarantees of `zetcd.runtime.peers.links` without sockets.
 
-For tests and simulation. What is sent stays in `MemoryNetwork.in_flight` until its owner delivers it,
-so the owner decides about order, delay, loss and duplication. Frames are handed over as bytes: what
-is decoded is what a wire would carry.
+These links are for tests and simulation. Sent frames remain in `MemoryNetwork.in_flight` until the network's owner
+delivers them, so the owner controls ordering, delay, loss and duplication. Frames are passed as bytes, so the receiver
+decodes exactly what a real network would carry.
 """
 
 from __future__ import annotations
@@ -13,58 +13,59 @@ from typing import Final, NamedTuple
 from zetcd.common.scalars import NodeID
 from zetcd.runtime.peers.links import KIND_RAFT, PeerFrame
 
-#: Frames that wait between two members; past it a sender is refused, as by a full pipe.
+#: Maximum number of frames queued between two members. Further sends fail, as they would on a full pipe.
 _FRAMES_MAX: Final = 4_096
 
 
 class FrameInFlight(NamedTuple):
-    """A frame on its way."""
+    """A frame that has been sent but not yet delivered."""
 
     sender: NodeID
     to: NodeID
     kind: int
     body: bytes
-    #: The lane it was sent on: frames of one lane arrive in order, those of two may overtake.
+    #: The lane on which the frame was sent. Frames on the same lane arrive in order, but frames on different lanes may
+    #: be reordered.
     is_urgent: bool
 
 
 class MemoryNetwork:
-    """Every frame between the members of one cluster.
+    """A simulated network that carries all frames between the members of one cluster.
 
-    Invariant: ``in_flight`` holds frames in the order in which they were sent, apart from what the
-    owner changes in it.
+    Invariant: ``in_flight`` contains frames in the order in which they were sent, unless the network's owner modifies
+    it.
     """
 
     def __init__(self) -> None:
-        """Start without members."""
-        #: The owner may remove, repeat and re-order frames.
+        """Create a network with no members."""
+        #: The network's owner may drop, duplicate and reorder these frames.
         self.in_flight: deque[FrameInFlight] = deque()
         self._links: dict[NodeID, MemoryPeerLinks] = {}
 
     def attach(self, node_id: NodeID, links: MemoryPeerLinks) -> None:
-        """Let ``node_id`` be reached; a new incarnation takes the place of the old one."""
+        """Make ``node_id`` reachable, replacing any earlier incarnation."""
         self._links[node_id] = links
 
     def detach(self, node_id: NodeID, links: MemoryPeerLinks) -> None:
-        """Forget a member that died, unless another incarnation is in its place already."""
+        """Remove a dead member, unless another incarnation has already replaced it."""
         if self._links.get(node_id) is links:
             del self._links[node_id]
 
     def send(self, frame: FrameInFlight) -> bool:
-        """Take a frame; False: its receiver is not there, or too much waits for it."""
+        """Queue a frame. Return False if the receiver is not attached or its queue is full."""
         if frame.to not in self._links or self._is_full(frame):
             return False
         self.in_flight.append(frame)
         return True
 
     def _is_full(self, frame: FrameInFlight) -> bool:
-        # Counted, not kept: the owner may change what is in flight.
+        # Count the frames each time instead of maintaining a counter, because the network's owner may modify the queue.
         if len(self.in_flight) < _FRAMES_MAX:
             return False
         return sum(each[:2] == frame[:2] for each in self.in_flight) >= _FRAMES_MAX
 
     def deliver(self, frame: FrameInFlight) -> bool:
-        """Hand one frame to its receiver now; False: it is lost, because nobody is there."""
+        """Deliver one frame immediately. If the receiver is not attached, drop the frame and return False."""
         links = self._links.get(frame.to)
         if links is None:
             return False
@@ -76,7 +77,7 @@ class MemoryNetwork:
         return sum(self.deliver(self.in_flight.popleft()) for _ in range(len(self.in_flight)))
 
     def lose(self, node_id: NodeID) -> int:
-        """Drop what is in flight to or from ``node_id``; return how many frames were lost."""
+        """Drop all frames in flight to or from ``node_id``, and return how many were dropped."""
         kept = [frame for frame in self.in_flight if node_id not in frame[:2]]
         lost = len(self.in_flight) - len(kept)
         self.in_flight = deque(kept)
@@ -84,17 +85,17 @@ class MemoryNetwork:
 
 
 class MemoryPeerSender:
-    """The sending half; implements `zetcd.runtime.peers.links.PeerSender`."""
+    """The sending side of the in-memory links. Implements `zetcd.runtime.peers.links.PeerSender`."""
 
     def __init__(self, network: MemoryNetwork, node_id: NodeID) -> None:
-        """Send through ``network`` in the name of ``node_id``."""
+        """Create a sender that uses ``network`` on behalf of ``node_id``."""
         self._network = network
         self._node_id = node_id
-        #: Where the peers are, as last told; frames to anybody else are refused.
+        #: The most recently configured peer URLs. Frames addressed to any other node are rejected.
         self.peers: dict[NodeID, tuple[str, ...]] = {}
 
     def set_peers(self, peers: dict[NodeID, tuple[str, ...]]) -> None:
-        """Know exactly these peers."""
+        """Replace the set of known peers."""
         self.peers = {
             each: urls for each, urls in sorted(peers.items()) if each != self._node_id and urls
         }
@@ -102,18 +103,18 @@ class MemoryPeerSender:
     def send(
         self, to: NodeID, body: bytes, *, kind: int = KIND_RAFT, is_urgent: bool = True
     ) -> bool:
-        """Send without waiting; False: the frame is lost."""
+        """Send a frame without blocking. Return False if the frame was dropped."""
         if to not in self.peers:
             return False
         return self._network.send(FrameInFlight(self._node_id, to, kind, body, is_urgent))
 
     def send_once(self, urls: tuple[str, ...], to: NodeID, body: bytes, *, kind: int) -> None:
-        """Send one frame to somebody who is no peer; in memory ids are enough to be found."""
+        """Send one frame to a node that is not a peer. The in-memory network routes by id alone."""
         if urls:
             self._network.send(FrameInFlight(self._node_id, to, kind, body, True))
 
     def close(self) -> None:
-        """Do nothing: what was sent is on its way."""
+        """Do nothing, because all sent frames are already in flight."""
 
 
 class MemoryPeerLinks(MemoryPeerSender):
@@ -122,7 +123,7 @@ class MemoryPeerLinks(MemoryPeerSender):
     def __init__(self, network: MemoryNetwork, node_id: NodeID) -> None:
         """Attach to ``network`` as ``node_id``."""
         super().__init__(network, node_id)
-        #: Delivered and not yet received.
+        #: Frames that have been delivered but not yet read.
         self.arrived: deque[PeerFrame] = deque()
         network.attach(node_id, self)
 
@@ -138,14 +139,14 @@ class MemoryPeerLinks(MemoryPeerSender):
         return self.peers.get(to, ("",))[0]
 
     def rejections(self) -> tuple[str, ...]:
-        """Return nothing: frames in memory are never another cluster's."""
+        """Return an empty tuple, because in-memory frames never come from another cluster."""
         return ()
 
     def close(self) -> None:
-        """Leave the network; what is on its way to this member is lost."""
+        """Detach from the network. Any frames in flight to this member are lost."""
         self.arrived.clear()
         self._network.detach(self._node_id, self)
 
     def is_connected(self, to: NodeID) -> bool:
-        """Say whether a peer is known: in memory nothing has to be connected."""
+        """Return whether the peer is known, since in-memory links do not require a connection."""
         return to in self.peers

@@ -1,4 +1,4 @@
-"""Mailboxes in memory; implements `zetcd.runtime.mailbox.Mailbox`."""
+"""An in-memory implementation of `zetcd.runtime.mailbox.Mailbox`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from zetcd.runtime.mailbox import Address, Received
 
 
 class MemoryMailbox:
-    """A mailbox in memory, for tests and simulation: the same promises, delivered by a `MemoryPost`."""
+    """An in-memory mailbox for tests and simulation.
+
+    It provides the same guarantees as a real mailbox. A `MemoryPost` delivers its messages.
+    """
 
     def __init__(self, post: MemoryPost, address: Address, incarnation: int) -> None:
         """Register with ``post`` under ``address``."""
@@ -24,7 +27,7 @@ class MemoryMailbox:
         post.register(self)
 
     def send(self, to: Address, message: Message) -> bool:
-        """Send in order; False if the receiver has not said `Hello`."""
+        """Send a message, preserving order. Return False if the receiver has not sent `Hello` yet."""
         known = self._known.get(to, 0)
         if known == 0:
             return False
@@ -32,11 +35,11 @@ class MemoryMailbox:
         return True
 
     def send_encoded(self, to: Address, body: bytes) -> bool:
-        """Send an encoded message; decoded again, so that tests see what the wire would carry."""
+        """Decode and send an encoded message, so that tests see what a real socket would carry."""
         return self.send(to, self._post.decoder.decode(body))
 
     def greet(self, to: Address) -> None:
-        """Say `Hello`, as every actor does when it starts."""
+        """Send `Hello`, as every actor does at startup."""
         self._post.deliver(self, to, self._known.get(to, 0), Hello())
 
     def receive(self, limit: int) -> list[Received]:
@@ -57,39 +60,39 @@ class MemoryMailbox:
         return received
 
     def flush(self) -> None:
-        """Do nothing: memory always takes a message."""
+        """Do nothing, because in-memory messages are always delivered immediately."""
 
     def backlog(self, to: Address) -> int:
-        """Return 0: nothing waits in memory."""
+        """Return 0, because an in-memory mailbox never queues outgoing messages."""
         return 0
 
     def has_backlog(self) -> bool:
-        """Return False: nothing waits in memory."""
+        """Return False, because an in-memory mailbox never queues outgoing messages."""
         return False
 
     def incarnation_of(self, neighbour: Address) -> int:
-        """Return an actor's incarnation; 0 if it has not said `Hello` or is no neighbour."""
+        """Return an actor's incarnation, or 0 if it has not sent `Hello` or is not a neighbour."""
         return self._known.get(neighbour, 0)
 
 
 class MemoryPost:
-    """Delivers between the `MemoryMailbox`es of one node."""
+    """Delivers messages between the `MemoryMailbox` instances of one node."""
 
     def __init__(self, decoder: UnionDecoder) -> None:
-        """Start without mailboxes; ``decoder`` decodes any message of the node."""
+        """Start with no mailboxes. ``decoder`` must be able to decode all of the node's message types."""
         self.decoder = decoder
         self._boxes: dict[Address, MemoryMailbox] = {}
 
     def register(self, mailbox: MemoryMailbox) -> None:
-        """Put ``mailbox`` in the place of an earlier incarnation."""
+        """Register ``mailbox``, replacing any earlier incarnation."""
         self._boxes[mailbox.address] = mailbox
 
     def remove(self, address: Address) -> None:
-        """Forget an actor that died; what is sent to it is lost."""
+        """Unregister a dead actor. Any further messages to it are dropped."""
         del self._boxes[address]
 
     def deliver(self, sender: MemoryMailbox, to: Address, meant_for: int, message: Message) -> None:
-        """Append to the receiver's inbox, if it lives."""
+        """Append a message to the receiver's inbox, if the receiver is alive."""
         box = self._boxes.get(to)
         if box is not None:
             box.inbox.append((sender.address, sender.incarnation, meant_for, message))

@@ -1,4 +1,4 @@
-"""`make fuzz`: runs the targets of tests/fuzz until the first finding."""
+"""Implements `make fuzz`, which runs the targets in tests/fuzz and stops at the first failure."""
 
 from __future__ import annotations
 

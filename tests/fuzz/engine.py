@@ -1,11 +1,11 @@
-"""A seeded mutation fuzzer for code that reads what clients send.
+"""A seeded mutation fuzzer for code that parses client input.
 
-A target is a module of `targets/` with two names:
+A target is a module in `targets/` that defines two functions:
 
-    samples() -> list[bytes]    valid inputs, from which the others are derived
-    feed(data: bytes) -> None   gives one input to fresh state; whatever it raises is a finding
+    samples() -> list[bytes]    returns the valid inputs to mutate
+    feed(data: bytes) -> None   runs one input against fresh state; any exception is a failure
 
-So `feed` catches the errors that its parser documents, and asserts what must hold afterwards.
+`feed` should catch the parser's documented errors and then assert any invariants.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from importlib import import_module
 from pathlib import Path
 from random import Random
 
-#: What parsers of numbers, lengths and texts stumble over.
+#: Byte sequences that tend to break parsers for numbers, lengths and strings.
 _TOKENS = (
     *(b"\0", b"\x7f", b"\x80", b"\xff", b"\xff" * 4, b"\x7f\xff\xff\xff", b"\x80\0\0\0", bytes(8)),
     *(b"\xff" * 9 + b"\x01", b"\xcf" + b"\xff" * 8, b"\xd3\x80" + bytes(7), b"\xdd\xff\xff\xff\xff"),
@@ -28,7 +28,7 @@ def target_names() -> list[str]:
 
 
 def mutated(data: bytes, rng: Random, others: list[bytes] | None = None) -> bytes:
-    """Return ``data`` with a few changes; parts of ``others`` may be among them."""
+    """Return ``data`` with a few random mutations, which may splice in parts of ``others``."""
     changed = bytearray(data)
     for _ in range(rng.choice((1, 1, 1, 2, 3, 8))):
         at = rng.randint(0, len(changed))
@@ -56,7 +56,7 @@ def mutated(data: bytes, rng: Random, others: list[bytes] | None = None) -> byte
 
 
 def run(name: str, seeds: range) -> None:
-    """Feed a target its samples, then one input for each seed."""
+    """Run a target on its samples, and then on one mutated input per seed."""
     target = import_module(f"tests.fuzz.targets.{name}")
     samples = target.samples()
     for sample in samples:

@@ -1,4 +1,4 @@
-"""Valid requests of the etcd API, from which several targets start."""
+"""Valid etcd API requests that several fuzz targets use as initial inputs."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _OWN = {
 }  # fmt: skip
 _BOUND = bindings(etcd_methods())
 
-#: The gRPC method, the path of the JSON gateway, and a request.
+#: Each entry contains a gRPC method, its JSON gateway path and a request.
 CALLS = (
     ("KV/Range", "/v3/kv/range", _RANGE),
     ("KV/RangeStream", "/v3/kv/range", pb.RangeRequest(key=b"k", range_end=b"l", keys_only=True)),

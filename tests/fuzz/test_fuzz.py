@@ -1,4 +1,4 @@
-"""A short run of every target, always with the same inputs; `make fuzz` runs long."""
+"""Runs each fuzz target briefly with fixed inputs. Use `make fuzz` for a long run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Clusters of real nodes for the integration tests: real processes, sockets, files and kills."""
+"""Runs clusters for the integration tests, using real processes, sockets, files and signals."""
 
 from __future__ import annotations
 
@@ -28,19 +28,19 @@ from zetcd.supervision.status_query import ask
 if TYPE_CHECKING:
     from bench.systems.network import Machine
 
-#: Seconds within which anything a test waits for must have happened.
+#: Timeout, in seconds, for any condition that a test waits for.
 PATIENCE_SECONDS = 60.0
-#: Characters of each node's log that a failed test shows.
+#: Number of characters to show from the end of each node's log when a test fails.
 _LOG_TAIL_MAX = 8_000
-#: How often a running supervisor is asked for its status, since a busy machine can delay its answer.
+#: Number of attempts to query a running supervisor's status, since it may respond slowly on a busy machine.
 _STATUS_ATTEMPTS = 4
 
 
 def has_ended(process: psutil.Process) -> bool:
-    """Say whether a process has ended, be it that nobody has collected its exit code yet.
+    """Return whether a process has exited, even if it has not been reaped yet.
 
-    Of a process with threads the first may have ended, which is all that its state says, while
-    others do not yet know of it: until the last one has, its files, locks and sockets are open.
+    The status of a multithreaded process only reflects its main thread, which may exit before the others. The process's
+    files, locks and sockets remain open until its last thread has exited.
     """
     try:
         if not process.is_running():
@@ -51,12 +51,12 @@ def has_ended(process: psutil.Process) -> bool:
 
 
 class Node:
-    """One member: its configuration, its directory and, while it runs, its supervisor process."""
+    """A test member, with its configuration, its directory and (while running) its supervisor process."""
 
     def __init__(
         self, name: str, directory: Path, ports: Sequence[int], machine: Machine | None = None
     ) -> None:
-        #: Where it runs; None means the loopback of the test itself.
+        #: The machine that the node runs on, or None to use the test's own loopback interface.
         self.machine = machine
         self.host = machine.address if machine else "127.0.0.1"
         self.name = name
@@ -64,9 +64,9 @@ class Node:
         self.client_port, self.peer_port, self.native_port = ports
         self.peer_scheme = "tcp"
         self.process: subprocess.Popen[bytes] | None = None
-        #: Variables of its processes, beside those of the tests.
+        #: Environment variables for the node's processes, in addition to those inherited from the tests.
         self.environment: Mapping[str, str] = {}
-        #: Variables of everything that runs on its machine, such as a clock.
+        #: Environment variables for every process on the node's machine, such as clock settings.
         self.machine_environment: Mapping[str, str] = {}
         self.log_path = directory / "log"
         self.config_path = directory / "config.toml"
@@ -81,7 +81,7 @@ class Node:
 
     @property
     def clear_clients_setting(self) -> str:
-        """The line of the configuration that lets the test's native clients come from another machine."""
+        """The configuration line that allows the test's native clients to connect from another machine."""
         return "allow-clear-native-clients = true\n" if self.machine else ""
 
     @property
@@ -110,10 +110,10 @@ initial-cluster = "{initial_cluster}"
 """
         )
 
-    # --- life ---------------------------------------------------------------------------------
+    # --- lifecycle ----------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Start the supervisor and return at once."""
+        """Start the supervisor without waiting for it to become ready."""
         assert self.process is None
         with self.log_path.open("ab") as log, self.on_machine():
             self.process = subprocess.Popen(
@@ -126,16 +126,16 @@ initial-cluster = "{initial_cluster}"
             )
 
     def on_machine(self) -> contextlib.AbstractContextManager[None]:
-        """Return a context in which new processes and sockets are on the node's machine."""
+        """Return a context manager inside which processes and sockets are created on the node's machine."""
         return self.machine.entered() if self.machine else contextlib.nullcontext()
 
     def start_serving(self) -> None:
-        """Start, and return once linearizable reads are answered."""
+        """Start the node and wait until it serves linearizable reads."""
         self.start()
         wait_until(self.is_serving, f"{self.name} serves")
 
     def run_refused(self) -> tuple[int, str]:
-        """Start a supervisor that is expected to refuse; return its exit code and what it said."""
+        """Run a supervisor that is expected to refuse to start, and return its exit code and output."""
         command = [sys.executable, "-m", "zetcd", "supervise", str(self.config_path)]
         done = subprocess.run(
             command, capture_output=True, check=False, timeout=PATIENCE_SECONDS, text=True
@@ -143,7 +143,7 @@ initial-cluster = "{initial_cluster}"
         return done.returncode, done.stdout + done.stderr
 
     def processes(self) -> list[psutil.Process]:
-        """Return the supervisor and everything below it."""
+        """Return the supervisor and all of its descendant processes."""
         assert self.process is not None
         try:
             supervisor = psutil.Process(self.process.pid)
@@ -152,7 +152,7 @@ initial-cluster = "{initial_cluster}"
             return []
 
     def kill(self) -> None:
-        """SIGKILL the supervisor; return once the kernel has ended every process of the node."""
+        """Send SIGKILL to the supervisor and wait until all of the node's processes have exited."""
         assert self.process is not None
         processes = self.processes()
         self.process.send_signal(signal.SIGKILL)
@@ -161,14 +161,14 @@ initial-cluster = "{initial_cluster}"
         self._assert_gone(processes)
 
     def stop(self) -> int:
-        """SIGTERM the supervisor; return its exit code."""
+        """Send SIGTERM to the supervisor and return its exit code."""
         assert self.process is not None
         processes = self.processes()
         self.process.send_signal(signal.SIGTERM)
         return self.wait_exit(processes)
 
     def wait_exit(self, processes: Sequence[psutil.Process]) -> int:
-        """Return the exit code once the supervisor and all ``processes`` have ended."""
+        """Wait for the supervisor and all ``processes`` to exit, and return the supervisor's exit code."""
         assert self.process is not None
         code = self.process.wait(timeout=PATIENCE_SECONDS)
         self.process = None
@@ -178,10 +178,10 @@ initial-cluster = "{initial_cluster}"
     def _assert_gone(self, processes: Sequence[psutil.Process]) -> None:
         wait_until(lambda: all(map(has_ended, processes)), f"{self.name} leaves no orphan")
 
-    # --- questions ----------------------------------------------------------------------------
+    # --- queries ------------------------------------------------------------------------------
 
     def _is_active(self) -> bool:
-        """Say whether the supervisor exists and is not paused."""
+        """Return whether the supervisor is running and not paused."""
         process = self.process
         with contextlib.suppress(psutil.NoSuchProcess):
             inactive = (psutil.STATUS_STOPPED, psutil.STATUS_ZOMBIE)
@@ -197,7 +197,7 @@ initial-cluster = "{initial_cluster}"
         return self.log()[-_LOG_TAIL_MAX:]
 
     def status(self) -> NodeStatus | None:
-        """Return what the supervisor says, None if it does not answer."""
+        """Return the status that the supervisor reports, or None if it does not respond."""
         config = self.config
         for _ in range(_STATUS_ATTEMPTS):
             if (status := ask(config).status) is not None or not self._is_active():
@@ -205,7 +205,10 @@ initial-cluster = "{initial_cluster}"
         return status
 
     def wait_settled(self) -> None:
-        """Return once all actors have started and the store has today's format. A node serves before that."""
+        """Wait until all actors have started and the store uses the current format.
+
+        A node begins serving requests before it reaches this point.
+        """
 
         def is_settled() -> bool:
             self.assert_running()
@@ -219,7 +222,7 @@ initial-cluster = "{initial_cluster}"
         wait_until(is_settled, f"{self.name} has finished starting")
 
     def actor(self, name: str) -> ActorStatus:
-        """Return one actor, for example ``raft-0``; one that does not exist has no pid."""
+        """Return the status of an actor, such as ``raft-0``. If the actor does not exist, the status has no pid."""
         status = self.status()
         found = [each for each in status.actors if each.actor == name] if status else []
         return found[0] if found else ActorStatus(name)
@@ -233,14 +236,14 @@ initial-cluster = "{initial_cluster}"
         return {each.actor: each.pid for each in status.actors}
 
     def kill_actor(self, name: str) -> int:
-        """SIGKILL one actor; return the pid it had."""
+        """Send SIGKILL to an actor and return the pid of the killed process."""
         pid = self.actor(name).pid
         assert pid, f"{name} of {self.name} is not running:\n{self.log_tail()}"
         os.kill(pid, signal.SIGKILL)
         return pid
 
     def wait_actor_back(self, name: str, old_pid: int) -> None:
-        """Return once ``name`` has another process that does its work, and the node is ready."""
+        """Wait until the actor ``name`` has restarted and both it and the node are ready."""
 
         def is_back() -> bool:
             self.assert_running()
@@ -257,7 +260,7 @@ initial-cluster = "{initial_cluster}"
         assert code is None, f"{self.name} ended with {code}:\n{self.log_tail()}"
 
     def is_serving(self) -> bool:
-        """Say whether the node answers a linearizable read."""
+        """Return whether the node can serve a linearizable read."""
         self.assert_running()
         try:
             with Client(self.endpoint, timeout=2.0) as client:
@@ -267,7 +270,7 @@ initial-cluster = "{initial_cluster}"
         return True
 
     def leadership(self) -> tuple[int, int, int] | None:
-        """Return (own id, leader's id, term), or None if the node does not answer."""
+        """Return (member id, leader id, term), or None if the node does not respond."""
         try:
             with Client(self.endpoint, timeout=2.0) as client:
                 status = client.status()
@@ -277,7 +280,7 @@ initial-cluster = "{initial_cluster}"
 
 
 class Cluster:
-    """Several nodes, on loopback or on ``machines``; a context manager that leaves nothing running."""
+    """A context manager that runs several nodes, on loopback or on ``machines``, and kills them on exit."""
 
     node_type = Node
 
@@ -291,7 +294,7 @@ class Cluster:
         *,
         machines: Sequence[Machine] = (),
     ) -> None:
-        """Write the configurations; ``extra`` for all nodes, ``extra_of`` for single ones."""
+        """Write the configuration files, adding ``extra`` for all nodes and ``extra_of`` for specific nodes."""
         ports = free_ports(3 * size)
         self.nodes = [
             self.node_type(f"node{each}", directory / f"node{each}", ports[3 * each : 3 * each + 3])
@@ -326,12 +329,13 @@ class Cluster:
     def _end(self) -> None:
         self.kill_all()
         for node in self.nodes:
-            # It is outside of the test's own directory if that is too deep for sockets; a test may break the file.
+            # The runtime directory is outside the test's directory if the socket paths would otherwise be too long.
+            # Ignore errors, because a test may have broken the configuration file.
             with contextlib.suppress(ZetcdError, OSError):
                 remove_runtime_dir(Path(node.config.runtime_dir))
 
     def kill_all(self) -> None:
-        """SIGKILL every supervisor before waiting for the end of any."""
+        """Send SIGKILL to all supervisors, and only then wait for them to exit."""
         for node in self.running:
             assert node.process is not None
             node.process.kill()
@@ -347,16 +351,16 @@ class Cluster:
         return [node.endpoint for node in self.nodes]
 
     def endpoints_from(self, first: Node) -> list[str]:
-        """Return all endpoints, that of ``first`` first: clients try them in order."""
+        """Return all endpoints, starting with the node ``first``. Clients try endpoints in order."""
         return [first.endpoint, *(node.endpoint for node in self.nodes if node is not first)]
 
     def wait_serving(self) -> None:
-        """Return once every running node answers linearizable reads."""
+        """Wait until every running node serves linearizable reads."""
         for node in self.running:
             wait_until(node.is_serving, f"{node.name} serves")
 
     def leader_and_term(self) -> tuple[Node, int]:
-        """Return the node that all running nodes agree leads, and the term they agree on."""
+        """Wait until all running nodes agree on the leader and the term, and return both."""
         found: list[tuple[Node, int]] = []
 
         def agree() -> bool:
@@ -377,7 +381,7 @@ class Cluster:
         return [node for node in self.running if node is not leader]
 
     def move_leader(self, target: Node) -> None:
-        """Return once ``target`` leads."""
+        """Transfer leadership to ``target`` and wait until it is the leader."""
 
         def moved() -> bool:
             leader = self.leader()
@@ -391,7 +395,7 @@ class Cluster:
 
 
 def hashes_at(cluster: Cluster, revision: int) -> list[int | None]:
-    """Return each running member's hash of the history up to ``revision``; None: not there yet."""
+    """Return each running member's history hash at ``revision``, or None for a member that is still behind."""
 
     def hash_of(node: Node) -> int | None:
         try:
@@ -404,7 +408,7 @@ def hashes_at(cluster: Cluster, revision: int) -> list[int | None]:
 
 
 def assert_same_history(cluster: Cluster) -> None:
-    """Assert that every running member comes to hold the same history, by its hash."""
+    """Assert that all running members converge on the same history hash."""
     with Client(cluster.endpoints, timeout=10.0) as client:
         revision = client.get(b"health").header.revision
     wait_until(
@@ -414,7 +418,7 @@ def assert_same_history(cluster: Cluster) -> None:
 
 
 def assert_refuses_reads(client: Client, reason: str, *, serializable: bool = False) -> None:
-    """Assert that no read succeeds until one is refused for ``reason``. Earlier ones may time out."""
+    """Assert that reads keep failing until one is rejected with ``reason``. Earlier reads may time out."""
 
     def is_refused() -> bool:
         try:
@@ -428,6 +432,6 @@ def assert_refuses_reads(client: Client, reason: str, *, serializable: bool = Fa
 
 @contextlib.contextmanager
 def client_of(cluster: Cluster, timeout: float = 10.0) -> Iterator[Client]:
-    """Yield a client of the whole cluster."""
+    """Yield a client that uses all of the cluster's endpoints."""
     with Client(cluster.endpoints, timeout=timeout) as client:
         yield client

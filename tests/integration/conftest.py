@@ -1,4 +1,4 @@
-"""Shows the logs of the nodes of a test that failed, and lets the commands of a test hear Ctrl-C."""
+"""Shows node logs when a test fails, and ensures that commands started by tests respond to Ctrl-C."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.integration.cluster import Cluster, Node
 
 @pytest.fixture(scope="module")
 def sigint_is_heard() -> Iterator[None]:
-    """Let children end by SIGINT, even if the tests run in the background of a shell."""
+    """Allow SIGINT to terminate child processes, even if the tests run as a background shell job."""
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     yield
     signal.signal(signal.SIGINT, before)
@@ -22,7 +22,7 @@ def sigint_is_heard() -> Iterator[None]:
 def pytest_runtest_makereport(
     item: pytest.Item,
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Add the end of each log to the report of a failure."""
+    """Attach the tail of each node's log to the report of a failed test."""
     report = yield
     if report.failed:
         fixtures = getattr(item, "funcargs", {}).values()

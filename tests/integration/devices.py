@@ -1,4 +1,4 @@
-"""Clusters whose members each keep their data, log output and certificates on a real block device."""
+"""Clusters in which each member stores its data, log output and certificates on a real block device."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
 
 def require_devices() -> None:
-    """Skip the test if this machine cannot make devices."""
+    """Skip the test if block devices cannot be created on this machine."""
     if reason := device_missing():
         pytest.skip(reason)
 
 
 @contextlib.contextmanager
 def member_device(directory: Path, file_system: str) -> Iterator[Device]:
-    """Mount a device at ``directory/disk``. At the end, copy its file ``log`` to ``directory``."""
+    """Mount a device at ``directory/disk``. On exit, copy its ``log`` file to ``directory``."""
     with Device(directory / "disk", file_system) as device:
         try:
             yield device
@@ -34,7 +34,10 @@ def member_device(directory: Path, file_system: str) -> Iterator[Device]:
 
 
 class DeviceNode(Node):
-    """A member with a `device`. Its configuration lies elsewhere, because tests read it during a stall."""
+    """A member that stores its files on a `device`.
+
+    The configuration file is stored elsewhere, because tests read it while the device is stalled.
+    """
 
     device: Device
 
@@ -54,7 +57,7 @@ class DeviceNode(Node):
 
     @contextlib.contextmanager
     def mounted(self, file_system: str) -> Iterator[None]:
-        """Provide the device."""
+        """Mount the node's device for the duration of the block."""
         with member_device(self.directory, file_system) as self.device:
             self.log_path = self.device.path / "log"
             try:
@@ -63,7 +66,7 @@ class DeviceNode(Node):
                 self.log_path = self.directory / "log"
 
     def secure_peers(self, authority: Authority) -> None:
-        """Put certificates for the peer port on the device, and name them in the configuration."""
+        """Write the peer certificates to the device and add their paths to the configuration."""
         issued = authority.issue(self.name, addresses=("127.0.0.1",))
         files = {"cert": issued.certificate, "key": issued.key, "trusted-ca": authority.file}
         with self.config_path.open("a") as config:
@@ -72,12 +75,12 @@ class DeviceNode(Node):
                 target = self.device.path / f"{name}.pem"
                 target.write_bytes(source.read_bytes())
                 config.write(f'{name}-file = "{target}"\n')
-        # A power loss must not take the certificates.
+        # Flush the certificates so that they survive a power loss.
         self.device.remount()
 
 
 class DeviceCluster(Cluster):
-    """A `Cluster` of `DeviceNode`; with ``peer_scheme="https"``, its members have certificates."""
+    """A `Cluster` of `DeviceNode` members, which use certificates if ``peer_scheme="https"``."""
 
     node_type = DeviceNode
     nodes: list[DeviceNode]
@@ -111,7 +114,7 @@ def kill_processes(nodes: Iterable[Node]) -> list[psutil.Process]:
 
 
 def lose_power(*machines: tuple[Node, Device]) -> None:
-    """End the members at one moment, and leave only what their devices had flushed: no store in memory."""
+    """Cut the power to all given members at once, losing unflushed data and any in-memory store."""
     for _, device in machines:
         device.stall()
     processes = kill_processes(node for node, _ in machines)
@@ -125,5 +128,5 @@ def lose_power(*machines: tuple[Node, Device]) -> None:
 
 
 def waiting_in_kernel(pid: int) -> bool:
-    """Say whether the main thread of a process is in an uninterruptible wait, as for a disk."""
+    """Return whether a process's main thread is in uninterruptible sleep, such as during disk I/O."""
     return psutil.Process(pid).status() == psutil.STATUS_DISK_SLEEP

@@ -1,7 +1,7 @@
 """Runs a command under the restrictions of a hardened systemd unit: ``python hardened.py WRITABLE COMMAND...``.
 
-It needs root and libseccomp, and must be started in a mount namespace of its own.
-The variable FATAL_CALLS names further system calls that kill their caller.
+This script requires root and libseccomp, and must be started in its own mount namespace. The FATAL_CALLS environment
+variable lists additional system calls that kill the calling process.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import sys
 
 _ALLOW, _KILL, _ERRNO = 0x7FFF_0000, 0x8000_0000, 0x0005_0000
 _MASKED_EQUAL = 7
-#: SystemCallFilter=~@resources @privileged, without the two calls that the manual says to allow.
+#: SystemCallFilter=~@resources @privileged, except for the two calls that the manual says to allow.
 _FATAL_CALLS = (
     *("ioprio_set", "mbind", "nice", "set_mempolicy", "setrlimit"),
     *("sched_setaffinity", "sched_setattr", "sched_setparam"),
@@ -61,7 +61,7 @@ def _filter_system_calls() -> None:
     add(_ERRNO | errno.EPERM, "mprotect", 2, mmap.PROT_EXEC, mmap.PROT_EXEC)
     # Network volumes such as NFS 3 and 4.1 cannot reserve space.
     add(_ERRNO | errno.EOPNOTSUPP, "fallocate")
-    # SMB volumes may have fixed modes.
+    # SMB volumes may not allow file modes to be changed.
     add(_ERRNO | errno.EPERM, "chmod")
     assert not library.seccomp_load(rules)
 

@@ -1,4 +1,4 @@
-"""What runs beside a test: a writer that notes what became of each put, and a watcher that notes events."""
+"""Background load for tests: a writer that records each put's outcome and a watcher that records events."""
 
 from __future__ import annotations
 
@@ -14,33 +14,33 @@ from zetcd.client import Client
 from zetcd.errors import RetryClass, ZetcdError
 from zetcd.messages.kv import Event, KeyValue
 
-#: Seconds one put of a writer may take; longer than an election.
+#: Timeout for each of a writer's puts, in seconds. It is long enough to outlast an election.
 _PUT_SECONDS_MAX = 10.0
 
 
 class Outcome(Enum):
-    """What a client knows about a put."""
+    """The outcome of a put, as seen by the client."""
 
     ACKNOWLEDGED = "acknowledged"
-    #: Nothing was done.
+    #: The put was not applied.
     REFUSED = "refused"
     UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True, slots=True)
 class PutRecord:
-    """One put, in the order in which they were made."""
+    """A record of one put. Records are stored in the order in which the puts were made."""
 
     key: bytes
     value: bytes
     outcome: Outcome
-    #: 0 unless acknowledged.
+    #: The put's revision, or 0 if the put was not acknowledged.
     revision: int = 0
     error: str = ""
 
 
 class _Background:
-    """A thread with a client of its own, whose failure fails the test."""
+    """A background thread with its own client. An exception in the thread fails the test."""
 
     def __init__(self, run: Callable[[], None], name: str) -> None:
         self._run = run
@@ -72,7 +72,7 @@ class _Background:
 
 
 class Writer:
-    """Puts new keys ``<prefix><number>``, one after the other, from `__enter__` to `stop`."""
+    """Sequentially writes new keys named ``<prefix><number>``, from `__enter__` until `stop` is called."""
 
     def __init__(
         self,
@@ -101,7 +101,7 @@ class Writer:
             self._background.assert_well()
 
     def stop(self) -> None:
-        """End the load; the put under way has its outcome when this returns."""
+        """Stop writing, and wait until the outcome of the current put has been recorded."""
         self._background.join()
         self._background.assert_well()
 
@@ -116,7 +116,7 @@ class Writer:
                 number += 1
 
     def _read_back(self, client: Client) -> None:
-        """A linearizable read sees what was acknowledged, and no revision before it."""
+        """Assert that a linearizable read sees the latest acknowledged put and not an older revision."""
         acknowledged = self.acknowledged
         if not acknowledged:
             return
@@ -128,14 +128,14 @@ class Writer:
         assert response.header.revision >= last.revision, (response.header, last)
         assert [kv.mod_revision for kv in response.kvs] == [last.revision], (response, last)
 
-    # --- what the test asks -------------------------------------------------------------------
+    # --- queries and assertions ---------------------------------------------------------------
 
     @property
     def acknowledged(self) -> list[PutRecord]:
         return [each for each in self.records if each.outcome is Outcome.ACKNOWLEDGED]
 
     def wait_progress(self, count: int = 20, what: str = "writes go on") -> None:
-        """Return once ``count`` more puts have been acknowledged."""
+        """Wait until ``count`` more puts have been acknowledged."""
         goal = len(self.acknowledged) + count
 
         def is_reached() -> bool:
@@ -145,7 +145,7 @@ class Writer:
         wait_until(is_reached, what)
 
     def assert_kept(self, client: Client) -> None:
-        """Assert that the store holds what the writer was told, and nothing that it cannot explain."""
+        """Assert that the store matches the recorded outcomes and contains no unexpected keys."""
         kept = {kv.key: kv for kv in client.get_prefix(self.prefix).kvs}
         revisions = [record.revision for record in self.acknowledged]
         assert revisions == sorted(set(revisions)), "acknowledged out of order"
@@ -172,7 +172,7 @@ def _put(client: Client, key: bytes, value: bytes) -> PutRecord:
 
 
 class Watcher:
-    """Notes every event of a prefix, from its first revision to the last one asked for."""
+    """Records every event under a prefix, from the start revision up to the last requested revision."""
 
     def __init__(
         self, endpoints: Iterable[str], prefix: bytes = b"load/", start_revision: int = 1
@@ -215,7 +215,7 @@ class Watcher:
         return self.events[-1].kv.mod_revision if self.events else 0
 
     def wait_revision(self, revision: int) -> None:
-        """Return once the event of ``revision`` is here."""
+        """Wait until the event for ``revision`` has arrived."""
 
         def is_here() -> bool:
             self._background.assert_well()
@@ -224,7 +224,7 @@ class Watcher:
         wait_until(is_here, f"the watch delivers revision {revision}")
 
     def assert_saw(self, kvs: Iterable[KeyValue]) -> None:
-        """Assert that the events are the puts of ``kvs``, each once, in the order of revisions."""
+        """Assert that the watcher saw exactly one put for each item in ``kvs``, in revision order."""
         expected = sorted((kv.mod_revision, kv.key, kv.value) for kv in kvs)
         seen = [(each.kv.mod_revision, each.kv.key, each.kv.value) for each in self.events]
         assert seen == expected, _first_difference(seen, expected)

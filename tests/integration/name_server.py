@@ -1,4 +1,4 @@
-"""A name server that a test commands, and a network of its own in which nobody can ask another one."""
+"""Provides a test-controlled DNS server and an isolated network in which it is the only name server."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from pathlib import Path
 from typing import Final, Self
 
 _A, _AAAA = 1, 28
-#: Hides what else would answer for names.
+#: Directories to hide, so that other services cannot resolve names.
 _SERVICES: Final = ("/run/nscd", "/run/systemd/resolve")
 
 
 class NameServer:
-    """Answers for the names in `addresses`, as its mood is."""
+    """A DNS server that resolves the names in `addresses`, and can be made slow or unresponsive."""
 
     def __init__(self) -> None:
         self.addresses: dict[str, str] = {}
@@ -61,7 +61,7 @@ class NameServer:
         family = socket.AF_INET6 if ":" in address else socket.AF_INET
         is_found = address and kind == (_AAAA if family == socket.AF_INET6 else _A)
         packed = socket.inet_pton(family, address) if is_found else b""
-        # A pointer to the name in the question; kept for no time.
+        # The record has a pointer to the name in the question section, and a TTL of 0.
         record = struct.pack(">HHHIH", 0xC00C, kind, 1, 0, len(packed)) + packed if packed else b""
         flags = 0x8180 if address else 0x8183
         head = question[:2] + struct.pack(">HHHHH", flags, 1, bool(packed), 0, 0)
@@ -69,7 +69,7 @@ class NameServer:
 
 
 def run_apart(module: str, *arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run `in_network_of_its_own` of a module in namespaces of its own."""
+    """Run a module that calls `in_network_of_its_own` in a new set of namespaces."""
     command = ["unshare", "--map-root-user", "--net", "--mount", sys.executable, "-m", module]
     return subprocess.run(
         [*command, *arguments], capture_output=True, text=True, check=False, timeout=110
@@ -77,7 +77,7 @@ def run_apart(module: str, *arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 def in_network_of_its_own(directory: Path, scenario: Callable[[NameServer], None]) -> None:
-    """Let names be asked of a `NameServer` only, and run a scenario."""
+    """Make a `NameServer` the only DNS server, and run a scenario."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     for path, content in (
         ("/etc/resolv.conf", "nameserver 127.0.0.1\n"),
@@ -94,7 +94,7 @@ def in_network_of_its_own(directory: Path, scenario: Callable[[NameServer], None
 
 
 def pause_of(condition: Callable[[], bool]) -> float:
-    """Return the seconds until a condition holds; within a minute it must."""
+    """Wait up to a minute for a condition to become true, and return the elapsed time in seconds."""
     began = time.monotonic()
     while not condition():
         assert time.monotonic() < began + 60, "waited too long"

@@ -1,4 +1,4 @@
-"""Finds the store of a member, which is in memory or on the disk."""
+"""Locates a member's store, which may be in memory or on disk."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from zetcd.runtime.lmdb.places import home_of
 
 
 def as_running(config: Config) -> Config:
-    """Return the configuration that the actors of a running or killed member have."""
+    """Return the effective configuration of a running or killed member, as its actors see it."""
     for directory, disk in memory_directories(default_bases()):
         if disk == Path(config.disk_store_dir()):
             return replace(config, memory_dir=str(directory))
@@ -19,10 +19,10 @@ def as_running(config: Config) -> Config:
 
 
 def store_to_open(config: Config) -> Path:
-    """Return the directory in which LMDB shares its lock file with the member."""
+    """Return the directory to open so that LMDB uses the same lock file as the member."""
     return Path(as_running(config).store_dir())
 
 
 def store_home(config: Config) -> Path:
-    """Return the directory with the store's file and its marker."""
+    """Return the directory that contains the store file and its marker."""
     return home_of(as_running(config))

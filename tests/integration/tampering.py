@@ -1,4 +1,4 @@
-"""Damage to the files of a stopped member, as bit rot or a hand on the file would do it."""
+"""Corrupts a stopped member's files to simulate bit rot or manual tampering."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 
 
 def change_value(node: Node, value: bytes) -> None:
-    """Change the last byte of one record of the history that holds ``value``, and give it a right checksum."""
+    """Change the last byte of one history record that contains ``value``, keeping its checksum valid."""
     backend = LmdbBackend(store_to_open(node.config), map_bytes=node.config.map_bytes())
     with closing(backend), backend.write() as transaction:
         table = transaction.table(Table.REV)
@@ -29,7 +29,7 @@ def change_value(node: Node, value: bytes) -> None:
 
 
 def change_entry(node: Node, value: bytes) -> None:
-    """Write a log that is still whole again, with right checksums and another last byte of ``value``."""
+    """Rewrite an uncompacted log with the last byte of ``value`` changed, keeping the checksums valid."""
     with closing(open_wal(node)) as log:
         state, entries = log.state(), log.read(1, log.last_index + 1, bytes_max=1 << 30)
     changed = tuple(
@@ -44,5 +44,5 @@ def change_entry(node: Node, value: bytes) -> None:
 
 
 def discard_store(node: Node) -> None:
-    """Take away the mark that vouches for the store: the next start makes it anew from the log."""
+    """Delete the store's trust marker, so that the store is rebuilt from the log on the next start."""
     (Path(node.config.store_dir()) / "trust").unlink()

@@ -1,4 +1,4 @@
-"""Single actors are killed: the node mends itself, and its clients never get a wrong answer."""
+"""Kills individual actors, and checks that the node recovers and never returns an incorrect response."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ ACTORS = (
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    # More deaths than a member puts up with, because the tests come one upon the other.
+    # Raise the restart limit, because the tests run back to back and kill more actors than a member normally tolerates.
     extra = "[supervisor]\nrestarts-max = 100\n"
     with Cluster(tmp_path_factory.mktemp("actors"), extra=extra) as cluster:
         yield cluster
@@ -56,10 +56,12 @@ def node(tmp_path: Path) -> Iterator[Node]:
 @pytest.mark.parametrize("role", ["leader", "follower"])
 @pytest.mark.parametrize("actor", ACTORS)
 def test_an_actor_is_killed_under_load(cluster: Cluster, actor: str, role: str) -> None:
-    """Design section 6: the node mends itself; pending puts end as unknown or refused, never wrong.
+    """The node recovers, and pending puts never report an incorrect outcome (design section 6).
 
-    The writer and the watcher use the very node that is hurt: what was acknowledged stays, and the
-    watch goes on without loss or repeat.
+    A pending put may be rejected or have an unknown outcome.
+
+    The writer and the watcher are connected to the affected node. Acknowledged writes must survive, and the watch must
+    continue with no missing or duplicate events.
     """
     victim = cluster.leader() if role == "leader" else cluster.followers()[0]
     supervisor = victim.process.pid if victim.process else 0
@@ -86,7 +88,7 @@ def test_an_actor_is_killed_under_load(cluster: Cluster, actor: str, role: str) 
 def test_a_key_and_the_lease_that_ends_it_survive_or_not_together(
     cluster: Cluster, actor: str
 ) -> None:
-    """A client that got no answer leaves no lease without its key, and no key without its lease."""
+    """Even if the client gets no response, the key and its lease are either both created or both absent."""
     prefix = f"brief/{actor}/".encode()
     hurt = cluster.leader()
     pid = hurt.actor(actor).pid
@@ -110,7 +112,7 @@ def test_a_key_and_the_lease_that_ends_it_survive_or_not_together(
 
 
 def test_the_leader_loses_leadership_with_its_log(cluster: Cluster) -> None:
-    """raft and wal restart together, and the next leader has a higher term."""
+    """The raft and wal actors restart together, and the next leader has a higher term."""
     leader, term = cluster.leader_and_term()
     before = leader.actors()
     leader.kill_actor("wal-0")
@@ -123,7 +125,7 @@ def test_the_leader_loses_leadership_with_its_log(cluster: Cluster) -> None:
 
 
 def test_five_deaths_in_a_row_stop_the_member(node: Node) -> None:
-    """An actor that dies again and again stops its member, with a reason and its own exit code."""
+    """If an actor keeps dying, the member logs the reason and stops with a dedicated exit code."""
     processes = node.processes()
     for _ in range(4):
         old_pid = node.kill_actor("apply-0")
@@ -135,9 +137,9 @@ def test_five_deaths_in_a_row_stop_the_member(node: Node) -> None:
 
 
 def test_sigkill_of_the_supervisor_leaves_no_orphan(node: Node) -> None:
-    """The kernel ends every actor with the supervisor: no process is left, and the ports are free."""
+    """The kernel kills all actors when the supervisor dies, so no process remains and the ports are freed."""
     assert node.process is not None
-    # A node may serve before its last actors have been forked.
+    # A node may start serving before all of its actors have been forked.
     wait_until(lambda: len(node.processes()) == len(ACTORS) + 2, "every actor has its process")
     processes = node.processes()
     os.kill(node.process.pid, signal.SIGKILL)
@@ -150,7 +152,7 @@ def test_sigkill_of_the_supervisor_leaves_no_orphan(node: Node) -> None:
 
 
 def test_sigkill_of_the_spawner_ends_the_node(node: Node) -> None:
-    """Without its spawner a supervisor cannot mend anything: the node ends whole, not in part."""
+    """The supervisor cannot restart actors without the spawner, so the entire node shuts down."""
     processes = node.processes()
     spawner = [each for each in processes if each.name() == "zetcd:spawner"]
     assert len(spawner) == 1
@@ -160,7 +162,7 @@ def test_sigkill_of_the_spawner_ends_the_node(node: Node) -> None:
 
 
 def test_a_lone_node_keeps_its_data_when_each_actor_dies(node: Node) -> None:
-    """With one member there is nobody else to ask: its own log and store must be enough."""
+    """A single member has no peers to recover from, so its own log and store must be sufficient."""
     with Writer([node.endpoint]) as writer:
         for actor in ACTORS:
             writer.wait_progress()

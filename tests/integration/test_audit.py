@@ -1,4 +1,4 @@
-"""The audit log of a real member: who did what to which key, over both protocols, and what a bad disk does to it."""
+"""Checks that the audit log records user, action and key over both protocols, and tests disk failures."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def lines_of(log: Path) -> list[Line]:
 
 
 def line_with(log: Path, **wanted: object) -> Line:
-    """Return the newest line that has these fields, once there is one."""
+    """Wait for an audit log line with the given fields, and return the latest match."""
 
     def found() -> list[Line]:
         return [each for each in lines_of(log) if wanted.items() <= each.items()]
@@ -43,7 +43,7 @@ def line_with(log: Path, **wanted: object) -> Line:
 
 
 def lost_lines(node: Node) -> int:
-    """Return what monitoring is told."""
+    """Return the number of lost audit log lines, as reported by /metrics."""
     with closing(HttpClient(node.client_port)) as http:
         _, _, body = http.get("/metrics")
     (line,) = [
@@ -56,7 +56,7 @@ def lost_lines(node: Node) -> int:
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    """Yield a member that writes every line, with a user who may use what is below /al/."""
+    """Yield a member that audits every request and has a user with access to the prefix /al/."""
     directory = tmp_path_factory.mktemp("audit")
     extra = f'bcrypt-cost = 4\n[audit]\nfile = "{directory}/audit.jsonl"\nread-share = 1\n'
     with Cluster(directory, 1, extra) as cluster:
@@ -129,7 +129,7 @@ def test_a_call_of_an_election_that_a_limit_refuses(node: Node) -> None:
     with closing(HttpClient(node.client_port)) as http:
         login = http.post("/v3/auth/authenticate", {"name": "al", "password": PASSWORD})[1]
         token, key = str(login["token"]), b64(b"/al/slow/1")
-        # This gateway has heard of the limit once it refuses a put.
+        # A rejected put shows that this gateway has learned about the limit.
         wait_until(lambda: http.post("/v3/kv/put", {"key": key}, token)[0] == 429, "a refusal")
         proclaim = {"leader": {"key": key}, "value": b64(VALUE)}
         assert http.post("/v3/election/proclaim", proclaim, token)[0] == 429
@@ -140,7 +140,7 @@ def test_a_call_of_an_election_that_a_limit_refuses(node: Node) -> None:
 
 
 def test_a_directory_that_is_not_there_yet(tmp_path: Path) -> None:
-    """Requests go on, lines are counted as lost, and the log begins when it can."""
+    """Requests still succeed, and audit lines are counted as lost until the directory is created."""
     directory = tmp_path / "later"
     with Cluster(tmp_path, 1, f'[audit]\nfile = "{directory}/audit.jsonl"\n') as cluster:
         (node,) = cluster.nodes
@@ -203,7 +203,7 @@ def test_failed_authentications_are_in_the_log_of_the_member(node: Node, protoco
 
 
 def test_requests_do_not_wait_for_the_disk_of_the_log(node: Node) -> None:
-    """The process that writes the log is stopped, as by a disk that hangs; its successor gets the lines."""
+    """Suspend the audit actor to simulate a hung disk. Its replacement must write the pending lines."""
     log = Path(node.config.audit.file)
     with Client(node.endpoint, user="al", password=PASSWORD, timeout=TIMEOUT_SECONDS) as client:
         writer = node.actors()["audit-0"]

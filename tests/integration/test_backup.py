@@ -1,4 +1,4 @@
-"""An archive of a real member: written while it is written to, and restored to any point."""
+"""Tests archiving a real member under write load and restoring the archive to arbitrary points."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ Keys = dict[bytes, bytes]
 
 
 def backup(*arguments: str | Path, code: int = 0) -> str:
-    """Run ``zetcd backup`` and return all that it says."""
+    """Run ``zetcd backup`` and return its combined stdout and stderr."""
     command = [sys.executable, "-m", "zetcd", "backup", *map(str, arguments)]
     done = subprocess.run(
         command, capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS
@@ -43,7 +43,7 @@ def backup(*arguments: str | Path, code: int = 0) -> str:
 
 @contextmanager
 def archiving(node: Node, archive: Path, *options: str) -> Iterator[None]:
-    """Run ``zetcd backup run`` beside a node; at the end it writes what is left."""
+    """Run ``zetcd backup run`` alongside a node. On exit, the command archives any remaining entries."""
     command = [sys.executable, "-m", "zetcd", "backup", "run", str(node.config_path)]
     with (node.directory / "archive.log").open("ab") as log:
         process = subprocess.Popen(
@@ -70,7 +70,7 @@ def keys_of(client: Client) -> Keys:
 
 @contextmanager
 def restored(archive: Path, directory: Path, *target: str | int) -> Iterator[Client]:
-    """Serve what the archive has at a point."""
+    """Restore the archive to the given point, start a member on the result, and yield a client."""
     node = Node("restored", directory, free_ports(3))
     node.write_config()
     data = ("--data-dir", node.data_dir, "--name", node.name)
@@ -98,7 +98,7 @@ def test_everything_is_deleted_and_a_revision_before_comes_back(tmp_path: Path) 
             middle = sorted(seen)[100]
             seen = {middle: keys_at(client, middle)}
             wait_until(lambda: archived_revision(archive) >= middle, "the first half is archived")
-            # Whatever happens to the member, its log goes on, and so does the archive.
+            # The member's log continues across a crash, so the archive must continue too.
             node.kill()
             node.start_serving()
             gone = client.delete(b"\0", range_end=b"\0").header.revision
@@ -133,7 +133,7 @@ def test_the_member_shows_a_proof(tmp_path: Path) -> None:
 
 
 def check_that_the_lag_outlives_a_restart(node: Node) -> None:
-    """Backdate what the member has noted by an hour."""
+    """Backdate the member's saved archive lag by an hour, and check that it is reported after a restart."""
     with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
         client.put(b"waits", b"1")
     node.stop()
@@ -163,7 +163,7 @@ def check_that_the_member_shows_the_proof(node: Node) -> None:
 
 
 def revert_a_prefix(archive: Path, client: Client, url: str) -> None:
-    """Delete keys, write one anew, and get the others back without touching that one."""
+    """Delete some keys, recreate one, and revert the others without affecting the recreated key."""
     old = {b"p/%03d" % number: b"%d" % number for number in range(150)}
     for key, value in old.items():
         revision = client.put(key, value).header.revision
@@ -204,7 +204,7 @@ def test_members_archive_together_and_go_on_without_each_other(tmp_path: Path) -
             client.delete_prefix(b"p/")
     segments = [parse_segment_name(f"log/{each.name}") for each in archive.rglob("*.zlog")]
     written = sum(each.last - each.first + 1 for each in segments if each is not None)
-    # Both may write in the same moment, but not all the time.
+    # The two archivers may occasionally write the same entries, but must not do so all the time.
     assert written < 1.5 * max(each.last for each in segments if each is not None)
     assert "points" in backup("verify", archive)
     with restored(archive, tmp_path / "new") as client:

@@ -1,4 +1,4 @@
-"""Copies of real members' disks, beside their originals or in their place, with one archive."""
+"""Tests one archive with cloned member disks, where a clone runs alongside or replaces the original."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Every command of ``zetcd backup`` with users on, over each kind of endpoint; and an archiver left alone."""
+"""Tests every ``zetcd backup`` command with authentication enabled, over each type of endpoint.
+
+Also tests an archiver that runs unattended.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ pytestmark = pytest.mark.integration
 class Member(NamedTuple):
     node: Node
     client: Client
-    #: By scheme, the flags that reach it.
+    #: The flags for connecting to the member, by URL scheme.
     flags: dict[str, tuple[str, ...]]
 
 
@@ -200,7 +203,7 @@ def test_an_archiver_is_left_alone_through_a_key_rotation_and_a_restore(tmp_path
             (before,) = json.loads(run("list", place, "--json").stdout)
             assert len({key for each in before["keys"] for key in each["disk_keys"]}) == 2
             shutil.rmtree(node.data_dir)
-            # With the settings of the lost cluster, and so with its id.
+            # Restore with the lost cluster's settings, so that the new cluster gets the same id.
             member = ("--name", "one", "--initial-advertise-peer-urls", node.peer_url)
             token = ("--initial-cluster-token", node.config.initial_cluster_token)
             backup(

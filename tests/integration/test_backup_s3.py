@@ -1,4 +1,7 @@
-"""Archives in SeaweedFS, an S3 server that others have written. `make test-s3` installs it and runs these."""
+"""Tests archiving to SeaweedFS, a third-party S3 server.
+
+Use `make test-s3` to install SeaweedFS and run these tests.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a client may send wrongly or with ill intent: a clear error, and the node serves the others."""
+"""Checks that malformed or malicious input gets a clear error and does not affect other clients."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 
 @pytest.fixture(scope="module")
 def bystander(node: Node) -> Iterator[Client]:
-    """A client that does nothing wrong."""
+    """Yield a well-behaved client."""
     with Client(node.endpoint, timeout=10.0) as client:
         client.put(b"bystander", b"served")
         yield client
@@ -66,7 +66,7 @@ def bystander(node: Node) -> Iterator[Client]:
 
 @pytest.fixture(autouse=True)
 def nobody_else_suffers(node: Node, bystander: Client) -> Iterator[None]:
-    """After each test the same processes serve the same clients, and nothing was written."""
+    """After each test, check that no actor restarted, nothing was written, and other clients are served."""
     pids = node.actors()
     session = bystander.call(RangeRequest(b"bystander"), type(bystander.get(b"bystander")))
     yield
@@ -77,7 +77,7 @@ def nobody_else_suffers(node: Node, bystander: Client) -> Iterator[None]:
 
 
 class RawClient:
-    """A DEALER socket that sends whatever it is told to."""
+    """A DEALER socket for sending arbitrary frames."""
 
     def __init__(self, endpoint: str) -> None:
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
@@ -102,7 +102,7 @@ class RawClient:
         self._socket.send_multipart(frames)
 
     def receive(self) -> tuple[int, int, list[Any]]:
-        """Return frame type, request id and decoded body of the next frame."""
+        """Return the type, request id and decoded body of the next frame."""
         assert self._socket.poll(_ANSWER_MS_MAX), "no answer"
         (frame,) = self._socket.recv_multipart()
         header = unpack_header(frame)
@@ -110,7 +110,7 @@ class RawClient:
         return header.type, header.request_id, body
 
     def receive_error(self) -> tuple[int, int, str]:
-        """Return request id, number and text of the error that comes next."""
+        """Receive an error frame and return its request id, error number and message."""
         kind, request_id, body = self.receive()
         assert kind == FrameType.ERR, (kind, body)
         return request_id, body[1], body[3]
@@ -124,13 +124,13 @@ class RawClient:
         self.send(pack_frame(FrameType.REQ, _ID, body))
 
     def has_session(self) -> bool:
-        """Say whether PING is answered by PONG."""
+        """Return whether the server responds to PING with PONG."""
         self.send(pack_frame(FrameType.PING, 77))
         kind, _, _ = self.receive()
         return kind == FrameType.PONG
 
     def wait_disconnected(self) -> None:
-        """Return once the server has closed the connection."""
+        """Wait until the server closes the connection."""
         assert self._monitor.poll(_ANSWER_MS_MAX), "the connection stays open"
         assert recv_monitor_message(self._monitor)["event"] == zmq.EVENT_DISCONNECTED
 
@@ -143,7 +143,10 @@ def raw(node: Node) -> Iterator[RawClient]:
 
 @pytest.mark.parametrize("vector", [pytest.param(each, id=each["name"]) for each in _VECTORS])
 def test_a_negative_vector_meets_what_it_says(raw: RawClient, vector: dict[str, Any]) -> None:
-    """docs/protocol.md sections 11 and 14, over a real socket: the error, and who keeps a session."""
+    """Send an invalid test vector over a real socket, and check the error and whether the session survives.
+
+    See sections 11 and 14 of docs/protocol.md.
+    """
     if vector["session"]:
         raw.hello()
     if "frames" in vector:
@@ -156,11 +159,11 @@ def test_a_negative_vector_meets_what_it_says(raw: RawClient, vector: dict[str, 
 
 
 def test_an_oversized_frame_closes_its_connection(raw: RawClient) -> None:
-    """Beyond `gateway.frame-bytes-max` nothing is read: no memory is spent on it."""
+    """A frame that is larger than `gateway.frame-bytes-max` is never read, so it uses no memory."""
     raw.hello()
     raw.send(pack_frame(FrameType.REQ, _ID, bytes(3 * 1024 * 1024)))
     raw.wait_disconnected()
-    # libzmq connects again by itself; to the server that is somebody new.
+    # libzmq reconnects automatically, and the server treats the connection as a new client.
     raw.send(pack_frame(FrameType.PING, 1))
     _, number, text = raw.receive_error()
     assert (number, text) == (SessionExpired.number, SessionExpired.text)
@@ -182,7 +185,7 @@ def test_an_oversized_frame_closes_its_connection(raw: RawClient) -> None:
 def test_a_request_that_cannot_be_done(
     raw: RawClient, body: bytes, error: type[ZetcdError]
 ) -> None:
-    """etcd's text and code where etcd has one; the session lives on."""
+    """The error uses etcd's message and code if etcd has an equivalent, and the session remains open."""
     raw.hello().request(body)
     request_id, number, text = raw.receive_error()
     assert (request_id, number, text) == (_ID, error.number, error.text)
@@ -190,7 +193,7 @@ def test_a_request_that_cannot_be_done(
 
 
 def test_negative_limits_and_revisions_mean_none(raw: RawClient) -> None:
-    """As in etcd: a limit or a revision below zero is as good as zero."""
+    """As in etcd, a negative limit or revision is treated as zero."""
     raw.hello().request(encode(RangeRequest(b"bystander", limit=-5, revision=-7)))
     kind, _, body = raw.receive()
     assert kind == FrameType.RES
@@ -198,7 +201,7 @@ def test_negative_limits_and_revisions_mean_none(raw: RawClient) -> None:
 
 
 def test_random_bodies_end_no_process(raw: RawClient) -> None:
-    """Whatever the bytes are: each request has an answer, and the session goes on."""
+    """Every request gets a response regardless of its contents, and the session remains open."""
     rng = random.Random(1)
     raw.hello()
     for number in range(1, 2_000):
@@ -209,7 +212,10 @@ def test_random_bodies_end_no_process(raw: RawClient) -> None:
 
 
 def test_a_flood_without_reading_ends_that_session_only(raw: RawClient) -> None:
-    """Who asks and never reads is bounded; see section 9 of docs/protocol.md."""
+    """The server limits the resources used by a client that never reads its responses.
+
+    See section 9 of docs/protocol.md.
+    """
     raw.hello()
     for number in range(1, 20_001):
         raw.request(b"") if number % 2 else raw.send(pack_frame(FrameType.PING, number))
@@ -229,7 +235,7 @@ def _connect(node: Node) -> socket.socket:
     ],
 )
 def test_an_unfinished_handshake_ends(node: Node, first_bytes: bytes) -> None:
-    """Who does not finish the ZMTP handshake is cut off, at the latest by the handshake time-out."""
+    """A client that does not finish the ZMTP handshake is disconnected within the handshake timeout."""
     with _connect(node) as connection:
         connection.sendall(first_bytes)
         wait_until(lambda: _is_closed(connection), "the connection is closed")
@@ -244,7 +250,7 @@ def test_an_unfinished_handshake_ends(node: Node, first_bytes: bytes) -> None:
     ],
 )
 def test_other_protocols_cost_nothing_that_stays(node: Node, first_bytes: bytes) -> None:
-    """Bytes that happen to look like ZMTP 1.0 may be waited for, but leave nothing when they go."""
+    """The server may keep waiting on input that resembles ZMTP 1.0, but leaks nothing after a disconnect."""
     fds = psutil.Process(node.actor("gateway-0").pid).num_fds()
     connections = [_connect(node) for _ in range(20)]
     for connection in connections:
@@ -266,7 +272,7 @@ def _is_closed(connection: socket.socket) -> bool:
 
 
 def test_an_absurd_frame_length_is_not_believed(node: Node) -> None:
-    """A ZMTP frame that announces 2**62 bytes ends its connection, before any memory is spent."""
+    """If a ZMTP frame declares 2**62 bytes, the connection is closed before any memory is allocated."""
     greeting = b"\xff" + bytes(8) + b"\x7f\x03\x00" + b"NULL".ljust(20, b"\0") + bytes(32)
     name = b"\x05READY\x0bSocket-Type" + struct.pack(">I", 6) + b"DEALER"
     ready = b"\x04" + bytes([len(name)]) + name
@@ -279,7 +285,7 @@ def test_an_absurd_frame_length_is_not_believed(node: Node) -> None:
 
 
 def test_rubbish_on_the_peer_port_changes_nothing(node: Node, bystander: Client) -> None:
-    """Consensus does not listen to strangers: it says so in the log; same leader, same term."""
+    """Messages from unknown senders are logged and ignored, so the leader and the term do not change."""
     before = bystander.status()
     with socket.create_connection(("127.0.0.1", node.peer_port), timeout=10) as connection:
         connection.sendall(b"GET / HTTP/1.1\r\n\r\n" * 8)

@@ -1,4 +1,4 @@
-"""The benchmark itself: one workload for a second on both systems, and nothing left after Ctrl-C."""
+"""Tests the benchmark tool with a one-second workload on both systems, and checks cleanup after Ctrl-C."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ from tests.ports import free_base_port, free_ports
 from zetcd.client import Client
 
 pytestmark = pytest.mark.integration
-#: Members have ports at P, P+1 and P+2, P+10 and so on.
+#: The first member uses ports P, P+1 and P+2, the next one starts at P+10, and so on.
 _PORTS_OF_A_CLUSTER = 23
 
 
 def program(name: str) -> Path:
-    """Return a Go program, or skip the test where it cannot be built."""
+    """Return the path of a Go program, or skip the test if it cannot be built."""
     try:
         return build_program(name)
     except BuildUnavailable as error:

@@ -1,4 +1,4 @@
-"""What a member's checkpoints take of its disk, and what becomes of a damaged one that is sent."""
+"""Tests the disk usage of checkpoints, and what happens when a member sends a corrupt checkpoint."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.integration
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Its members keep one checkpoint, as those with a large store do."""
+    """Yield a cluster whose members retain only one checkpoint, as members with a large store do."""
     settings = frequent() + "checkpoints-kept = 1\n"
     with Cluster(tmp_path_factory.mktemp("checkpoints"), extra=settings) as cluster:
         yield cluster
@@ -71,7 +71,7 @@ def test_a_removed_directory_of_checkpoints_gets_a_new_one(
 
 
 def test_log_and_checkpoints_keep_to_the_sizing_rule(cluster: Cluster) -> None:
-    """The rule of docs/operations.md, with values that do not shrink and with short segments."""
+    """Check the sizing rule in docs/operations.md, using incompressible values and small segments."""
     node = cluster.leader()
     config = node.config
     with Client(node.endpoint) as client:

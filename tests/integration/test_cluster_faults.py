@@ -1,4 +1,4 @@
-"""Nodes are killed, stopped and cut off under load: nothing acknowledged is lost, and writes resume."""
+"""Kills, stops and isolates nodes under load. Writes must resume, and no acknowledged write may be lost."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
 
 
 def test_each_node_is_killed_in_turn_under_load(cluster: Cluster) -> None:
-    """Promise 1: kill -9 of any one node loses nothing acknowledged, and writes go on without it."""
+    """Promise 1: after kill -9 of any single node, no acknowledged write is lost and writes continue."""
     with Writer(cluster.endpoints) as writer:
         for node in cluster.nodes:
             writer.wait_progress()
@@ -47,7 +47,7 @@ def test_each_node_is_killed_in_turn_under_load(cluster: Cluster) -> None:
 
 
 def test_the_leader_is_killed_again_and_again(cluster: Cluster) -> None:
-    """Promise 1 at its worst moment: the node that acknowledges is the one that dies."""
+    """Test the worst case for promise 1 by killing the node that acknowledges the writes."""
     with Writer(cluster.endpoints) as writer:
         for _ in range(3):
             writer.wait_progress()
@@ -65,7 +65,7 @@ def test_the_leader_is_killed_again_and_again(cluster: Cluster) -> None:
 
 
 def test_sigterm_of_the_leader_hands_leadership_over(cluster: Cluster) -> None:
-    """Design section 6: a stopping leader hands over, so the next one leads in the very next term."""
+    """The leader transfers leadership on shutdown, so the term increases by only one (design section 6)."""
     with Writer(cluster.endpoints) as writer:
         writer.wait_progress()
         leader, term = cluster.leader_and_term()
@@ -80,14 +80,14 @@ def test_sigterm_of_the_leader_hands_leadership_over(cluster: Cluster) -> None:
 
 
 def test_a_minority_refuses_and_serves_serializable_reads(tmp_path: Path) -> None:
-    """Without a quorum nothing is written and no linearizable read is answered, with etcd's texts."""
-    # The server's own limit is to be the one that a read meets, not the client's.
+    """Without a quorum, writes and linearizable reads fail with etcd's error messages."""
+    # Make sure that a read hits the server's timeout before the client's.
     extra = '[gateway]\nrequest-timeout = "1s"\n'
     with Cluster(tmp_path, extra=extra) as cluster:
         with client_of(cluster) as client:
             revision = client.put(b"before", b"kept").header.revision
         survivor, *others = cluster.nodes
-        # The survivor must have the key before it is alone.
+        # The survivor must receive the key before the other members are killed.
         wait_until(lambda: _serializable(survivor, b"before") == b"kept", "it has the key")
         for node in others:
             node.kill()
@@ -95,7 +95,7 @@ def test_a_minority_refuses_and_serves_serializable_reads(tmp_path: Path) -> Non
             wait_until(lambda: client.status().leader == 0, "the survivor sees that nobody leads")
             with pytest.raises(NoLeader, match="etcdserver: no leader"):
                 client.put(b"refused", b"")
-            # A read waits for a leader as long as the server allows.
+            # A read waits for a leader until the server's request timeout expires.
             with pytest.raises(Timeout, match="etcdserver: request timed out"):
                 client.get(b"before")
             response = client.get(b"before", serializable=True)
@@ -134,7 +134,7 @@ def test_a_follower_that_was_away_catches_up_from_the_log(cluster: Cluster) -> N
 
 
 def test_all_nodes_killed_at_once_keep_what_was_acknowledged(cluster: Cluster) -> None:
-    """An acknowledged write is on a majority of disks: it survives the death of every process."""
+    """An acknowledged write is stored on a majority of disks, so it survives even if all processes die."""
     with Writer(cluster.endpoints) as writer:
         writer.wait_progress(200)
         cluster.kill_all()

@@ -1,4 +1,4 @@
-"""One story in which every dependency is at work; `make test-lowest` runs it with their lowest versions."""
+"""Exercises every dependency in one scenario. `make test-lowest` runs it with their minimum versions."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ auto-tls = true
 
 
 def test_a_member_warns_of_slow_checksums_and_only_of_those(tmp_path):
-    """On musl, google-crc32c comes without its extension."""
+    """On musl systems, google-crc32c is installed without its C extension."""
     (tmp_path / "sitecustomize.py").write_text(
         'import sys\nsys.modules["google_crc32c._crc32c"] = None\n'
     )

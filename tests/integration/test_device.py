@@ -1,4 +1,4 @@
-"""The real block device of the tests and the benchmark has the faults that it claims, and undoes them."""
+"""Checks that the block device used by the tests and the benchmark injects and clears faults correctly."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_a_power_loss_keeps_only_what_was_flushed(device):
     synced = file.read_bytes()
     device.cut_power()
     device.remount()
-    # This write reaches the device, but only its cache.
+    # This write only reaches the device's cache.
     assert write(file, "conv=notrunc", "oflag=direct").wait() == 0
     device.cut_power()
     device.remount()

@@ -1,4 +1,4 @@
-"""Members whose digests differ are found within a check interval, and repaired if the others agree."""
+"""Checks that a divergent member is detected within one check interval and repaired if the others agree."""
 
 from __future__ import annotations
 
@@ -41,12 +41,12 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
 
 
 def checks(node: Node, what: str) -> int:
-    """Return how many comparisons a node has led that ended in a way."""
+    """Return the number of store comparisons that a node has led with the given result."""
     return int(node.actor("snapshot-0").facts.get(f"checks_{what}", "0"))
 
 
 def wait_passed(cluster: Cluster) -> None:
-    """Return once whoever leads has seen another comparison of all members pass."""
+    """Wait until the current leader completes another successful comparison of all members."""
     before = {node.name: checks(node, "passed") for node in cluster.nodes}
     wait_until(
         lambda: any(checks(node, "passed") > before[node.name] for node in cluster.nodes),
@@ -72,7 +72,7 @@ def alarms(node: Node) -> tuple[AlarmMember, ...]:
 
 
 def assert_refuses_writes(node: Node) -> None:
-    """Assert that writes are refused with etcd's text, and reads are not."""
+    """Assert that writes are rejected with etcd's error message and that reads still succeed."""
     with Client(node.endpoint, timeout=10.0) as client:
         with pytest.raises(Corrupt, match="etcdserver: corrupt cluster"):
             client.put(b"a", b"1")
@@ -96,9 +96,10 @@ def change_digest(node: Node, number: int) -> None:
 
 
 def start_with_other_digests(nodes: list[Node]) -> None:
-    """Restart members as if each had executed the log in another way.
+    """Restart members with modified digests, as if each had applied the log differently.
 
-    All stop first: a round that is under way would count the answer that a member gave before.
+    All members are stopped first, because a comparison in progress could otherwise use a response that a member sent
+    before the change.
     """
     for node in nodes:
         assert node.stop() == 0
@@ -120,7 +121,7 @@ def test_without_a_majority_the_alarm_stops_writes(cluster: Cluster) -> None:
         with Client(node.endpoint, timeout=10.0) as client:
             assert client.status().errors == (text,)
     assert zetcdctl(cluster.leader(), "alarm", "list") == text + "\n"
-    # The stores are equal, as the digest shows that begins now.
+    # Disarming the alarm starts a new running digest, which shows that the stores are in fact identical.
     assert zetcdctl(cluster.leader(), "alarm", "disarm") == text + "\n"
     with client_of(cluster) as client:
         client.put(b"a", b"2")
@@ -143,7 +144,7 @@ def test_a_comparison_without_a_member_is_not_passed(cluster: Cluster) -> None:
 
 
 def compared_by_the_first(directory: Path) -> Cluster:
-    """Return a cluster in which nothing is found until the first member leads."""
+    """Return a cluster that only checks for divergence while the first member is the leader."""
     checking = {each: f'corrupt-check-time = "{int(each == 0)}s"\n' for each in range(3)}
     return Cluster(directory, extra_of={each: text + frequent() for each, text in checking.items()})
 
@@ -174,7 +175,7 @@ def test_a_leader_that_differs_is_unfit_to_lead_and_refills_without_its_checkpoi
         assert settled_content(odd) != settled_content(other)
         hand_over(other, odd)
         wait_until(lambda: events(odd, "damage repaired"), "it has repaired its store")
-        # So short a repair can end before another member takes over.
+        # The repair is so quick that it may finish before another member becomes the leader.
         assert '"reason": "it repairs its store"' in odd.log()
         put_many(other.endpoint, 1)
         assert settled_content(odd) == settled_content(other)
@@ -222,7 +223,7 @@ def test_a_leader_that_differs_and_a_copy_of_it_do_not_outvote_the_intact_member
         assert alarms(odd) == (AlarmMember(0, AlarmType.CORRUPT),)
         assert not events(intact, "damage found")
         assert list(copy.data_dir.rglob("copied-*"))
-        # The manual's way out.
+        # Follow the recovery procedure in the manual.
         cluster.move_leader(intact)
         for each in (odd, copy):
             each.kill()

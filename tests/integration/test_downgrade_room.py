@@ -1,4 +1,4 @@
-"""A downgrade that would fill the store is refused, and the quota that the refusal names is enough."""
+"""Checks that a downgrade that would fill the store is rejected, and that the suggested quota is enough."""
 
 from __future__ import annotations
 

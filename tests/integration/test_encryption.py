@@ -1,4 +1,4 @@
-"""Encryption of everything on disk, turned on in a running cluster, one member after the other."""
+"""Tests enabling encryption at rest in a running cluster, one member at a time."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def encryption_of(node: Node) -> tuple[str, str]:
 
 
 def is_encrypted(node: Node, name: str) -> bool:
-    """Whether a member has encrypted its store, and removed the file from before."""
+    """Return whether a member has fully encrypted its store and removed the old store file."""
     return encryption_of(node) == (name, "100") and not list(node.data_dir.glob("db.*"))
 
 
@@ -68,7 +68,7 @@ def test_a_running_cluster_is_encrypted_once_all_members_have_the_key(tmp_path: 
             wait_until(partial(is_encrypted, node, name), f"{node.name} is encrypted")
         with Client(cluster.endpoints) as client:
             client.put(b"b", b"new-secret")
-            # What it compares with is in the log, too.
+            # The value in the transaction's comparison is also written to the log.
             changed = (
                 client.txn().when(value(b"a") == b"old-secret").then(put(b"a", b"newer-secret"))
             )
@@ -84,7 +84,7 @@ def test_a_running_cluster_is_encrypted_once_all_members_have_the_key(tmp_path: 
             assert files_with("new-secret", node.data_dir) == ""
             assert files_with("newer-secret", node.data_dir) == ""
             assert files_with("old-secret", node.data_dir / "db") == ""
-        # Log, checkpoints and store can still be compared.
+        # The check command can still compare the log, the checkpoints and the store.
         command = [sys.executable, "-m", "zetcd", "check", str(first.config_path)]
         checked = subprocess.run(command, capture_output=True, text=True, check=False)
         assert checked.returncode == 0, checked.stdout + checked.stderr

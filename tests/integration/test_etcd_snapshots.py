@@ -1,4 +1,4 @@
-"""Moving between zetcd and a real etcd, both ways, with the real etcdutl; where Go is installed."""
+"""Tests migration between zetcd and a real etcd in both directions, using the real etcdutl. Requires Go."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
 
 @pytest.fixture(scope="module")
 def programs() -> dict[str, Path]:
-    """Yield etcd, etcdutl and etcdctl, built once for the repository."""
+    """Return the paths of etcd, etcdutl and etcdctl, which are built once per repository."""
     try:
         return {name: build_program(name) for name in ("etcd", "etcdutl", "etcdctl")}
     except BuildUnavailable as error:
@@ -51,10 +51,10 @@ def zetcdutl(*arguments: str | Path) -> str:
 
 
 class Etcd:
-    """A real etcd of one member."""
+    """A real single-member etcd cluster."""
 
     def __init__(self, programs: dict[str, Path], directory: Path, *flags: str) -> None:
-        """Let it lie; ``flags`` are those of etcdctl with which it is asked whether it serves."""
+        """Prepare etcd without starting it. ``flags`` are passed to etcdctl for the health check."""
         self.programs = programs
         self.directory = directory
         self.flags = flags
@@ -80,7 +80,7 @@ class Etcd:
                 process.wait(timeout=PATIENCE_SECONDS)
 
     def restore(self, file: Path) -> None:
-        """Begin with what a snapshot file holds."""
+        """Initialize the data directory from a snapshot file."""
         peer = f"http://127.0.0.1:{self.peer_port}"
         output_of(
             self.programs["etcdutl"], "snapshot", "restore", file, "--data-dir", self.directory,
@@ -95,7 +95,7 @@ class Etcd:
 
 
 def everything(programs: dict[str, Path], port: int, revision: int = 0) -> list[object]:
-    """Return every key with all its fields, asked for through the etcd API."""
+    """Fetch every key, with all of its fields, through the etcd API."""
     shown = output_of(
         programs["etcdctl"], "--endpoints", f"127.0.0.1:{port}", "get", "--prefix", "",
         "--rev", str(revision), "-w", "json",
@@ -109,7 +109,7 @@ def etcdctl(programs: dict[str, Path], port: int, *arguments: str | Path) -> str
 
 
 def make_member(node: Node, *source: str | Path) -> None:
-    """Make the only member of a new cluster, which begins with what ``source`` holds."""
+    """Create the data directory for a new single-member cluster from ``source``."""
     zetcdutl(
         *source, "--data-dir", node.data_dir, "--name", node.name,
         "--initial-cluster", f"{node.name}={node.peer_url}",
@@ -118,7 +118,10 @@ def make_member(node: Node, *source: str | Path) -> None:
 
 
 def fill(node: Node) -> int:
-    """Write keys, history, leases and deletions; compact some of it. Returns a revision kept."""
+    """Populate the store and partially compact it, then return a revision that is still available.
+
+    The data includes keys, history, leases and deletions.
+    """
     with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
         lease = client.lease_grant(3600, lease_id=77).id
         for number in range(500):
@@ -136,12 +139,12 @@ def test_there_and_back_again(programs: dict[str, Path], tmp_path: Path) -> None
         kept = fill(node)
         before = everything(programs, node.client_port)
         before_kept = everything(programs, node.client_port, kept)
-        # The real etcdctl saves from zetcd.
+        # Save a snapshot of zetcd with the real etcdctl.
         etcdctl(programs, node.client_port, "snapshot", "save", first)
     assert len(before) > 100
 
-    # The real etcdutl checks every page of it, says the same as zetcdutl, and restores it. It
-    # writes to the file that it looks at, so it gets a copy.
+    # The real etcdutl verifies every page of the snapshot, reports the same status as zetcdutl, and restores it. Give
+    # it a copy to inspect, because it modifies the file.
     looked_at = tmp_path / "looked-at.db"
     looked_at.write_bytes(first.read_bytes())
     ours = zetcdutl("snapshot", "status", first, "-w", "json")
@@ -152,7 +155,7 @@ def test_there_and_back_again(programs: dict[str, Path], tmp_path: Path) -> None
     etcd = Etcd(programs, tmp_path / "etcd")
     etcd.restore(first)
     with etcd.running():
-        # The real etcdutl's own hashkv panics when a key has a lease; its server's does not.
+        # Get the hash from the etcd server, because etcdutl's hashkv command panics if a key has a lease.
         shown = json.loads(etcdctl(programs, etcd.client_port, "endpoint", "hashkv", "-w", "json"))
         assert shown[0]["HashKV"]["hash"] == hashed["hash"]
         assert everything(programs, etcd.client_port) == before
@@ -165,7 +168,7 @@ def test_there_and_back_again(programs: dict[str, Path], tmp_path: Path) -> None
         after = everything(programs, etcd.client_port)
         etcdctl(programs, etcd.client_port, "snapshot", "save", second)
 
-    # And back, from its snapshot and from its data directory, into members that serve it.
+    # Migrate back to zetcd, once from etcd's snapshot and once from its data directory.
     for source in (
         ("snapshot", "restore", second),
         ("import", etcd.directory),
@@ -185,7 +188,7 @@ def test_there_and_back_again(programs: dict[str, Path], tmp_path: Path) -> None
                 assert not client.get(lease.keys[0]).kvs
 
 
-#: With these, roots and others know their passwords, and what their roles allow is of every kind.
+#: Commands that create root and regular users with passwords, and roles with every type of permission.
 USERS: Final = """
 user add root:top
 user add al:secret
@@ -205,7 +208,7 @@ user grant-role cn team
 auth enable
 """
 ROOT: Final = "--user=root:top"
-#: What is asked of both etcds, by users with and without a right, and with a wrong password.
+#: Commands to run against both etcd clusters. They cover users with and without permission, and a wrong password.
 QUESTIONS: Final = """
 --user=root:top auth status
 --user=root:top user list
@@ -225,29 +228,29 @@ get both
 
 
 def answers(programs: dict[str, Path], port: int) -> list[str]:
-    """Return what etcdctl prints for each question, as output or as error."""
+    """Run each of the etcdctl queries and return its output or error."""
     command = [programs["etcdctl"], "--endpoints", f"127.0.0.1:{port}"]
     told = []
     for question in QUESTIONS.strip().splitlines():
         done = subprocess.run(
             [*command, *question.split()], capture_output=True, text=True, check=False
         )
-        # An error is also logged, with a time, before it is printed.
+        # Use only the last line of stderr, because etcdctl logs an error with a timestamp before printing it.
         told.append(f"{question}: {done.stdout}{done.stderr.strip().rpartition(chr(10))[2]}")
     return told
 
 
 def has_answers(programs: dict[str, Path], port: int, expected: list[str]) -> bool:
-    """Return whether a member of zetcd, which may have no leader yet, answers as etcd does."""
+    """Return whether a zetcd member, which may not have a leader yet, gives the same responses as etcd."""
     found = answers(programs, port)
-    # etcd tells strangers that there is such a user.
+    # Ignore the user without a password, because etcd reveals to unauthenticated callers that this user exists.
     return [each for each in found if "cn:" not in each] == [
         each for each in expected if "cn:" not in each
     ]
 
 
 def auth_buckets(file: Path) -> dict[bytes, list[tuple[bytes, bytes]]]:
-    """Return how a snapshot file has users, roles, and whether they count."""
+    """Return the snapshot's buckets for users, roles and authentication status."""
     content = file.read_bytes()
     reader = BoltReader(lambda size, offset: content[offset : offset + size], len(content))
     return {name: list(reader.bucket(name)) for name in (b"auth", b"authRoles", b"authUsers")}
@@ -299,7 +302,8 @@ def test_three_members_restore_one_file_and_form_a_cluster(tmp_path: Path) -> No
             "--initial-cluster", initial, "--initial-advertise-peer-urls", node.peer_url,
         )  # fmt: skip
     with new:
-        # Who loses its disk begins with the founders' entries, which do not lead to what was restored.
+        # A member that loses its disk starts from the bootstrap entries, and replaying those does not produce the
+        # restored data.
         lost = new.followers()[0]
         lost.kill()
         shutil.rmtree(lost.data_dir)
@@ -312,7 +316,7 @@ def test_three_members_restore_one_file_and_form_a_cluster(tmp_path: Path) -> No
         with Client(new.nodes[0].endpoint, timeout=PATIENCE_SECONDS) as client:
             revision = client.put(b"after", b"1").header.revision
             assert revision == before[-1].mod_revision + 1 or revision > kept
-            # A member that is added later has everything that was restored, too.
+            # A member that is added later also receives all of the restored data.
             added = new_node(new, "late")
             join(new, client, added)
             everything = client.get(b"\0", range_end=b"\0").kvs

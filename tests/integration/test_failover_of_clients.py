@@ -1,4 +1,7 @@
-"""A client goes on when the member dies that it uses, and says nothing that is not true (`make protocol CLUSTER=1`)."""
+"""Checks that a client fails over when its member dies, and never reports an incorrect result.
+
+See `make protocol CLUSTER=1`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Actors that stand still: the member gives leadership away, answers nothing stale, and mends itself."""
+"""Checks that a member with a stalled actor gives up leadership, serves no stale data, and recovers."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from zetcd.messages.kv import RangeRequest, RangeResponse
 
 pytestmark = pytest.mark.integration
 
-#: Pauses end before the supervisor would replace the actor, unless a test says otherwise.
+#: Long timeouts, so that the supervisor does not replace a paused actor unless a test uses other settings.
 _PATIENT = "[supervisor]\nsilent-seconds-max = 60.0\nwal-silent-seconds-max = 60.0\n"
 
 
@@ -39,7 +39,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
 
 @pytest.fixture
 def impatient(tmp_path: Path) -> Iterator[Cluster]:
-    """A cluster whose supervisors replace what is silent for two seconds."""
+    """Yield a cluster whose supervisors replace an actor that has been unresponsive for two seconds."""
     extra = "[supervisor]\nsilent-seconds-max = 2.0\nwal-silent-seconds-max = 60.0\n"
     with Cluster(tmp_path, extra=extra) as cluster:
         yield cluster
@@ -47,7 +47,7 @@ def impatient(tmp_path: Path) -> Iterator[Cluster]:
 
 @contextlib.contextmanager
 def stopped(pid: int) -> Iterator[None]:
-    """SIGSTOP a process for a while; it need not live to the end."""
+    """Suspend a process with SIGSTOP for the duration of the block. It may be killed in the meantime."""
     process = psutil.Process(pid)
     process.suspend()
     try:
@@ -59,7 +59,7 @@ def stopped(pid: int) -> Iterator[None]:
 
 
 def put_again_and_again(endpoints: list[str], key: bytes, acknowledged: list[int]) -> None:
-    """Put one key, adding each revision as soon as it is acknowledged."""
+    """Put one key repeatedly, recording each revision as soon as it is acknowledged."""
     with Client(endpoints, timeout=10.0) as client:
         for number in range(50):
             revision = client.put(key, b"%d" % number).header.revision
@@ -67,7 +67,7 @@ def put_again_and_again(endpoints: list[str], key: bytes, acknowledged: list[int
 
 
 def other_leader(cluster: Cluster, old: Node) -> Node:
-    """Return the leader once a majority without ``old`` has one."""
+    """Wait until the members other than ``old`` have elected a leader, and return that leader."""
     others = [node for node in cluster.nodes if node is not old]
     found: list[Node] = []
 
@@ -81,9 +81,9 @@ def other_leader(cluster: Cluster, old: Node) -> Node:
 
 
 class Reader:
-    """Reads one key from one node without pause, linearizably, from `__enter__` to `__exit__`.
+    """Continuously makes linearizable reads of one key on one node, from `__enter__` to `__exit__`.
 
-    A read must not return less than what was acknowledged anywhere before it began.
+    A read must not return an older revision than any that was acknowledged, on any node, before the read began.
     """
 
     def __init__(self, node: Node, key: bytes, acknowledged: list[int]) -> None:
@@ -117,7 +117,7 @@ class Reader:
 
 @pytest.mark.parametrize("actor", ["raft-0", "wal-0", "apply-0"])
 def test_a_leader_with_a_stopped_actor_does_not_stay_leader(cluster: Cluster, actor: str) -> None:
-    """Another one leads while it stands still; nothing that it says afterwards is stale or lost."""
+    """Another member takes over during the stall, and the old leader then serves no stale or incomplete data."""
     old, term = cluster.leader_and_term()
     others = [node for node in cluster.nodes if node is not old]
     with Client(old.endpoint, timeout=5.0) as client:
@@ -140,7 +140,7 @@ def test_a_leader_with_a_stopped_actor_does_not_stay_leader(cluster: Cluster, ac
 def test_clients_of_a_stopped_actor_learn_the_truth_of_their_puts(
     cluster: Cluster, actor: str
 ) -> None:
-    """What was acknowledged is kept, what was refused is not done, and the rest is called unknown."""
+    """Acknowledged puts persist, rejected puts are not applied, and all others report an unknown outcome."""
     old = cluster.leader()
     with Writer([old.endpoint], put_seconds_max=2.0) as writer:
         writer.wait_progress(50)
@@ -154,7 +154,7 @@ def test_clients_of_a_stopped_actor_learn_the_truth_of_their_puts(
 
 
 class Session:
-    """One connection that sends reads without waiting for their answers."""
+    """A connection that sends reads without waiting for the responses."""
 
     def __init__(self, endpoint: str) -> None:
         self._context = zmq.Context()
@@ -174,7 +174,7 @@ class Session:
         return self._last_id
 
     def revision_of(self, request_id: int) -> int | None:
-        """Return the revision of the key in the answer to ``request_id``; None if the member has stepped aside."""
+        """Return the key's revision from the response to ``request_id``, or None if the member stepped aside."""
         while True:
             kind, answered, body = self._receive()
             if kind == FrameType.PING:
@@ -194,7 +194,7 @@ class Session:
 
 @pytest.mark.parametrize("actor", ["gateway-0", "apply-0"])
 def test_reads_that_waited_for_a_stopped_actor_are_not_stale(cluster: Cluster, actor: str) -> None:
-    """A round under way when the process stopped says nothing about reads that came meanwhile."""
+    """A read index round that began before the process was paused must not be used for later reads."""
     node = cluster.leader()
     other = next(each for each in cluster.nodes if each is not node)
     pid = node.actor(actor).pid
@@ -203,7 +203,7 @@ def test_reads_that_waited_for_a_stopped_actor_are_not_stale(cluster: Cluster, a
         session = Session(node.endpoint)
         try:
             for number in range(20):
-                # These may have any stage of a read behind them when the process stops.
+                # These reads may be at any stage of processing when the process is paused.
                 for _ in range(20):
                     session.send_read(b"k")
                 with stopped(pid):
@@ -211,7 +211,8 @@ def test_reads_that_waited_for_a_stopped_actor_are_not_stale(cluster: Cluster, a
                     last = session.send_read(b"k")
                 found = session.revision_of(last)
                 if found is None:
-                    # On a busy machine the put can take long enough for that. A refusal is not stale.
+                    # On a busy machine, the put can take so long that the member steps aside. A rejected read does not
+                    # count as stale.
                     wait_until(node.is_serving, "it serves again")
                     session.close()
                     session = Session(node.endpoint)
@@ -225,7 +226,7 @@ def test_reads_that_waited_for_a_stopped_actor_are_not_stale(cluster: Cluster, a
 def test_a_stopped_actor_that_leading_does_not_need_moves_nothing(
     cluster: Cluster, actor: str
 ) -> None:
-    """Its clients wait; the cluster has no election for it."""
+    """The actor's clients have to wait, but no election is triggered."""
     leader, term = cluster.leader_and_term()
     other = next(node for node in cluster.nodes if node is not leader)
     with stopped(leader.actor(actor).pid), Writer([other.endpoint]) as writer:
@@ -240,7 +241,7 @@ def test_a_stopped_actor_that_leading_does_not_need_moves_nothing(
 def test_a_stopped_wal_is_replaced_before_a_slow_disk_would_be_given_up(
     impatient: Cluster, role: str
 ) -> None:
-    """It has stopped, not its disk: its member must not be without a vote for long."""
+    """Only the wal actor is stalled, not the disk, so the member must quickly be able to vote again."""
     node = impatient.leader() if role == "leader" else impatient.followers()[0]
     with Writer(impatient.endpoints) as writer:
         writer.wait_progress(20)
@@ -258,9 +259,9 @@ def test_a_stopped_wal_is_replaced_before_a_slow_disk_would_be_given_up(
 def test_what_a_dead_reader_held_is_free_again(
     impatient: Cluster, tmp_path: Path, number: signal.Signals
 ) -> None:
-    """A gateway dies, or stands still, in a read transaction: its slot in the store is cleared.
+    """If a gateway dies or stalls in a read transaction, its reader slot in the store is cleared.
 
-    Else the pages that it may see could never be used again, and the store would grow for ever.
+    Otherwise, the pages visible to that transaction could never be reused, and the store would grow indefinitely.
     """
     del tmp_path
     node = impatient.leader()
@@ -278,7 +279,7 @@ def test_what_a_dead_reader_held_is_free_again(
 
 
 def pids_in_transaction(node: Node) -> set[int]:
-    """Return the processes that hold a read transaction of a node's store."""
+    """Return the pids of the processes that have a read transaction open on a node's store."""
     directory = store_to_open(node.config)
     with lmdb.open(str(directory), readonly=True, create=False, max_dbs=0) as environment:
         lines = environment.readers().splitlines()[1:]
@@ -287,7 +288,7 @@ def pids_in_transaction(node: Node) -> set[int]:
 
 
 def stop_in_transaction(node: Node) -> int:
-    """SIGSTOP the gateway of ``node`` while it reads; return its pid."""
+    """Send SIGSTOP to the gateway of ``node`` during a read transaction, and return its pid."""
     pid = node.actor("gateway-0").pid
     process = psutil.Process(pid)
     is_ending = threading.Event()

@@ -1,4 +1,7 @@
-"""The synchronous client on a real cluster whose members are paused; protocol/conformance has the other clients."""
+"""Tests the synchronous client against a real cluster whose members are paused.
+
+The other clients are tested in protocol/conformance.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A client floods the store until it is full; an administrator gets writes back by typing what zetcd prints."""
+"""Floods the store until it is full, and checks that the commands zetcd suggests make it writable again."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def add_users(cluster, control):
 
 @contextmanager
 def flood(node):
-    """Write new keys, whatever the answers are."""
+    """Keep writing new keys in the background, ignoring errors."""
     stop = threading.Event()
 
     def write():
@@ -83,7 +83,7 @@ def test_writes_come_back_by_what_is_printed_and_only_readers_see_prefixes(tmp_p
         add_users(cluster, nobody)
         with flood(cluster.nodes[0]):
             status = status_with(root, "Live keys fill", "LARGEST", without="compaction")
-            # A busy member may miss one round of the question.
+            # Retry, because a busy member may fail to respond to one of the queries.
             top = eventually(
                 lambda: root(*printed(status, "top")), lambda text: "limit set user batch" in text
             )

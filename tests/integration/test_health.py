@@ -1,4 +1,4 @@
-"""The verdict and ``member replace`` on real members, as an operator types them."""
+"""Tests the health verdict and ``member replace`` on real members, using an administrator's commands."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def utl(*arguments):
 
 
 def eventually(run, holds):
-    """Return the first result that holds: a busy machine may make a member seem absent for a moment."""
+    """Retry until a result meets the condition, since a member may briefly seem absent on a busy machine."""
     results = []
     wait_until(lambda: results.append(run()) or holds(results[-1]), "the verdict")
     return results[-1]
@@ -102,7 +102,7 @@ def test_the_verdict_follows_failures_down_to_a_lost_quorum_with_users_on(
     wait_until(lambda: not first.status().leader and states(first)["node1"] == "missing", "alone")
     summary = "Writes through node0 are stopped. It reaches 1 of 3 voting members; 2 are needed."
     for control in (native, etcd):
-        # Nobody can log in now.
+        # Logging in is impossible without a quorum.
         done = control.run("status", "--user=root:secret", "--command-timeout=30s")
         assert (done.returncode, done.stdout.splitlines()[0]) == (0, summary)
         assert "zetcdctl member" not in done.stdout
@@ -193,7 +193,7 @@ def test_a_member_of_another_history_is_named_and_not_counted(cluster):
     wait_until(lambda: all(each.status().verdict.history for each in cluster.nodes), "a history id")
     for node in cluster.nodes:
         node.stop()
-    # All three are restored; then the third comes back as it was before.
+    # Restore all three members, and then bring the third one back with its old data.
     backup = third.directory / "backup.db"
     utl("export", backup, "--data-dir", third.data_dir)
     members = ",".join(f"{each.name}={each.peer_url}" for each in cluster.nodes)

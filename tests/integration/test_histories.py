@@ -1,4 +1,4 @@
-"""Founders that lose their disks find their cluster again, or stop: they never serve beside it."""
+"""Checks that a founder that loses its disk either rejoins or stops, and never serves a separate cluster."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from zetcd.runtime.files.history_file import read_history
 
 pytestmark = pytest.mark.integration
 
-#: Long enough for an overloaded machine; the wait ends when the cluster has answered.
+#: The wait is long enough for an overloaded machine, and is cut short as soon as the cluster responds.
 _PATIENT = "[raft]\nfounding-wait = 60.0\n"
 
 
@@ -53,7 +53,7 @@ def lose_disk(node: Node, extra: str = "") -> None:
 
 
 def test_members_come_back_empty_with_the_settings_of_their_first_start(tmp_path: Path) -> None:
-    """As kubeadm writes them: the first member names only itself, and each later one those before it."""
+    """Use kubeadm-style settings, in which each member lists only itself and the members added before it."""
     with Cluster(tmp_path, size=1) as cluster:
         first = cluster.nodes[0]
         put(first, b"a")
@@ -77,7 +77,7 @@ def test_a_second_founding_stops_at_the_first_contact_until_a_person_decides(
         first = cluster.nodes[0]
         survivor = add(cluster, "survivor")
         put(first, b"a")
-        # Once the other disk is lost, nobody can tell the survivor that the write was committed.
+        # Make sure that the survivor knows the write was committed. It cannot find out after the other disk is lost.
         assert keys(survivor) == {b"a"}
         survivor.stop()
         lose_disk(first)

@@ -1,4 +1,4 @@
-"""A flipped bit in the index of a store on the disk does not enter the next record."""
+"""Checks that a bit flip in an on-disk store's index does not propagate into the next record."""
 
 from __future__ import annotations
 
@@ -21,12 +21,13 @@ def test_a_put_keeps_the_true_create_revision(tmp_path: Path) -> None:
         node.wait_settled()
         with client_of(cluster, 60) as client:
             created = client.put(b"lock", b"first").header.revision
-            # Intact entries pass, even if their records are large, or are written in the same transaction.
+            # Intact index entries pass the check, even if their records are large or were written in the same
+            # transaction.
             client.call_many(
                 [PutRequest(b"x", bytes(range(256)) * 12), DeleteRangeRequest(b"x", b"y")]
             )
         assert "damage found" not in node.log()
-        # A new apply actor remembers none of the entries that its predecessor wrote.
+        # Restart the apply actor so that it no longer remembers the index entries that it wrote.
         node.wait_actor_back("apply-0", node.kill_actor("apply-0"))
         right, wrong = (
             pack_entry(MAIN_MAX - created, SUB_MAX, each, 1, 0) for each in (created, created ^ 256)

@@ -1,4 +1,4 @@
-"""Members that listen on 0.0.0.0 serve IPv6 too, and start on a machine without it."""
+"""Checks that members listening on 0.0.0.0 also serve IPv6, and still start if IPv6 is unavailable."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
-#: Makes the kernel refuse sockets of IPv6, as it does when it was booted with ipv6.disable=1.
+#: A script that makes the kernel reject IPv6 sockets, as if it had been booted with ipv6.disable=1.
 WITHOUT_IPV6 = """
 import ctypes, errno, platform, socket, struct
 call = {"x86_64": 41, "aarch64": 198}[platform.machine()]
@@ -36,7 +36,7 @@ prctl(22, word(2), struct.pack("HP", len(steps), ctypes.addressof(code)))  # PR_
 
 
 class AnyHostNode(Node):
-    """Listens on every address, and is known by one."""
+    """A node that listens on all addresses but advertises only one."""
 
     def __init__(self, name, directory, host, peer_scheme):
         self.metrics_port, *ports = free_ports(4)
@@ -83,7 +83,7 @@ def cluster_at(directory, hosts, peer_scheme, extra=""):
 
 
 def assert_serves(node, host):
-    """Use every listener for clients; the audit log shows the address as the client has it."""
+    """Connect to every client listener, and check that the audit log shows the client's own address."""
     bare, log = host.strip("[]"), node.directory / "audit.jsonl"
     with Client(f"tcp://{host}:{node.native_port}", timeout=PATIENCE_SECONDS) as client:
         client.put(f"native {bare}".encode())
@@ -113,7 +113,7 @@ def test_a_cluster_uses_only_ipv6(tmp_path):
 
 @pytest.mark.usefixtures("_ipv6")
 def test_members_with_tls_check_addresses_of_both_kinds(tmp_path):
-    """Each is a quorum only with the other, and reaches it by another kind of address."""
+    """Both members are needed for a quorum, and each connects to the other over a different IP version."""
     authority = Authority(tmp_path / "authority")
     extra = peer_security(authority, authority.issue("member", addresses=("::1", "127.0.0.1")))
     with cluster_at(tmp_path, ["[::1]", "127.0.0.1"], "https", extra) as cluster:

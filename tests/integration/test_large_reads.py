@@ -1,4 +1,4 @@
-"""Reads whose work grows with the store, on real processes."""
+"""Uses real processes to test reads whose cost grows with the size of the store."""
 
 import pytest
 

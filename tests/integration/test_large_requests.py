@@ -1,4 +1,4 @@
-"""Requests whose work grows with the store, on real processes."""
+"""Uses real processes to test requests whose cost grows with the size of the store."""
 
 import pytest
 

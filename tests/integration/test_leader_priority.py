@@ -1,4 +1,4 @@
-"""Leadership follows `leader-priority` on a real cluster."""
+"""Checks that a real cluster chooses its leader according to `leader-priority`."""
 
 from __future__ import annotations
 
@@ -16,14 +16,15 @@ pytestmark = pytest.mark.integration
 def test_leadership_goes_to_the_preferred_member_when_it_is_back(tmp_path):
     with Cluster(tmp_path, extra_of={2: "[raft]\nleader-priority = 1\n"}) as cluster:
         preferred = cluster.nodes[2]
-        # Whoever has won the first election, another member leads after this.
+        # Stop the preferred member so that another member is the leader, regardless of the first election's result.
         assert preferred.stop() == 0
         cluster.leader()
         preferred.start_serving()
         with client_of(cluster) as client:
 
             def leads() -> bool:
-                # On a busy machine a write may be slow, and only a quick one makes up for that.
+                # Keep writing, because a slow write on a busy machine counts against the member until a fast one
+                # follows.
                 with suppress(ZetcdError):
                     client.put(b"k", b"v")
                 return cluster.leader() is preferred

@@ -1,4 +1,4 @@
-"""Users of `zetcd.client` at a member of zetcd, by the native protocol and by the etcd API."""
+"""Tests `zetcd.client` authentication against zetcd, over both the native protocol and the etcd API."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ TIMEOUT_SECONDS = 30
 
 @pytest.fixture(scope="module")
 def urls(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
-    """Yield where a member is reached where ``al`` may use what begins with ``/r/``."""
+    """Yield the URLs of a member on which the user ``al`` has access to the prefix ``/r/``."""
     cluster = Cluster(tmp_path_factory.mktemp("users"), size=1, extra="bcrypt-cost = 4\n")
     with cluster:
         (node,) = cluster.nodes
@@ -49,7 +49,7 @@ def as_al(url: str) -> Client:
 
 
 def forget_tokens(url: str) -> None:
-    """Make every token void."""
+    """Invalidate all tokens."""
     with as_root(url) as root:
         root.auth_disable()
         root.auth_enable()

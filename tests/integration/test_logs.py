@@ -1,4 +1,4 @@
-"""What an operator does with logs, and finds in them."""
+"""Tests log file management and the log messages that administrators rely on."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_logrotate_moves_a_log_away_and_the_member_goes_on(tmp_path: Path) -> No
             opened = [(each, file.path) for each in node.processes() for file in each.open_files()]
             return [process.name() for process, path in opened if path == str(moved)]
 
-        # Else the room on the disk would not come back when the old file is removed.
+        # If a process kept the old file open, deleting the file would not free its disk space.
         wait_until(lambda: not holders(), "no process keeps the old file open")
         size = moved.stat().st_size
         node.wait_actor_back("watch-0", node.kill_actor("watch-0"))
@@ -38,7 +38,7 @@ def test_logrotate_moves_a_log_away_and_the_member_goes_on(tmp_path: Path) -> No
 
 
 def test_slow_requests_are_told_of_without_their_values(tmp_path: Path) -> None:
-    """Whatever takes longer than nothing is slow here."""
+    """The thresholds are set to zero, so every request counts as slow."""
     slow = 'warning-apply-duration = "0s"\nwarning-unary-request-duration = "0s"\n'
     with Cluster(tmp_path, 1, slow) as cluster:
         (node,) = cluster.nodes
@@ -53,7 +53,7 @@ def test_slow_requests_are_told_of_without_their_values(tmp_path: Path) -> None:
     assert "secret" not in node.log()
     put = 'key:"slow-key" value_size:6'
     applied = [each for each in lines if each["event"] == "apply request took too long"]
-    # It may share its batch with the member's own first entries.
+    # The put may be applied in the same batch as the member's own startup entries.
     assert any(f"put:<{put}>" in each["request"] for each in applied)
     assert 'key:"native-key"' in [each["request"] for each in applied]
     stats = [each for each in lines if each["event"] == "request stats"]

@@ -1,4 +1,7 @@
-"""A member loses its disk and comes back under its old identity: nothing acknowledged is lost, and it mends itself."""
+"""Tests a member that loses its disk and restarts with its old identity.
+
+The member must recover automatically, and no acknowledged write may be lost.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ def keys(node: Node) -> set[bytes]:
 
 
 def lose_disk(node: Node, state: str) -> None:
-    """Throw away the data directory of a stopped node; it is to start with ``initial-cluster-state`` ``state``."""
+    """Delete a stopped node's data directory and set its ``initial-cluster-state`` to ``state``."""
     shutil.rmtree(node.data_dir)
     config = node.config_path.read_text()
     node.config_path.write_text(config + f'initial-cluster-state = "{state}"\n')
@@ -47,7 +50,7 @@ def test_an_empty_member_does_not_outvote_what_was_acknowledged(tmp_path: Path, 
         lost.kill()
         lose_disk(lost, state)
         kept.kill()
-        # What was acknowledged is on no disk of these two.
+        # Neither of these two members has the acknowledged write on disk.
         away.start()
         lost.start()
         if state == "new":
@@ -58,7 +61,7 @@ def test_an_empty_member_does_not_outvote_what_was_acknowledged(tmp_path: Path, 
         cluster.wait_serving()
         assert keys(lost) == {b"acknowledged"}
         wait_until(lambda: not is_recovering(lost), "the member is admitted")
-        # It counts again: these two are a majority.
+        # The recovered member counts toward the quorum again, so the two remaining members form a majority.
         away.kill()
         put(lost, b"again")
         assert keys(kept) == {b"acknowledged", b"again"}
@@ -79,7 +82,7 @@ def test_each_of_two_members_gets_over_the_loss_of_the_other_disk(tmp_path: Path
 
 
 def test_one_member_becomes_two_without_a_learner(tmp_path: Path) -> None:
-    """As users of etcd do it: ``member add``, then start the second member."""
+    """Follow the usual etcd procedure: run ``member add``, and then start the second member."""
     with Cluster(tmp_path, size=1) as cluster:
         first = cluster.nodes[0]
         put(first, b"a")

@@ -1,4 +1,7 @@
-"""A full store, defragmentation under writes, snapshots: one member, one process group, real files."""
+"""Tests a full store, defragmentation under write load, and snapshots.
+
+The tests use one member, in one process group, with real files.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,7 @@ QUOTA_BYTES = 4 * 1024 * 1024
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Yield a lone member with a small quota, shared: each test leaves it empty and without alarms."""
+    """Yield a shared single member with a small quota. Each test must leave it empty and free of alarms."""
     extra = f"quota-backend-bytes = {QUOTA_BYTES}\n"
     with Cluster(tmp_path_factory.mktemp("maintenance"), size=1, extra=extra) as cluster:
         yield cluster
@@ -73,7 +76,7 @@ def fill(client: Client) -> None:
 
 
 def empty(client: Client) -> None:
-    """Return once there is room: the pages that a compaction frees are free a little later."""
+    """Delete all keys, compact, and wait for the freed pages, which become available after a short delay."""
     deleted = client.delete(b"\0", range_end=b"\0")
     client.compact(deleted.header.revision, physical=True)
     wait_until(
@@ -92,7 +95,7 @@ def test_a_full_store_refuses_until_there_is_room_and_somebody_disarms_it(
     assert client.get(b"big/0").kvs
     assert "alarm:NOSPACE " in client.status().errors[-1]
     empty(client)
-    # Room alone is not enough: the alarm speaks for the whole cluster.
+    # Freeing space is not enough, because the alarm applies to the whole cluster.
     with pytest.raises(NoSpace):
         client.put(b"a", b"1")
     assert "alarm:NOSPACE" in ctl(node, "alarm", "disarm")
@@ -117,7 +120,7 @@ def test_defragmentation_shrinks_the_file_while_clients_write_watch_and_read(
                     return
                 key = b"w/%06d" % number
                 written.append((key, writer.put(key, b"v%d" % number).header.revision))
-                # What was written a moment ago is there, whichever file it is in.
+                # The write must be visible immediately, whether it went to the old file or the new one.
                 assert writer.get(key).kvs[0].mod_revision == written[-1][1]
 
     with client.watch(b"w/", range_end=b"w0") as watch:
@@ -173,7 +176,7 @@ def test_a_saved_snapshot_is_an_etcd_database_with_everything_in_it(
     reader = BoltReader(lambda size, offset: content[offset : offset + size], len(content) - 32)
     found = status_of(reader)
     assert found.revision == client.status().header.revision
-    # Through the etcd API it is the same, in blobs of 32 KiB and one for the digest.
+    # The etcd API returns the same snapshot, as 32 KiB blobs followed by one blob for the digest.
     with grpc.insecure_channel(f"127.0.0.1:{node.client_port}") as channel:
         call = channel.unary_stream(
             "/etcdserverpb.Maintenance/Snapshot",

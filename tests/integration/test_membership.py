@@ -1,4 +1,4 @@
-"""Members come, move and go while clients write: real processes, sockets, files and kills."""
+"""Adds, moves and removes members under write load, using real processes, sockets, files and signals."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ from zetcd.messages.cluster import Member
 
 pytestmark = pytest.mark.integration
 
-#: So that a follower that is far behind needs a snapshot.
+#: Keep the log short, so that a follower that falls far behind requires a snapshot.
 _SMALL_LOG = """
 snapshot-count = 60
 snapshot-catchup-entries = 20
@@ -50,7 +50,7 @@ log-bytes-min = 0
 
 
 def new_node(cluster: Cluster, name: str) -> Node:
-    """Return a node that is not running and of which no cluster knows."""
+    """Return a new node that has not been started or added to any cluster."""
     directory = cluster.nodes[0].directory.parent / name
     return Node(name, directory, free_ports(3))
 
@@ -58,7 +58,7 @@ def new_node(cluster: Cluster, name: str) -> Node:
 def write_joining_config(
     node: Node, members: tuple[Member, ...], own: Node | None = None, extra: str = ""
 ) -> None:
-    """Configure ``node`` to join the running cluster of ``members``."""
+    """Configure ``node`` to join the running cluster that consists of ``members``."""
     initial_cluster = ",".join(
         f"{node.name if url == (own or node).peer_url else member.name}={url}"
         for member in members
@@ -72,7 +72,7 @@ def members_of(client: Client) -> dict[str, Member]:
 
 
 def wait_started(client: Client, node: Node) -> Member:
-    """Return a member once it has published its name."""
+    """Wait until a member has published its name, and return the member."""
     wait_until(lambda: node.name in members_of(client), f"{node.name} has published its name")
     return members_of(client)[node.name]
 
@@ -111,7 +111,7 @@ def one(tmp_path: Path) -> Iterator[Cluster]:
 
 @pytest.fixture(scope="module")
 def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Yield a cluster that every test leaves with three healthy members."""
+    """Yield a shared cluster. Every test must leave it with three healthy members."""
     with Cluster(tmp_path_factory.mktemp("membership"), 3) as cluster:
         wait_named(cluster)
         yield cluster
@@ -124,12 +124,12 @@ def wait_named(cluster: Cluster) -> None:
 
 
 def test_a_cluster_grows_under_load_and_loses_its_founder(one: Cluster) -> None:
-    """1, 2, 3 members, by snapshot and by log; then the leader that founded it is removed."""
+    """Grow from one to three members, using both snapshot and log catch-up, then remove the original leader."""
     founder = one.nodes[0]
     second, third = new_node(one, "node1"), new_node(one, "node2")
     endpoints = [each.endpoint for each in (founder, second, third)]
     with Writer(endpoints) as writer, Client(endpoints, timeout=10.0) as client:
-        # More than the log keeps: the first to join has to begin with a snapshot.
+        # Write more entries than the log retains, so that the first new member has to start from a snapshot.
         writer.wait_progress(200)
         added = client.member_add((second.peer_url,), is_learner=True)
         write_joining_config(second, added.members, extra=_SMALL_LOG)
@@ -146,7 +146,7 @@ def test_a_cluster_grows_under_load_and_loses_its_founder(one: Cluster) -> None:
         join(one, client, third, _SMALL_LOG)
         writer.wait_progress()
         processes = founder.processes()
-        # Asked at another member: whoever is removed may be gone before it has answered.
+        # Send the request to another member, because the removed member may exit before it responds.
         with Client(second.endpoint, timeout=20.0) as other:
             left = other.member_remove(founder.config.member_id()).members
         assert sorted(each.name for each in left) == ["node1", "node2"]
@@ -159,13 +159,13 @@ def test_a_cluster_grows_under_load_and_loses_its_founder(one: Cluster) -> None:
     code, said = founder.run_refused()
     assert code == ExitCode.REMOVED
     assert "its data directory" in said
-    # Whoever has joined knows from its own log who it is.
+    # On restart, a member that has joined reads its identity from its own log.
     assert third.stop() == 0
     third.start_serving()
 
 
 def test_what_etcd_refuses_is_refused(three: Cluster) -> None:
-    """Etcd's errors, whichever member and protocol is asked."""
+    """The errors match etcd's, regardless of which member or protocol receives the request."""
     taken = three.nodes[1].peer_url
     follower = three.followers()[0]
     with Client(follower.endpoint, timeout=10.0) as client:
@@ -194,7 +194,7 @@ def test_what_etcd_refuses_is_refused(three: Cluster) -> None:
         update = pb.MemberUpdateRequest(ID=answer.member.ID, peerURLs=["tcp://127.0.0.1:6"])
         updated = etcd.call("Cluster.MemberUpdate", update, pb.MemberUpdateResponse)
         (moved,) = [each for each in updated.members if each.ID == answer.member.ID]
-        # A learner that has moved is still one.
+        # A learner remains a learner after its peer URL is updated.
         assert list(moved.peerURLs) == ["tcp://127.0.0.1:6"]
         assert moved.isLearner
         remove = pb.MemberRemoveRequest(ID=answer.member.ID)
@@ -205,7 +205,7 @@ def test_what_etcd_refuses_is_refused(three: Cluster) -> None:
 
 
 def refusal(client: Client, url: str) -> str:
-    """Return why no member can be added that has the peer URL of another one."""
+    """Try to add a member with a peer URL that is already in use, and return the error message."""
     try:
         client.member_add((url,))
     except ZetcdError as error:
@@ -214,7 +214,7 @@ def refusal(client: Client, url: str) -> str:
 
 
 def test_a_dead_member_is_replaced(three: Cluster) -> None:
-    """With one member down its quorum is protected; it is removed, and another takes its place."""
+    """A dead member can be replaced, and changes that endanger the quorum are rejected while it is down."""
     dead = three.followers()[0]
     replacement = new_node(three, "node3")
     with Client(
@@ -224,7 +224,8 @@ def test_a_dead_member_is_replaced(three: Cluster) -> None:
         dead.kill()
         living = next(node for node in three.running if node is not three.leader())
 
-        # The leader has to notice first; this would be refused anyway, for another reason.
+        # Wait for the leader to notice the failure. Polling with a duplicate URL is safe, because that request is
+        # always rejected.
         wait_until(lambda: refusal(client, living.peer_url) == Unhealthy.text, "the leader notices")
         with pytest.raises(Unhealthy):
             client.member_remove(members_of(client)[living.name].id)
@@ -234,7 +235,7 @@ def test_a_dead_member_is_replaced(three: Cluster) -> None:
         three.nodes.remove(dead)
         join(three, client, replacement)
         client.put(b"k", b"v")
-    # It was away when it was removed: the others tell it.
+    # The member was down when it was removed, so it learns about the removal from its peers.
     dead.start()
     assert dead.wait_exit(dead.processes()) == ExitCode.REMOVED
     assert "was removed from cluster" in dead.log()
@@ -242,7 +243,7 @@ def test_a_dead_member_is_replaced(three: Cluster) -> None:
 
 
 def test_a_node_that_nobody_was_told_of_is_not_taken_in(three: Cluster) -> None:
-    """It says which cluster it has asked and what to do, and leaves no process behind."""
+    """The node reports which cluster it contacted and how to fix the problem, and all its processes exit."""
     stranger = new_node(three, "stranger")
     with Client(three.endpoints, timeout=10.0) as client:
         members = client.member_list().members
@@ -257,7 +258,7 @@ def test_a_node_that_nobody_was_told_of_is_not_taken_in(three: Cluster) -> None:
 
 
 def test_a_member_moves(three: Cluster) -> None:
-    """``member update``, then a restart at the new address; who it is does not change."""
+    """A member retains its identity after ``member update`` and a restart at the new address."""
     moved = three.followers()[0]
     command = [sys.executable, "-m", "zetcd.commands.zetcdctl.main", "-w", "json", "member"]
     environment = {**os.environ, "ETCDCTL_ENDPOINTS": three.leader().endpoint}

@@ -1,4 +1,4 @@
-"""Members that know each other by name, and a name server that is silent, slow, wrong, and back again."""
+"""Tests peer URLs with host names while DNS is unresponsive, slow or wrong, and after it recovers."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.integration
 
 
 def has_namespaces() -> bool:
-    """Say whether this user may have a network and mounts of his own."""
+    """Return whether the current user can create network and mount namespaces."""
     command = ["unshare", "--map-root-user", "--net", "--mount", "ip", "link", "set", "lo", "up"]
     return subprocess.run(command, capture_output=True, check=False).returncode == 0
 
@@ -30,7 +30,7 @@ def test_members_with_names_outlive_their_name_server(tmp_path: Path) -> None:
 
 
 class NamedCluster(Cluster):
-    """Three members whose peer URLs have names, each at an address of its own."""
+    """A three-member cluster whose peer URLs use host names, each resolving to a different address."""
 
     def __init__(self, directory: Path, server: NameServer) -> None:
         super().__init__(directory)
@@ -40,7 +40,7 @@ class NamedCluster(Cluster):
             server.addresses[f"{node.name}.test"] = f"127.0.0.{10 + number}"
 
     def place(self, node: Node, address: str) -> None:
-        """Let a member listen at an address when it starts again."""
+        """Configure a member to listen on the given address the next time it starts."""
         urls = {each: f"tcp://{each.name}.test:{each.peer_port}" for each in self.nodes}
         node.write_config(
             ",".join(f"{each.name}={url}" for each, url in urls.items()),
@@ -56,13 +56,13 @@ class NamedCluster(Cluster):
 
     @contextmanager
     def undisturbed(self) -> Iterator[None]:
-        """Assert that nothing happens to the running members: no election, no restart."""
+        """Assert that no election or actor restart occurs on the running members during the block."""
         before = self.leader_and_term(), [node.actors() for node in self.running]
         yield
         assert before == (self.leader_and_term(), [node.actors() for node in self.running])
 
     def write_for(self, seconds: float) -> None:
-        """Write all the time; the slowest write must not have waited for a name."""
+        """Write continuously and print the highest latency. No write should have to wait for a DNS lookup."""
         slowest, until = 0.0, time.monotonic() + seconds
         with client_of(self) as client:
             client.put(b"first", b"")
@@ -80,16 +80,16 @@ def scenario(directory: Path) -> Callable[[NameServer], None]:
             server.is_silent = True
             away.kill()
             with cluster.undisturbed():
-                # A lookup of the one that is away takes ten seconds.
+                # A DNS lookup for the stopped member takes ten seconds.
                 cluster.write_for(12)
-            # The addresses outlive the process that uses them.
+            # The resolved addresses survive a restart of the actor that uses them.
             other.wait_actor_back("raft-0", other.kill_actor("raft-0"))
 
             server.is_silent, server.delay_seconds = False, 0.7
             with cluster.undisturbed():
                 cluster.write_for(3)
 
-            # Its name has an address of the other kind only from now on.
+            # From now on, the member's name resolves only to an IPv6 address.
             cluster.place(away, "[::1]")
             away.start()
             server.delay_seconds = 0.0

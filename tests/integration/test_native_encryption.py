@@ -1,4 +1,4 @@
-"""A member whose native port is encrypted: commands, refusals, and keys that change while clients write."""
+"""Tests an encrypted native port, including commands, rejected clients and key rotation under load."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ from zetcd.messages.auth import PermissionType
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
 
-#: Clients that the member knows.
+#: The clients whose keys the member accepts.
 _KNOWN: Final = ("alice", "root")
 
 
 class Encrypted:
-    """A member with keys beside it."""
+    """A member with an encrypted native port, and its key files."""
 
     def __init__(self, directory: Path) -> None:
         self.keys = directory / "keys"
         self.keys.mkdir()
         self.make(self.keys, "node1", "alice", "bob", "root")
-        #: Who may connect, and what clients know.
+        #: The file of client keys that the member accepts, and the file of member keys that clients trust.
         self.clients, self.members = self.keys / "clients", self.keys / "members"
         self.clients.write_text("".join((self.keys / f"{each}.pub").read_text() for each in _KNOWN))
         self.members.write_text((self.keys / "node1.pub").read_text())
@@ -135,7 +135,7 @@ def test_a_key_says_who_a_client_is(encrypted: Encrypted) -> None:
 
 
 class Writer:
-    """A client that writes again and again, and is never refused."""
+    """A client that writes continuously and is not expected to get any errors."""
 
     def __init__(self, encrypted: Encrypted) -> None:
         self._client = encrypted.client()
@@ -152,13 +152,13 @@ class Writer:
                     client.put(b"written", b"%d" % self.count)
                     self.count += 1
                 except UnknownOutcome:
-                    # It was on its way when the member said goodbye.
+                    # The put was in flight when the member closed the session.
                     continue
                 except ZetcdError as error:
                     self.errors.append(error)
 
     def goes_on(self) -> None:
-        """Return once more has been written."""
+        """Wait until more writes have succeeded."""
         seen = self.count
         wait_until(lambda: self.count > seen + 10 or bool(self.errors), "writes go on")
         assert self.errors == []
@@ -175,7 +175,7 @@ def test_keys_change_while_a_client_writes(encrypted: Encrypted) -> None:
     writer = Writer(encrypted)
     try:
         writer.goes_on()
-        # The new keys are made known first, the old ones are forgotten last.
+        # Distribute the new public keys first, and remove the old ones last.
         for name, known in (("node1", encrypted.members), ("alice", encrypted.clients)):
             with known.open("a") as file:
                 file.write((new / f"{name}.pub").read_text())
@@ -188,7 +188,7 @@ def test_keys_change_while_a_client_writes(encrypted: Encrypted) -> None:
         encrypted.clients.write_text((new / "alice.pub").read_text())
         wait_until(encrypted.is_serving, "it serves with the new keys alone")
         writer.goes_on()
-        # Whoever is shut out is so at once, also on a connection that he has.
+        # Removing a client's key takes effect immediately, even on an existing connection.
         encrypted.clients.write_text((keys / "bob.pub").read_text())
         wait_until(lambda: bool(writer.errors), "the writer is shut out")
         assert isinstance(writer.errors[0], NotConnected)

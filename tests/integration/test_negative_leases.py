@@ -1,4 +1,4 @@
-"""Clients may choose negative lease ids, as with etcd."""
+"""Checks that clients can choose negative lease ids, as they can with etcd."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""No file of a member with keys holds a value, a password hash or the key of tokens, at any stage of its life."""
+"""Checks that an encrypted member never stores a value, a password hash or the token key in plaintext."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ VALUE, PASSWORD, HASH = b"recognisable-value", "recognisable-password", b"$2a$04
 
 
 class Stage:
-    """Members below one directory, whose files are searched all the time."""
+    """A set of members under one directory, whose files are continuously scanned for secrets."""
 
     def __init__(self, directory):
         self.members = directory / "members"
@@ -86,7 +86,7 @@ class Stage:
         assert done.returncode == 0, done.stderr
 
     def note_token_key(self, node):
-        """Search for the key that signs the tokens of a stopped member, too."""
+        """Add a stopped member's token signing key to the secrets to scan for."""
         keys = read_keys(str(self.key_file))
         store = store_home(node.config)
         backend = LmdbBackend(store, map_bytes=0, readonly=True, has_writer=False, keys=keys)
@@ -115,7 +115,7 @@ def root(node):
 
 
 def start(node):
-    """Start a member, and wait until it has the values and takes another one."""
+    """Start a member, and wait until it serves the existing values and accepts a write."""
 
     def serves():
         node.assert_running()
@@ -200,7 +200,7 @@ def test_no_file_holds_a_secret_at_any_stage(stage, tmp_path):
     stage.check("archive, restore")
 
     stage.run("zetcd.commands.zetcdutl.program", "export", snapshot, f"--data-dir={first.data_dir}")
-    # etcd's files are unencrypted, which also shows that the search would find something.
+    # Files in etcd's format are not encrypted. Finding the secrets here also proves that the scan can detect them.
     assert VALUE in snapshot.read_bytes()
     assert HASH in snapshot.read_bytes()
     imported = stage.node("imported")

@@ -1,4 +1,4 @@
-"""`zetcd check` on members that really ran: well after any stop, and one changed value is found."""
+"""Checks that `zetcd check` passes on real members after any kind of stop, and detects a modified value."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.integration
 
 
 def write_everything(client: Client) -> None:
-    """Make use of every kind of table, and of compaction."""
+    """Write to every kind of table and run a compaction."""
     lease = client.lease_grant(600).id
     for number in range(50):
         client.put(b"key%d" % (number % 10), b"value%d" % number)
@@ -38,7 +38,7 @@ def checked(node: Node) -> CheckReport:
 
 
 def run_check(node: Node) -> tuple[int, str, str]:
-    """Run the command as an operator would."""
+    """Run the check command as an administrator would."""
     command = [sys.executable, "-m", "zetcd", "check", str(node.config_path)]
     done = subprocess.run(command, capture_output=True, check=False, text=True, timeout=100)
     return done.returncode, done.stdout, done.stderr
@@ -86,13 +86,13 @@ def test_a_changed_value_is_found_and_named(tmp_path: Path) -> None:
 
 
 def test_a_store_ahead_of_its_log_is_well_as_far_as_the_log_goes(tmp_path: Path) -> None:
-    """The followers committed what the slow disk of the killed leader had not yet taken."""
+    """The followers committed entries that had not reached the leader's slow disk when it was killed."""
     delay = tmp_path / "delay"
     slow = f'[wal]\ntest-fdatasync-delay-file = "{delay}"\n'
     with Cluster(tmp_path, extra_of={0: slow}) as cluster:
         leader = cluster.nodes[0]
         cluster.move_leader(leader)
-        # A sync that ended would be followed by a batch with everything so far.
+        # The sync must never finish, because the next batch would contain all of the pending entries.
         delay.write_text("600000")
         with Writer([leader.endpoint], put_seconds_max=2.0) as writer:
             writer.wait_progress(50)

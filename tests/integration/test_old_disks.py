@@ -1,4 +1,8 @@
-"""A disk comes back, or is set back to a copy: it outvotes nothing that is known, and the only copy is kept."""
+"""Tests members whose old disk comes back or is rolled back to an earlier copy.
+
+Such a member's vote must not cause known data to be lost. If its disk has the only copy of the data, that copy must be
+preserved.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +75,7 @@ def test_the_member_with_the_only_copy_of_lost_writes_stops_and_keeps_them(tmp_p
         put_back(copied, old)
         away.start()
         copied.start_serving()
-        # Else the member that returns may win an election, and these two would stop.
+        # Raise the term. Otherwise, the returning member could win an election, and the other two members would stop.
         while cluster.leader_and_term()[1] <= term:
             cluster.move_leader(cluster.followers()[0])
         put(away, b"newest")

@@ -1,4 +1,4 @@
-"""A member listens only where its configuration says."""
+"""Checks that a member listens only on its configured ports."""
 
 from __future__ import annotations
 

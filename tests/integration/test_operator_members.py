@@ -1,4 +1,4 @@
-"""What the operator asks of a real member, and how it logs in."""
+"""Tests the operator's requests and login against a real member."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""Members that talk TLS: real processes, real certificates, and whoever must not get in."""
+"""Tests peer TLS with real processes and certificates, including peers that must be rejected."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def make_authority(tmp_path: Path) -> Authority:
 
 @pytest.fixture(name="cluster")
 def make_cluster(tmp_path: Path, authority: Authority) -> Iterator[Cluster]:
-    """Three members that demand each other's certificates."""
+    """Yield three members that authenticate each other with certificates."""
     extra = peer_security(authority, member_certificate(authority))
     with Cluster(tmp_path, extra=extra, peer_scheme="https") as cluster:
         yield cluster
@@ -56,7 +56,7 @@ def wait_error(node: Node, event: str, text: str) -> None:
     )
 
 
-# --- what must go on ------------------------------------------------------------------------------
+# --- availability ---------------------------------------------------------------------------------
 
 
 def test_a_leader_that_is_killed_is_replaced_and_comes_back(cluster: Cluster) -> None:
@@ -76,7 +76,7 @@ def test_a_leader_that_is_killed_is_replaced_and_comes_back(cluster: Cluster) ->
 def test_a_member_stops_in_order(cluster: Cluster) -> None:
     leader, term = cluster.leader_and_term()
     assert leader.stop() == 0
-    # Leadership was handed over, through TLS to the last moment.
+    # Leadership was transferred, which shows that TLS kept working throughout the shutdown.
     assert cluster.leader_and_term()[1] == term + 1
 
 
@@ -88,7 +88,7 @@ def test_the_actor_is_replaced_alone_and_nothing_is_lost(
     others = {name: pid for name, pid in leader.actors().items() if name != RELAY}
     with Writer(cluster.endpoints) as writer:
         writer.wait_progress()
-        # A stopped process is noticed by its silence only, which takes its time.
+        # Only suspend the leader's actor, because a suspended process is not detected until a timeout expires.
         for node in cluster.nodes if number is signal.SIGKILL else [leader]:
             pid = node.actor(RELAY).pid
             os.kill(pid, number)
@@ -170,16 +170,23 @@ def test_a_cluster_moves_from_http_to_https_while_it_runs(
 
 
 def all_lanes_have_tls(cluster: Cluster) -> bool:
-    """Say whether each member gets two lanes of raft from both others, and the leader also one of each wal."""
+    """Return whether all of the expected peer connections use TLS.
+
+    Each member should have two incoming raft lanes from each peer. The leader should also have one lane from each
+    peer's wal actor.
+    """
     leader = cluster.leader()
     counts = {node.name: int(node.actor(RELAY).facts["connections_in"]) for node in cluster.nodes}
     print("connections:", counts, "leader:", leader.name)
-    # A wal keeps its lane to a former leader.
+    # A wal actor leaves its lane to a former leader open.
     return counts.pop(leader.name) == 6 and all(4 <= count <= 6 for count in counts.values())
 
 
 def listen_then_update(node: Node, member_id: int) -> None:
-    """Give a member an https URL, as docs/operations.md says. The member is never out of reach while it runs."""
+    """Switch a member to an https URL as described in docs/operations.md.
+
+    With this procedure, the member remains reachable whenever it is running.
+    """
     old = node.peer_url
     (node.peer_port,) = free_ports(1)
     node.peer_scheme = "https"
@@ -200,7 +207,7 @@ def listen_then_update(node: Node, member_id: int) -> None:
 
 
 def update_then_listen(cluster: Cluster, node: Node, member_id: int, security: str) -> None:
-    """Give a member an https URL before it listens there."""
+    """Switch a member to an https URL before it starts listening on that URL."""
     old = node.peer_url
     (node.peer_port,) = free_ports(1)
     node.peer_scheme = "https"
@@ -215,7 +222,8 @@ def update_then_listen(cluster: Cluster, node: Node, member_id: int, security: s
     node.config_path.write_text(
         text.replace(line, f'listen-peer-urls = ["{old}", "{node.peer_url}"]')
     )
-    # The new address is known to the others before it is there; meanwhile they reach nobody.
+    # The peers learn the new address before the member listens on it, so they cannot reach the member until it
+    # restarts.
     other = next(each for each in cluster.nodes if each is not node)
     with Client(cluster.endpoints_from(other)) as client:
         client.member_update(member_id, [node.peer_url])
@@ -223,7 +231,7 @@ def update_then_listen(cluster: Cluster, node: Node, member_id: int, security: s
     node.start_serving()
 
 
-# --- what must not get in -------------------------------------------------------------------------
+# --- rejected connections -------------------------------------------------------------------------
 
 
 def test_strangers_are_refused_and_the_members_go_on(
@@ -238,21 +246,22 @@ def test_strangers_are_refused_and_the_members_go_on(
         wait_error(node, REJECTED, "certificate")
         assert refused(node, authority, stranger)
         wait_error(node, REJECTED, "failed to verify certificate")
-        # Of the right authority, but neither raft nor a snapshot is asked for.
+        # The certificate is from the trusted CA, but the client requests neither the raft protocol nor the snapshot
+        # protocol.
         assert refused(node, authority, authority, protocol="h2")
         wait_error(node, REJECTED, "zetcd's peer protocol")
         writer.wait_progress()
-    # Nothing of this has ended a process.
+    # None of these connections caused the actor to crash.
     assert node.actor(RELAY).restarts == 0
 
 
 def ended_by(node: Node, words: bytes) -> bool:
-    """Say whether a member ends a connection that is not TLS."""
+    """Return whether a member closes a non-TLS connection."""
     with socket.create_connection(("127.0.0.1", node.peer_port), PATIENCE_SECONDS) as connection:
         with contextlib.suppress(ConnectionError):
             connection.sendall(words)
             while connection.recv(4096):
-                # The alert of TLS.
+                # Discard the TLS alert.
                 pass
         return True
 
@@ -263,7 +272,7 @@ def refused(
     issuer: Authority | None = None,
     protocol: str = Channel.RAFT.protocol,
 ) -> bool:
-    """Say whether a member ends a connection with TLS before a word of ZeroMQ."""
+    """Return whether a member closes a TLS connection without sending any ZeroMQ data."""
     context = client_context(authority.file)
     context.set_alpn_protocols([protocol])
     if issuer is not None:
@@ -284,7 +293,7 @@ def refused(
 def one_with_another_certificate(
     directory: Path, authority: Authority, other: Issued, setting: str = ""
 ) -> Iterator[tuple[Cluster, Issued]]:
-    """Yield a cluster whose last member comes back with ``other``, and that member's files of certificates."""
+    """Yield a cluster whose last member restarted with the certificate ``other``, and that member's TLS files."""
     right = member_certificate(authority)
     third = member_certificate(authority, "third")
     replace_certificate(third, right)
@@ -310,13 +319,13 @@ def test_a_member_of_another_authority_stays_out_until_it_has_the_right_certific
     wrong = member_certificate(Authority(tmp_path / "other", "other"))
     with one_with_another_certificate(tmp_path, authority, wrong) as (cluster, its_files):
         outsider = cluster.nodes[2]
-        # Both the ones who are asked and the one who asks say why.
+        # Both ends of the connection log the reason.
         wait_error(cluster.nodes[0], REJECTED, "failed to verify certificate")
         wait_error(outsider, "cannot connect to a peer", "may not accept this member's certificate")
         wait_error(cluster.nodes[0], "cannot connect to a peer", "CERTIFICATE_VERIFY_FAILED")
         with Client(cluster.nodes[0].endpoint) as client:
             client.put(b"a", b"1")
-        # Certificates are read again while it runs.
+        # The member reloads its certificates without a restart.
         replace_certificate(its_files, member_certificate(authority))
         cluster.wait_serving()
         assert_same_history(cluster)

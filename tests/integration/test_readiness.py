@@ -1,4 +1,4 @@
-"""A member that joins says that it is ready once it can do everything that its clients may ask."""
+"""Checks that a joining member reports readiness only when it can serve every kind of client request."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from zetcd.errors import NotSupportedForLearner
 
 pytestmark = pytest.mark.integration
 
-#: Well below the time after which a write that nobody has taken is given up.
+#: Well below the timeout for a write that no member has accepted.
 _AT_ONCE_SECONDS = 3.0
 
 
@@ -27,7 +27,7 @@ def one(tmp_path: Path) -> Iterator[Cluster]:
 
 
 def start_joining(cluster: Cluster, node: Node, *, is_learner: bool) -> int:
-    """Add ``node`` and start it; return its id as soon as it says that it is ready."""
+    """Add and start ``node``, and return its id as soon as it reports that it is ready."""
     with Client(cluster.nodes[0].endpoint, timeout=10.0) as client:
         added = client.member_add((node.peer_url,), is_learner=is_learner)
     write_joining_config(node, added.members)

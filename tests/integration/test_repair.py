@@ -1,4 +1,4 @@
-"""Members repair damaged files by themselves. Most tests share one cluster."""
+"""Checks that members repair damaged files automatically. Most tests share one cluster."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture
 def cluster(shared: Cluster) -> Cluster:
-    """Its members remember no repair."""
+    """Return the shared cluster, with its members' repair history cleared."""
     for node in shared.nodes:
         for parent in (node.data_dir, node.config.wal_dir):
             shutil.rmtree(Path(parent, "damaged"), ignore_errors=True)
@@ -68,7 +68,10 @@ def repairs(node: Node, part: str) -> int:
 
 
 def stored_repairs(node: Node) -> int:
-    """Count the finished accidents in the ledger, which is stored after the line in the log."""
+    """Return the number of completed repairs of accidental damage in the repair ledger.
+
+    The ledger is not saved until after the repair has been logged.
+    """
     ledger = RepairFiles(node.config, OSFileSystem()).read_ledger()
     return sum(each.counts and each.is_done for each in ledger.repairs)
 
@@ -98,7 +101,7 @@ def zero_last_batch(node: Node) -> None:
 
 
 def make_unreadable(node: Node, path: Path) -> Path:
-    """Return the link whose removal ends the read errors."""
+    """Make reads of a file fail, and return a link that can be deleted to stop the errors."""
     link = Path(node.environment["BAD_SECTORS"], str(path.stat().st_ino))
     link.hardlink_to(path)
     return link
@@ -118,7 +121,10 @@ def findings(node: Node) -> dict[str, tuple[str, ...]]:
 
 
 def assert_repairs(cluster: Cluster, node: Node, part: str, damage: Callable[[], object]) -> None:
-    """The others write meanwhile; in the end all have the same, and the verdict is healthy."""
+    """Damage a node and assert that it repairs itself while the other members accept writes.
+
+    Afterward, all members must have the same data and the verdict must be healthy.
+    """
     other = next(each for each in cluster.nodes if each is not node)
     before = repairs(node, part)
     damage()
@@ -149,7 +155,7 @@ def test_a_leader_without_store_and_checkpoints_gets_a_snapshot_and_keeps_its_lo
     before = log_id(node)
 
     def damage() -> None:
-        # It would make another checkpoint. The repair replaces it.
+        # Suspend the snapshot actor so that it cannot create another checkpoint. The repair will replace the actor.
         os.kill(node.actor("snapshot-0").pid, signal.SIGSTOP)
         for path in Path(node.config.snapshot_dir()).glob("*.checkpoint"):
             overwrite(path, 100, b"damaged")
@@ -211,13 +217,13 @@ def test_read_errors_at_all_members_pass_and_cost_nothing(cluster: Cluster) -> N
 
 def test_bad_sectors_that_a_start_meets_are_repaired(cluster: Cluster) -> None:
     node = cluster.followers()[0]
-    # These are too many bytes for one segment.
+    # Write more data than fits in one segment.
     with Client(node.endpoint) as client:
         for _ in range(8):
             client.put(b"large", os.urandom(12_000))
         client.put(b"last", b"")
         index = client.status().raft_index
-    # A write can commit without this member's disk.
+    # A write can be committed before it reaches this member's disk.
     wait_until(lambda: fact(node, "wal-0", "last_index") >= index, "its log has the writes")
     before = log_id(node)
     node.kill()
@@ -228,7 +234,7 @@ def test_bad_sectors_that_a_start_meets_are_repaired(cluster: Cluster) -> None:
     assert (log_id(node), bad.exists()) == (before, False)
 
 
-# Building etcd's client takes minutes where it was never built.
+# Building etcd's client for the first time takes minutes.
 @pytest.mark.timeout(2400)
 def test_clientv3_sees_no_more_failures_during_a_repair_than_beside_a_dead_member(
     cluster: Cluster,
@@ -292,7 +298,7 @@ def test_a_member_gives_up_at_the_fourth_damage(cluster: Cluster) -> None:
     for count in range(3):
         node.kill()
         if count == 0:
-            # While it ran, it may have stored the repairs of earlier tests again.
+            # While it was running, the member may have saved the repair history from earlier tests again.
             shutil.rmtree(node.data_dir / "damaged", ignore_errors=True)
         (store_home(node.config) / "data.mdb").write_bytes(b"no store" * 4096)
         node.start()

@@ -1,6 +1,6 @@
-"""Every way in which a member may stop, and what it starts from again: nothing acknowledged is lost.
+"""Checks that no acknowledged write is lost, however a member stops and whichever files it restarts from.
 
-Checkpoints are frequent here: 50 entries apart, in a log of small segments.
+These tests use small log segments and create a checkpoint every 50 entries.
 """
 
 from __future__ import annotations
@@ -41,18 +41,19 @@ segment-bytes = 90112
 [snapshot]
 log-bytes-min = 0
 """
-#: Two of them fit into a page of the store: the log has to pay for copies of the store.
+#: Two of these values fit in one store page. The size matters because a checkpoint is only created once the log is
+#: large enough relative to the store.
 VALUE = bytes(1900)
 
 
 def frequent(wal: str = "") -> str:
-    """Return the settings that make checkpoints frequent, with more lines for ``[wal]``."""
+    """Return the settings for frequent checkpoints, with optional extra lines for the ``[wal]`` section."""
     return FREQUENT.format(wal=wal)
 
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[Node]:
-    """A lone node that serves."""
+    """Yield a single node that is serving requests."""
     node = Cluster(tmp_path, size=1, extra=frequent()).nodes[0]
     node.start_serving()
     yield node
@@ -62,12 +63,12 @@ def node(tmp_path: Path) -> Iterator[Node]:
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Cluster]:
-    """Three nodes that serve."""
+    """Yield a three-node cluster that is serving requests."""
     with Cluster(tmp_path, extra=frequent()) as cluster:
         yield cluster
 
 
-# --- what the tests do and ask -----------------------------------------------------------------------
+# --- helpers -----------------------------------------------------------------------------------------
 
 
 def put_many(endpoint: str, count: int, prefix: bytes = b"k/") -> None:
@@ -77,14 +78,14 @@ def put_many(endpoint: str, count: int, prefix: bytes = b"k/") -> None:
 
 
 def content(node: Node) -> tuple[int, list[KeyValue]]:
-    """Return the revision and everything that the node's own store holds."""
+    """Return the revision and the full contents of the node's local store."""
     with Client(node.endpoint) as client:
         response = client.get_prefix(b"", serializable=True)
         return response.header.revision, list(response.kvs)
 
 
 def settled_content(node: Node) -> tuple[int, list[KeyValue]]:
-    """Return `content` after a linearizable read: everything acknowledged is in it."""
+    """Return `content` after a linearizable read, so that it includes every acknowledged write."""
     with Client(node.endpoint) as client:
         client.get(b"k")
     return content(node)
@@ -95,7 +96,7 @@ def fact(node: Node, actor: str, name: str) -> int:
 
 
 def wait_checkpoints(node: Node, count: int = 1) -> None:
-    """Return once the process has made ``count`` checkpoints and the log has marked the newest."""
+    """Wait until the snapshot actor has created ``count`` checkpoints and the latest is marked in the log."""
 
     def is_marked() -> bool:
         node.assert_running()
@@ -107,7 +108,7 @@ def wait_checkpoints(node: Node, count: int = 1) -> None:
 
 
 def write_until_checkpoints(node: Node, count: int, endpoint: str = "") -> None:
-    """Write until the process has made ``count`` checkpoints; each has to be paid for by log."""
+    """Write until the log has grown enough for the snapshot actor to create ``count`` checkpoints."""
 
     def is_made() -> bool:
         put_many(endpoint or node.endpoint, 60)
@@ -118,7 +119,7 @@ def write_until_checkpoints(node: Node, count: int, endpoint: str = "") -> None:
 
 
 def grow_until_released(node: Node, endpoint: str = "") -> None:
-    """Write until the log begins above its first entry, which only a checkpoint allows."""
+    """Write until log compaction discards the first entry, which can only happen after a checkpoint."""
 
     def is_released() -> bool:
         put_many(endpoint or node.endpoint, 150)
@@ -129,7 +130,7 @@ def grow_until_released(node: Node, endpoint: str = "") -> None:
 
 
 def pretend_reboot(node: Node) -> None:
-    """Make the store look as if another boot of the machine had written it, and damage it."""
+    """Corrupt the store and make it look as if it had been written before a reboot."""
     store = store_home(node.config)
     (store / "trust").write_text("00000000-0000-0000-0000-000000000000", encoding="ascii")
     tables = bytearray((store / "data.mdb").read_bytes())
@@ -138,13 +139,13 @@ def pretend_reboot(node: Node) -> None:
 
 
 def events(node: Node, name: str) -> list[dict[str, object]]:
-    """Return the log lines of one event."""
+    """Return the log lines for the given event."""
     lines = (json.loads(line) for line in node.log().splitlines() if line.startswith("{"))
     return [line for line in lines if line["event"] == name]
 
 
 def last_opened(node: Node) -> dict[str, object]:
-    """Return what the node said of its store at its last start."""
+    """Return the "store opened" log line from the node's most recent start."""
     return events(node, "store opened")[-1]
 
 
@@ -158,7 +159,7 @@ def newest_checkpoint(node: Node) -> int:
 
 
 def open_wal(node: Node) -> LogStorage:
-    """Open the log of a stopped node as the node would."""
+    """Open a stopped node's write-ahead log with the same options that the node uses."""
     config = node.config
     options = LogOptions(
         cluster_id=config.cluster_id(),
@@ -175,7 +176,7 @@ def damage_checkpoint(node: Node, name: CheckpointName) -> None:
     path.write_bytes(damaged)
 
 
-# --- stops after which the store is believed -----------------------------------------------------------
+# --- restarts that trust the store ---------------------------------------------------------------------
 
 
 def test_after_a_clean_stop_the_store_is_used_as_it_is(node: Node) -> None:
@@ -189,7 +190,7 @@ def test_after_a_clean_stop_the_store_is_used_as_it_is(node: Node) -> None:
 
 
 def test_after_the_death_of_all_processes_the_store_is_used_as_it_is(node: Node) -> None:
-    """The kernel still has every page that was written."""
+    """All written pages are still in the kernel's page cache."""
     grow_until_released(node)
     before = settled_content(node)
     node.kill()
@@ -198,11 +199,11 @@ def test_after_the_death_of_all_processes_the_store_is_used_as_it_is(node: Node)
     assert settled_content(node) == before
 
 
-# --- stops after which it is not -----------------------------------------------------------------------
+# --- restarts that do not trust the store --------------------------------------------------------------
 
 
 def test_after_an_os_crash_the_store_is_rebuilt_from_checkpoint_and_log(node: Node) -> None:
-    """The log alone would not do: its beginning is gone."""
+    """The log alone is not sufficient, because its earliest entries have been discarded."""
     grow_until_released(node)
     with Client(node.endpoint) as client:
         lease = client.lease_grant(3600)
@@ -223,7 +224,7 @@ def test_after_an_os_crash_the_store_is_rebuilt_from_checkpoint_and_log(node: No
 
 
 def test_a_store_that_loses_pages_while_the_member_runs_is_rebuilt(node: Node) -> None:
-    """Whoever reads them dies of SIGBUS; the member goes on with what checkpoint and log have."""
+    """Any actor that reads a missing page gets SIGBUS. The member recovers from the checkpoint and the log."""
     grow_until_released(node)
     before = settled_content(node)
     with (store_home(node.config) / "data.mdb").open("r+b") as file:
@@ -246,7 +247,7 @@ def _attached_keys(client: Client, lease_id: int) -> tuple[bytes, ...]:
 
 
 def test_a_damaged_checkpoint_is_passed_over_for_an_older_one(node: Node) -> None:
-    """The log reaches back to it: that costs nothing but a longer replay."""
+    """The log still extends back to the older checkpoint, so the only cost is a longer replay."""
     grow_until_released(node)
     write_until_checkpoints(node, fact(node, "snapshot-0", "checkpoints_made") + 1)
     before = settled_content(node)
@@ -262,8 +263,8 @@ def test_a_damaged_checkpoint_is_passed_over_for_an_older_one(node: Node) -> Non
 
 
 def test_if_the_only_checkpoint_is_damaged_the_whole_log_is_replayed(node: Node) -> None:
-    """Nothing of it has gone: there was no other one to fall back to."""
-    # Enough entries for one checkpoint, and too few for two.
+    """The log has not been compacted yet, because there was no second checkpoint to fall back on."""
+    # Write enough entries for one checkpoint, but not for two.
     put_many(node.endpoint, 60)
     wait_checkpoints(node)
     before = settled_content(node)
@@ -277,7 +278,7 @@ def test_if_the_only_checkpoint_is_damaged_the_whole_log_is_replayed(node: Node)
 
 
 def test_without_log_and_checkpoint_the_member_refuses_and_says_what_to_do(node: Node) -> None:
-    """The store cannot be rebuilt: an empty one must not take its place."""
+    """If the store cannot be rebuilt, the member must not replace it with an empty one."""
     grow_until_released(node)
     node.kill()
     for name in checkpoints(node):
@@ -303,7 +304,7 @@ def test_a_follower_after_an_os_crash_catches_up_with_the_others(cluster: Cluste
 def test_a_follower_a_little_behind_catches_up_from_the_window_below_the_mark(
     tmp_path: Path,
 ) -> None:
-    """The leader, restarted itself, still has the entries below its newest checkpoint in its log."""
+    """Even after a restart, the leader's log still contains the entries before its latest checkpoint."""
     extra = frequent().replace("catchup-entries = 10", "catchup-entries = 5000")
     with Cluster(tmp_path, extra=extra) as cluster:
         away = cluster.followers()[0]
@@ -322,25 +323,25 @@ def test_a_follower_a_little_behind_catches_up_from_the_window_below_the_mark(
         assert "sends snapshot" not in "".join(node.log() for node in cluster.nodes)
 
 
-# --- apply ahead of the local log ----------------------------------------------------------------------
+# --- applying ahead of the local log -------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("is_reboot", [False, True])
 def test_apply_ahead_of_the_local_log(tmp_path: Path, *, is_reboot: bool) -> None:
-    """A follower applies what the others have on their disks; its own takes nearly half a minute for each batch.
+    """A follower whose disk takes almost 30 seconds per batch applies entries that its peers have persisted.
 
-    After the crash its log lacks what its store, or its checkpoint, holds. It gets it from the leader,
-    logs it, and does not apply it twice.
+    After the crash, the follower's store or checkpoint contains entries that are missing from its log. The follower
+    must get those entries from the leader and log them without applying them again.
     """
     delay = tmp_path / "delay"
     slow = frequent(f'test-fdatasync-delay-file = "{delay}"')
     slow = slow.replace("snapshot-count = 50", "snapshot-count = 300")
-    # The others keep their logs whole, so that none of them has to send a snapshot.
+    # The other members do not compact their logs, so neither has to send a snapshot.
     with Cluster(tmp_path, extra_of={0: slow}) as cluster:
         ahead, other = cluster.nodes[:2]
         _lead_elsewhere(cluster, ahead)
         put_many(other.endpoint, 280)
-        # The log pays for a checkpoint by now; some more entries, and it is due.
+        # The log is now large enough to justify a checkpoint, and a few more entries will trigger one.
         wait_until(
             lambda: fact(ahead, "snapshot-0", "log_bytes_since_mark") > 280 * len(VALUE),
             "the follower knows how long its log is",
@@ -372,7 +373,7 @@ def test_apply_ahead_of_the_local_log(tmp_path: Path, *, is_reboot: bool) -> Non
 
 
 def _lead_elsewhere(cluster: Cluster, node: Node) -> None:
-    """Return once another node than ``node`` leads."""
+    """Make sure that a node other than ``node`` is the leader."""
     if cluster.leader() is node:
         target = next(other for other in cluster.nodes if other is not node)
         with Client(node.endpoint) as client:
@@ -380,7 +381,7 @@ def _lead_elsewhere(cluster: Cluster, node: Node) -> None:
     wait_until(lambda: cluster.leader() is not node, "another node leads")
 
 
-# --- the end and the middle of the log -----------------------------------------------------------------
+# --- damage at the end and in the middle of the log ----------------------------------------------------
 
 
 def test_a_torn_last_batch_is_cut_and_the_member_goes_on(node: Node) -> None:
@@ -407,7 +408,7 @@ def test_a_torn_last_batch_is_cut_and_the_member_goes_on(node: Node) -> None:
 def test_damage_in_the_middle_of_the_log_is_refused_if_no_store_has_those_entries(
     node: Node,
 ) -> None:
-    """There is no checkpoint yet, and the store is lost with the machine's memory."""
+    """No checkpoint exists yet, and the store does not survive the reboot."""
     put_many(node.endpoint, 10)
     node.kill()
     pretend_reboot(node)
@@ -424,7 +425,7 @@ def test_damage_in_the_middle_of_the_log_is_refused_if_no_store_has_those_entrie
 
 
 def test_a_member_that_lost_its_data_directory_gets_everything_back(cluster: Cluster) -> None:
-    """The leader fills its empty log, and no operator is needed."""
+    """The leader refills the member's empty log without any manual intervention."""
     lost = cluster.followers()[0]
     put_many(cluster.leader().endpoint, 20)
     lost.kill()
@@ -435,22 +436,22 @@ def test_a_member_that_lost_its_data_directory_gets_everything_back(cluster: Clu
     assert_same_history(cluster)
 
 
-# --- again and again --------------------------------------------------------------------------------------
+# --- repeated failures ------------------------------------------------------------------------------------
 
 
 def test_kills_at_any_moment_of_checkpoints_lose_nothing(node: Node) -> None:
-    """Under a steady load the node dies at random moments, every other time with its machine."""
+    """Kill the node at random times under steady load, simulating a machine crash every other time."""
     rng = random.Random(20)
     with Writer([node.endpoint]) as writer:
         for round_number in range(8):
             writer.wait_progress(100)
-            # Not a wait for anything: the moment of the kill is the point.
+            # This sleep only randomizes the time of the kill.
             time.sleep(rng.random() * 0.3)
             node.kill()
             if round_number % 2:
                 pretend_reboot(node)
             node.start_serving()
-        # The log goes while it is written, whatever the kills have left of checkpoints and marks.
+        # Log compaction must still work, regardless of the checkpoints and marks that the kills left behind.
         wait_until(lambda: fact(node, "wal-0", "first_index") > 1, "the log releases a segment")
         writer.stop()
     with Client(node.endpoint) as client:

@@ -1,4 +1,7 @@
-"""A rolling restart fails no call of the Python client; tests/differential has the same for etcd's client."""
+"""Checks that no Python client call fails during a rolling restart.
+
+The equivalent test for etcd's client is in tests/differential.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ pytestmark = pytest.mark.integration
 
 
 def write_until(is_over: threading.Event, endpoints: list[str], key: bytes) -> int:
-    """Put a key again and again; its version and a watch show that each put happened once."""
+    """Put a key repeatedly, and use its version and a watch to check that each put is applied exactly once."""
     with Client(endpoints, timeout=60) as client:
         watch = client.watch(key)
         count = 0

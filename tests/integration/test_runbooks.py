@@ -1,4 +1,4 @@
-"""etcd's runbooks, which take ``member/`` for all the data, on a real member."""
+"""Runs etcd's runbooks against a real member. The runbooks assume that ``member/`` contains all the data."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_a_restore_by_exchanging_member_is_refused_until_it_is_whole(tmp_path: P
 
 
 def copy_over(source: Path, target: Path) -> None:
-    """Copy as kubeadm does: files are overwritten in place, and none is removed."""
+    """Copy a directory as kubeadm does, overwriting files in place and never deleting any."""
     ignore = shutil.ignore_patterns("run")
     shutil.copytree(
         source, target, ignore=ignore, copy_function=shutil.copyfile, dirs_exist_ok=True
@@ -105,7 +105,7 @@ def test_a_member_that_kubeadm_rolls_back_has_no_vote_until_it_is_refilled(tmp_p
         roll_back(rolled, tmp_path / "backup")
         rolled.start()
         behind.start()
-        # With its vote, these two would elect a leader that lacks the writes.
+        # If the rolled-back member could vote, these two members would elect a leader that is missing the writes.
         wait_until(lambda: rolled.actor("raft-0").facts.get("log") == "new", "it is recovering")
         complete.start()
         cluster.wait_serving()

@@ -1,4 +1,7 @@
-"""A cluster that init and join set up with --dir. tests/manual/test_setup.py has the story under systemd."""
+"""Tests setting up a cluster with init and join, using --dir.
+
+The same scenario runs under systemd in tests/manual/test_setup.py.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ ZETCD = (sys.executable, "-m", "zetcd")
 
 
 class Site:
-    """Members in directories of their names, below the working directory."""
+    """A set of members, each in a subdirectory of the working directory that is named after the member."""
 
     def __init__(self, directory):
         self.directory = directory
@@ -46,7 +49,8 @@ class Site:
         self.processes[name] = subprocess.Popen([*ZETCD, "supervise", f"{name}/config.toml"])
 
         def answers():
-            # On a busy machine, a new member can give up before it is answered. Its unit restarts it, too.
+            # On a busy machine, a new member can time out before it gets a response. Restart it, as its systemd unit
+            # would.
             if self.processes[name].poll() == ExitCode.JOIN:
                 self.processes[name] = subprocess.Popen(self.processes[name].args)
             with suppress(ZetcdError), self.client(name) as client:
@@ -144,7 +148,7 @@ def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site)
         root.role_delete("shop")
     site.type("b", "grant shop --prefix /shop/")
     site.type("c", "init --restore recovery.secret", f"runs at https://127.0.0.1:{site.ports['b']}")
-    # A second restore continues the restored cluster, and not the first one.
+    # A second restore uses the history of the restored cluster, not of the original one.
     site.stop("b")
     site.archive("b")
     restored = read_secret(site.directory / "b/join.secret").cluster_id

@@ -1,4 +1,4 @@
-"""One node: starts, serves, keeps its data, ends as told, and refuses what it must not touch."""
+"""Tests a single node's startup, API, persistence and shutdown, including cases where startup must fail."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ pytestmark = pytest.mark.integration
 
 @pytest.fixture
 def node(tmp_path: Path) -> Node:
-    """A node that is not started."""
+    """Return a node that has not been started."""
     return Cluster(tmp_path, size=1).nodes[0]
 
 
 @pytest.fixture
 def running(node: Node) -> Iterator[Node]:
-    """A node that serves."""
+    """Yield a node that is serving requests."""
     node.start_serving()
     yield node
     if node.is_running:
@@ -41,7 +41,7 @@ def running(node: Node) -> Iterator[Node]:
 
 
 def test_without_a_file_a_single_node_runs_with_defaults(tmp_path: Path) -> None:
-    """`zetcd supervise` alone runs one node on the default ports, in ./default.zetcd."""
+    """With no arguments, `zetcd supervise` runs one node in ./default.zetcd on the default ports."""
     if not (is_free(2380) and is_free(2382)):
         pytest.skip("something listens on a default port, 2380 or 2382")
     log_path = tmp_path / "log"
@@ -67,13 +67,13 @@ def test_without_a_file_a_single_node_runs_with_defaults(tmp_path: Path) -> None
 
 
 def test_the_log_says_when_the_node_is_ready(running: Node) -> None:
-    """One JSON object per line; the ready line has node, member, leader and term."""
+    """Each log line is a JSON object, and the ready line includes the node, member, leader and term."""
 
     def ready_lines() -> list[dict[str, object]]:
         lines = [json.loads(line) for line in running.log().splitlines()]
         return [line for line in lines if line["event"] == "ready"]
 
-    # Clients may be served before the supervisor has heard of it.
+    # The node may start serving clients before the supervisor learns that it is ready.
     wait_until(lambda: bool(ready_lines()), "the ready line is logged")
     ready = ready_lines()
     assert len(ready) == 1
@@ -86,7 +86,7 @@ def test_the_log_says_when_the_node_is_ready(running: Node) -> None:
 
 
 def test_sigterm_ends_everything(running: Node) -> None:
-    """SIGTERM: exit code 0, no process killed by force, no process left, ports free."""
+    """On SIGTERM, all processes exit gracefully, the exit code is 0, and the ports are released."""
     with Client(running.endpoint) as client:
         client.put(b"k", b"v")
         assert running.stop() == ExitCode.OK
@@ -97,7 +97,7 @@ def test_sigterm_ends_everything(running: Node) -> None:
 
 
 def test_sigint_does_the_same(running: Node) -> None:
-    """SIGINT (Ctrl-C) is a request to stop like SIGTERM."""
+    """SIGINT (Ctrl-C) triggers the same shutdown as SIGTERM."""
     processes = running.processes()
     assert running.process is not None
     running.process.send_signal(signal.SIGINT)
@@ -105,7 +105,7 @@ def test_sigint_does_the_same(running: Node) -> None:
 
 
 def test_sigterm_while_starting_ends_the_node(node: Node) -> None:
-    """A node that is not ready yet stops as well as one that is."""
+    """A node shuts down cleanly even if it is not ready yet."""
     node.start()
     wait_until(lambda: '"event": "starting"' in node.log_path.read_text(), "the node starts")
     assert node.stop() == ExitCode.OK
@@ -130,13 +130,13 @@ def test_status_shows_every_process(running: Node) -> None:
 
 
 def _has_metrics(node: Node) -> bool:
-    """Say whether memory and descriptors are known of every process; at first they are not."""
+    """Return whether every process has memory and file descriptor metrics, which are missing at startup."""
     status = node.status()
     assert status is not None
     return all(each.rss_bytes and each.fds for each in status.actors)
 
 
-# --- what it serves ---------------------------------------------------------------------------------
+# --- serving requests -------------------------------------------------------------------------------
 
 
 @pytest.mark.skipif(
@@ -153,7 +153,7 @@ def test_consensus_is_woken_up_before_the_log_and_what_serves_clients(running: N
 
 
 def test_the_api_end_to_end(running: Node) -> None:
-    """Keys, history, transactions, leases, watches and compaction, as one client sees them."""
+    """Exercise keys, history, transactions, leases, watches and compaction from a single client."""
     with Client(running.endpoint, timeout=10.0) as client, client.watch(b"k") as watch:
         first = client.put(b"k", b"one").header.revision
         response = client.put(b"k", b"two", prev_kv=True)
@@ -189,7 +189,7 @@ def test_the_api_end_to_end(running: Node) -> None:
 
 
 def test_a_large_range_and_large_values_arrive_whole(running: Node) -> None:
-    """A response larger than a part is streamed and put together; values up to the limit work."""
+    """A large response is streamed in parts and reassembled, and values up to the size limit are accepted."""
     with Client(running.endpoint, timeout=30.0) as client:
         large = bytes(range(256)) * 5_600
         for each in range(4):
@@ -201,12 +201,12 @@ def test_a_large_range_and_large_values_arrive_whole(running: Node) -> None:
         assert client.range(b"key/", prefix_end(b"key/")).kvs[0].key == long_key
 
 
-# --- what it keeps ----------------------------------------------------------------------------------
+# --- persistence ------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("how", ["stop", "kill"])
 def test_a_restart_keeps_everything(running: Node, how: str) -> None:
-    """Keys, history, leases, compaction and identity survive a clean end and kill -9 alike."""
+    """Keys, history, leases, compaction and identity survive both a clean shutdown and kill -9."""
     with Client(running.endpoint, timeout=10.0) as client:
         for number in range(50):
             client.put(b"k", b"%d" % number)
@@ -233,7 +233,7 @@ def test_a_restart_keeps_everything(running: Node, how: str) -> None:
 
 
 def test_the_store_is_rebuilt_from_the_log(running: Node) -> None:
-    """The log is the truth: a store that is gone is made again, bit for bit."""
+    """The log is the source of truth, so a deleted store is rebuilt with identical contents."""
     with Client(running.endpoint, timeout=10.0) as client:
         for number in range(50):
             client.put(b"%d" % (number % 7), b"%d" % number)
@@ -265,12 +265,12 @@ def _segment(node: Node) -> Path:
 
 
 def _batches(content: bytes) -> list[int]:
-    """Return where batches begin, see docs/internals/wal-format.md."""
+    """Return the offset of each batch. See docs/internals/wal-format.md."""
     return [at for at in range(512, len(content), 64) if content[at : at + 4] == b"zWB1"]
 
 
 def test_damage_in_the_middle_of_the_log_is_repaired_from_the_store(node: Node) -> None:
-    """Later batches have the term and the vote, and the store has the lost entries."""
+    """The term and the vote are recovered from later batches, and the store covers the lost entries."""
     _fill(node)
     segment = _segment(node)
     content = bytearray(segment.read_bytes())
@@ -285,11 +285,11 @@ def test_damage_in_the_middle_of_the_log_is_repaired_from_the_store(node: Node) 
 
 
 def test_a_torn_tail_is_cut(node: Node) -> None:
-    """A last batch of which only a part reached the disk was never acknowledged: it is cut."""
+    """A partially written final batch was never acknowledged, so it is truncated."""
     _fill(node)
     segment = _segment(node)
     content = bytearray(segment.read_bytes())
-    # What a later batch would have left behind, had the power gone after its first sector.
+    # Simulate a power failure after only the first sector of another batch was written.
     last = _batches(bytes(content))[-1]
     length = int.from_bytes(content[last + 4 : last + 8], "big")
     content[last + length : last + length + 32] = content[last : last + 32]
@@ -305,11 +305,11 @@ def test_a_torn_tail_is_cut(node: Node) -> None:
     assert recovered[-1]["torn_bytes_cut"] > 0
 
 
-# --- refusals ---------------------------------------------------------------------------------------
+# --- refusing to start ------------------------------------------------------------------------------
 
 
 def test_a_second_supervisor_on_the_same_directory_is_refused(running: Node) -> None:
-    """Two supervisors on one data directory would ruin it: the second one says who has it."""
+    """Two supervisors would corrupt the data directory, so the second exits and reports the owner's pid."""
     assert running.process is not None
     code, said = running.run_refused()
     assert code == ExitCode.DATA_DIR, said
@@ -318,7 +318,7 @@ def test_a_second_supervisor_on_the_same_directory_is_refused(running: Node) -> 
 
 
 def test_a_port_in_use_is_refused(running: Node, tmp_path: Path) -> None:
-    """A listen address that somebody has is named, and nothing is left running."""
+    """The error includes the address that is in use, and no process is left running."""
     other = Node("other", tmp_path / "other", free_ports(3))
     other.native_port = running.native_port
     other.write_config()
@@ -329,7 +329,7 @@ def test_a_port_in_use_is_refused(running: Node, tmp_path: Path) -> None:
 
 
 def test_a_wrong_configuration_is_refused_whole(node: Node) -> None:
-    """Every problem is listed at once: contradictory timings, unknown keys, limits."""
+    """All problems are reported together, including inconsistent timeouts, unknown keys and invalid values."""
     extra = (
         'heartbeat-interval = 500\nelection-timeout = 600\nsnapshot-cuont = 5\nlog-level = "loud"\n'
     )
@@ -344,7 +344,7 @@ def test_a_wrong_configuration_is_refused_whole(node: Node) -> None:
 
 
 def test_initial_settings_that_were_edited_later_are_ignored(node: Node) -> None:
-    """At a restart the data directory says who the member is, as in etcd; the log warns."""
+    """As in etcd, the data directory determines a restarted member's identity. A warning is logged."""
     _fill(node, count=1)
     old = node.config
     others = ",".join(f"other{each}=tcp://127.0.0.1:{each}" for each in free_ports(2))
@@ -360,7 +360,7 @@ def test_initial_settings_that_were_edited_later_are_ignored(node: Node) -> None
 
 
 def test_a_log_of_another_version_is_refused(node: Node) -> None:
-    """A log in a format that this version does not know is refused, not guessed at."""
+    """The node rejects a log in an unknown format instead of trying to interpret it."""
     _fill(node, count=1)
     segment = _segment(node)
     content = bytearray(segment.read_bytes())
@@ -372,11 +372,11 @@ def test_a_log_of_another_version_is_refused(node: Node) -> None:
 
 
 def test_a_failed_start_leaves_no_process(node: Node) -> None:
-    """A node that gives up at start ends all of its actors."""
+    """A node that fails during startup stops all of its actors."""
     _fill(node, count=1)
     segment = _segment(node)
     content = bytearray(segment.read_bytes())
-    # Without the header of its only segment, the member cannot prove its term and vote.
+    # If the header of its only segment is corrupt, the member cannot verify its term and vote.
     content[20] ^= 1
     segment.write_bytes(content)
     node.start()

@@ -1,4 +1,4 @@
-"""A disk that takes a second for every fdatasync stalls nothing but what truly needs it."""
+"""Checks that a one-second fdatasync latency only delays the operations that depend on the slow disk."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from zetcd.client import Client
 
 pytestmark = pytest.mark.integration
 
-#: Seconds of load; several fdatasyncs of the slow disk, and several election time-outs.
+#: Duration of the load, in seconds. It spans several slow fdatasync calls and several election timeouts.
 _OBSERVED_SECONDS = 5.0
 
 
@@ -26,10 +26,9 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
 
 
 def test_a_leader_with_a_slow_disk_commits_through_its_followers(cluster: Cluster) -> None:
-    """Promise 2: puts, reads, watches and renewals go on, and nobody else comes to lead.
+    """Promise 2: puts, reads, watches and lease renewals continue, and the leader does not change.
 
-    Were an acknowledgement to wait for the leader's own disk, each of the puts, which come one
-    after the other, would take a second.
+    The puts are sequential, so each would take a second if acknowledgments waited for the leader's own disk.
     """
     slow = cluster.nodes[0]
     cluster.move_leader(slow)
@@ -61,7 +60,7 @@ def test_a_leader_with_a_slow_disk_commits_through_its_followers(cluster: Cluste
 
 
 def test_what_a_slow_leader_acknowledged_survives_its_death(cluster: Cluster) -> None:
-    """What only the followers' disks had when the leader was killed is there all the same."""
+    """Writes survive even if they had only reached the followers' disks when the leader was killed."""
     slow = cluster.nodes[0]
     cluster.move_leader(slow)
     with Writer([slow.endpoint], put_seconds_max=2.0) as writer:
@@ -75,9 +74,10 @@ def test_what_a_slow_leader_acknowledged_survives_its_death(cluster: Cluster) ->
 
 
 def test_a_disk_behind_its_bound_makes_its_leader_a_follower(tmp_path: Path) -> None:
-    """In order: the log of the next leader is complete, nothing acknowledged is lost, one election.
+    """The handover takes one election, the new leader's log is complete, and no acknowledged write is lost.
 
-    The member with the slow disk goes on as a follower, and leads again only if it is told to.
+    The member with the slow disk continues as a follower, and only becomes the leader again through an explicit
+    transfer.
     """
     delay = tmp_path / "delay-ms"
     slow = f'[wal]\ntest-fdatasync-delay-file = "{delay}"\n[raft]\nunstable-seconds-max = 1.0\n'

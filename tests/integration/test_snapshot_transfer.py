@@ -1,6 +1,6 @@
-"""A follower that needs what its leader's log no longer holds gets a snapshot, whatever happens on the way.
+"""Checks that a follower that needs compacted log entries gets a snapshot, even if the transfer is disrupted.
 
-Checkpoints are frequent here, and the transfer is slow, so that there is time to disturb it.
+These tests use frequent checkpoints, and slow the transfer down to leave time to disrupt it.
 """
 
 from __future__ import annotations
@@ -28,29 +28,29 @@ from zetcd.client import Client
 pytestmark = pytest.mark.integration
 
 SLOW = "chunk-bytes = 16384\nsend-bytes-per-second = 1048576\n"
-#: A transfer takes seconds, for stores of some MB: it is not over before it has been disturbed.
+#: At this rate, a store of a few MB takes seconds to transfer, so the test can disrupt the transfer before it finishes.
 SLOWEST = "chunk-bytes = 16384\nsend-bytes-per-second = 524288\n"
 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Cluster]:
-    """Three nodes that serve."""
+    """Yield a three-node cluster that is serving requests."""
     with Cluster(tmp_path, extra=frequent() + SLOW) as cluster:
         yield cluster
 
 
 def leave_behind(cluster: Cluster, ballast_count: int = 0) -> tuple[Node, Node]:
-    """Return the leader, and a follower that is down and lacks what the leader has compacted."""
+    """Return the leader and a stopped follower that is missing entries the leader has already discarded."""
     leader = cluster.leader()
     follower = next(node for node in cluster.nodes if node is not leader)
     with Client(leader.endpoint) as client:
         client.put(b"before", b"it went")
-    # The leader answers before a follower has applied the write.
+    # The leader may respond before the follower has applied the write.
     with Client(follower.endpoint) as client:
         assert client.get(b"before").count == 1
     follower.kill()
     with Client(leader.endpoint) as client:
-        # Checkpoints are compressed: only such values make a transfer long.
+        # Checkpoints are compressed, so it takes random values to make the transfer slow.
         for number in range(ballast_count):
             client.put(b"ballast/%d" % number, os.urandom(15_000))
     for node in cluster.running:
@@ -59,10 +59,11 @@ def leave_behind(cluster: Cluster, ballast_count: int = 0) -> tuple[Node, Node]:
 
 
 def wait_fetching(follower: Node, count: int = 1) -> dict[str, object]:
-    """Return what the follower said when it began its transfer number ``count``."""
+    """Wait for the follower to start transfer number ``count``, and return the corresponding log line."""
 
     def begun() -> list[str]:
-        # `Node.log` waits for the supervisor, and the transfer could end meanwhile.
+        # Read the file directly, because `Node.log` waits for the supervisor and the transfer could finish in the
+        # meantime.
         lines = whole_lines(follower.log_path).splitlines()
         return [each for each in lines if '"event": "fetching a snapshot"' in each][count - 1 :]
 
@@ -85,10 +86,10 @@ def test_a_follower_that_was_away_catches_up_under_load_without_an_election(
         wait_until(follower.is_serving, "the follower serves")
         writer.wait_progress()
     assert cluster.leader_and_term() == (leader, term)
-    # No other port has to be open between members.
+    # The transfer does not require an extra port to be open between members.
     assert str(wait_fetching(follower)["source"]).startswith("member://")
     assert_same_history(cluster)
-    # What it was told of before it went is still there, and so is what was written meanwhile.
+    # The follower has both the data from before it was killed and the data that was written since.
     with Client(follower.endpoint) as client:
         assert client.get(b"before", serializable=True).kvs[0].value == b"it went"
         writer.assert_kept(client)
@@ -96,7 +97,7 @@ def test_a_follower_that_was_away_catches_up_under_load_without_an_election(
 
 
 def assert_one_install(follower: Node) -> None:
-    """Each snapshot costs a restart of apply; nothing else restarts."""
+    """Assert that exactly one snapshot was installed, and that only the apply actor restarted for it."""
     status = follower.status()
     assert status is not None
     assert len(events(follower, "snapshot fetched")) == 1
@@ -106,7 +107,7 @@ def assert_one_install(follower: Node) -> None:
 def test_checkpoints_made_during_a_transfer_do_not_make_another_one_necessary(
     tmp_path: Path,
 ) -> None:
-    """The leader keeps the log behind what it sends, until the follower has caught up."""
+    """The leader retains the log entries that follow the snapshot until the follower has caught up."""
     with Cluster(tmp_path, extra=frequent() + SLOWEST) as cluster:
         leader, follower = leave_behind(cluster, ballast_count=150)
         made = fact(leader, "snapshot-0", "checkpoints_made")
@@ -150,7 +151,7 @@ def test_a_watch_on_the_follower_neither_loses_nor_repeats_an_event(cluster: Clu
         for node in cluster.running:
             grow_until_released(node, leader.endpoint)
         follower.start()
-        # The watch is open again, on the old store, while the new one is on its way.
+        # The watch resumes on the old store while the snapshot is still being transferred.
         wait_fetching(follower)
         writer.wait_progress()
         wait_fetched(follower)
@@ -177,5 +178,5 @@ def test_a_transfer_that_is_cut_goes_on(tmp_path: Path, end: str) -> None:
         wait_until(follower.is_serving, "the follower serves")
         assert_same_history(cluster)
         if end == "receiver":
-            # It went on where it had stopped.
+            # The transfer resumed where it left off.
             assert int(str(wait_fetching(follower, 2)["held_bytes"])) > 0

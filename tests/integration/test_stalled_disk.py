@@ -1,4 +1,4 @@
-"""Clients do not notice a real device that stops answering, and no process is killed for it."""
+"""Checks that a stalled block device goes unnoticed by clients and causes no process to be killed."""
 
 import contextlib
 import os
@@ -28,7 +28,7 @@ unstable-seconds-max = 2.0
 wal-silent-seconds-max = 4.0
 snapshot-silent-seconds-max = 4.0
 """
-#: The processes whose loops must touch no disk.
+#: The processes whose event loops must never access a disk.
 _SERVING = ("supervisor", "raft", "apply", "watch", "gateway", "etcd-gateway", "peer-tls")
 _LEASE_SECONDS = 5
 _STALL_SECONDS = 7
@@ -41,7 +41,7 @@ def fetch(node, path):
 
 @contextlib.contextmanager
 def file_calls_of(pids, path):
-    """Trace the main threads; the yielded list then has each of their system calls that names a file."""
+    """Trace the processes' main threads. On exit, the yielded list contains their system calls on files."""
     calls = []
     command = ["strace", "-y", "-s0", "-o", path, "-e", "trace=%file,%desc,connect,bind"]
     command += [f"-p{pid}" for pid in pids]
@@ -57,7 +57,7 @@ def file_calls_of(pids, path):
 
 
 def serve_through_stall(nodes, lease):
-    """Read, renew a lease and ask for pages at each node, for longer than the lease lasts."""
+    """Read, renew a lease and fetch HTTP pages on each node, for longer than the lease's TTL."""
     until = time.monotonic() + _STALL_SECONDS
     while time.monotonic() < until:
         for node in nodes:
@@ -103,10 +103,13 @@ def test_a_member_serves_while_its_disk_does_not_answer(tmp_path, file_system, f
 
 @pytest.mark.skipif(not shutil.which("strace") or os.geteuid(), reason="needs strace and root")
 def test_serving_processes_access_no_file_on_any_disk(tmp_path):
-    """A cached file would not show in a stall, but the kernel may evict it. This includes late imports."""
+    """Trace all file access, including lazy imports.
+
+    A stall would not reveal access to a cached file, but the kernel may evict that file from the cache.
+    """
     with DeviceCluster(tmp_path, size=1, peer_scheme="https") as cluster:
         (node,) = cluster.nodes
-        # An actor opens files while it starts.
+        # Actors do open files during startup.
         node.wait_settled()
         actors = node.actors()
         pids = [actors[f"{name}-0"] for name in _SERVING]
@@ -122,7 +125,7 @@ def test_serving_processes_access_no_file_on_any_disk(tmp_path):
 
 
 def updates_access_time(action, path):
-    # After a change of the inode, the next access is recorded.
+    # Change the inode so that the kernel records the next access.
     path.chmod(0o700)
     before = path.stat().st_atime_ns
     action()
@@ -130,18 +133,18 @@ def updates_access_time(action, path):
 
 
 def test_a_status_query_updates_no_access_time(tmp_path):
-    """Such an update waits for the journal of a stalled file system."""
+    """On a stalled file system, updating an access time would block on the journal."""
     with Cluster(tmp_path, size=1) as cluster:
         (node,) = cluster.nodes
         assert not updates_access_time(node.actors, Path(node.config.runtime_dir, "control"))
-        # A running member lists its log from time to time.
+        # Stop the member, because it periodically lists its log directory while it is running.
         node.stop()
         assert not updates_access_time(lambda: node.config, Path(node.config.wal_dir))
 
 
 def test_stalls_of_a_majority_cost_no_election_and_no_lease(tmp_path):
-    """The leader's and one follower's disk stall, and then the third one too."""
-    # Each stall outlasts this timeout, but a pause of a busy machine does not.
+    """Stall the disks of the leader and one follower, and then stall the third disk as well."""
+    # This timeout is shorter than each stall, but longer than the pauses on a busy machine.
     extra = f"election-timeout = 2500\n{_IMPATIENT}"
     with DeviceCluster(tmp_path, extra=extra) as cluster, ThreadPoolExecutor() as pool:
         for node in cluster.nodes:

@@ -1,4 +1,4 @@
-"""A member whose store stands still sends its clients to the others, and takes them again afterwards."""
+"""Checks that a member with a stalled store sends its clients to other members until it recovers."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from zetcd.client import Client
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
 
-# Building etcd's client takes minutes where it was never built.
+# Building etcd's client for the first time takes minutes.
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(2400)]
 
 _SENT_AWAY = "sending clients to other members"
@@ -47,7 +47,7 @@ def ask(node: Node, path: str, body: str | None = None) -> tuple[int, str]:
 
 @contextlib.contextmanager
 def aside(cluster: Cluster, node: Node) -> Iterator[None]:
-    """Stop a member's apply, write elsewhere, and wait until the member has stepped aside."""
+    """Suspend a member's apply actor, write through another member, and wait until the first steps aside."""
     count = node.log().count(_SENT_AWAY)
     with stopped(node.actor("apply-0").pid):
         with Client(cluster.endpoints_from(node)[1:], timeout=60) as client:

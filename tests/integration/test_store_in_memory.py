@@ -1,4 +1,4 @@
-"""The store of a real member: in memory while it fits, on the disk otherwise, and saved when the member stops."""
+"""Checks that the store is kept in memory while it fits, moves to disk otherwise, and is saved on shutdown."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def findings(node: Node) -> list[str]:
 
 
 class Cgroup:
-    """A memory cgroup below that of the tests."""
+    """A memory cgroup that is nested under the test process's cgroup."""
 
     def __init__(self) -> None:
         lines = [each.split(":", 2) for each in Path("/proc/self/cgroup").read_text().splitlines()]
@@ -81,7 +81,7 @@ class Cgroup:
 
 @pytest.fixture
 def limited(tmp_path: Path) -> Iterator[tuple[Node, Cgroup]]:
-    """A member whose limit leaves its store about 60 MiB."""
+    """Yield a member whose memory limit leaves about 60 MiB for the store."""
     small = f"[raft]\nlog-tail-bytes-max = {MIB}\ninflight-bytes-max = {8 * MIB}\nunstable-bytes-max = {8 * MIB}\n"
     cluster = Cluster(tmp_path, 1, f"{small}[gateway]\nread-memory-bytes-max = {16 * MIB}")
     (node,), group = cluster.nodes, Cgroup()
@@ -150,7 +150,8 @@ def test_a_full_tmpfs_is_neither_damage_nor_an_alarm(tmp_path: Path) -> None:
             fill(client, range(2))
             with pytest.raises(OSError, match="No space"):
                 (tmp_path / "memory/filler").write_bytes(bytes(16 * MIB))
-            # Its outcome is unknown if apply meets the full tmpfs before it has read its budget.
+            # This write has an unknown outcome if the apply actor hits the full tmpfs before it has read its memory
+            # budget.
             with contextlib.suppress(ZetcdError):
                 fill(client, range(2, 3))
             wait_until(lambda: place(node) == "disk", "the store has moved")

@@ -1,4 +1,4 @@
-"""After a lost quorum, the member that is named as the survivor has every acknowledged write."""
+"""Checks that the recommended survivor has every acknowledged write after quorum is lost."""
 
 from __future__ import annotations
 
@@ -33,7 +33,10 @@ def survivor(*arguments: object) -> str:
 
 
 def damage_log(node: Node, *texts: bytes) -> None:
-    """Damage the last occurrence of each text. Without its last batch, a member cannot prove its vote."""
+    """Corrupt the last occurrence of each string in the log.
+
+    If the final batch is corrupt, the member cannot verify its vote.
+    """
     with max(node.data_dir.glob("wal/*.wal")).open("r+b") as file:
         content = file.read(2**20)
         for position in map(content.rindex, texts):

@@ -1,4 +1,4 @@
-"""One of fifty clients floods the store: ``top`` finds it, and what it prints limits it."""
+"""Checks that ``top`` finds the one client in fifty that floods the store, and suggests a working limit."""
 
 from __future__ import annotations
 

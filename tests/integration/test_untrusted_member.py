@@ -1,4 +1,4 @@
-"""A member without the cluster's data gives none; one that has it needs no quorum to give it."""
+"""Checks that a member needs no quorum to serve the cluster's data, and serves none if it lacks that data."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_without_a_quorum_a_rebuilt_store_is_served_and_an_empty_one_is_not(tmp_
     with Cluster(tmp_path, size=2) as cluster:
         node = cluster.nodes[0]
         with Client(node.endpoint, timeout=30.0) as client:
-            # The commit index of an entry reaches the disk with a later one.
+            # An entry is only recorded as committed on disk when a later entry is written.
             for key, value in ((b"k", b"old"), (b"k", b"new"), (b"later", b""), (b"last", b"")):
                 client.put(key, value)
         cluster.kill_all()

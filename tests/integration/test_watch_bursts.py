@@ -1,7 +1,7 @@
-"""Watches on real processes: a burst over the native protocol, and "from now" at a follower.
+"""Tests bursts of native watches and "from now" watches on a follower, using real processes.
 
-``ZETCD_WATCHES=100000`` and ``--timeout=0`` run the bursts at their full size.
-Those over gRPC are in `tests/differential/load`.
+To run the bursts at full size, use ``ZETCD_WATCHES=100000`` and ``--timeout=0``. The gRPC burst tests are in
+`tests/differential/load`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ WATCHES = int(os.environ.get("ZETCD_WATCHES", "3000"))
 
 
 class Sessions:
-    """Native sessions that send without waiting, with a stream for each watch, as zetcd's clients have."""
+    """Native sessions that pipeline their requests. Like zetcd's clients, they use one stream per watch."""
 
     def __init__(self, stack, endpoint, count):
         context = stack.enter_context(zmq.Context())
@@ -37,7 +37,7 @@ class Sessions:
             self._poller.register(socket, zmq.POLLIN)
 
     def exchange(self, requests):
-        """Send the requests in each session; returns the responses of all."""
+        """Send the requests on every session and return all of the responses."""
         frames = [pack_frame(FrameType.WATCH, each.stream_id, encode(each)) for each in requests]
         for socket in self._sockets:
             for frame in frames:

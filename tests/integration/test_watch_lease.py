@@ -1,4 +1,4 @@
-"""Watches and leases across kills and changes of the leader, and under the weight of many."""
+"""Tests watches and leases across crashes and leader changes, and at scale."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def test_a_watch_survives_the_nodes_it_is_connected_to(tmp_path: Path) -> None:
-    """Every event exactly once and in order, although each node that serves the watch is killed."""
+    """Every event arrives exactly once and in order, even though each node that serves the watch is killed."""
     with (
         Cluster(tmp_path) as cluster,
         Writer(cluster.endpoints) as writer,
@@ -49,7 +49,7 @@ def test_a_watch_survives_the_nodes_it_is_connected_to(tmp_path: Path) -> None:
 
 
 def test_a_watch_from_the_past_and_one_from_now_see_the_same(cluster: Cluster) -> None:
-    """A watcher that catches up from history joins those that were there, without gap or repeat."""
+    """A watcher that catches up from history becomes synced without missing or repeating an event."""
     with (
         Watcher(cluster.endpoints, b"past/") as early,
         Writer(cluster.endpoints, b"past/") as writer,
@@ -68,7 +68,7 @@ def test_a_watch_from_the_past_and_one_from_now_see_the_same(cluster: Cluster) -
 
 
 def test_events_of_one_transaction_arrive_together(cluster: Cluster) -> None:
-    """Watches are atomic: all events of a revision come in one response, also across members."""
+    """All events of a revision arrive in one response, even if the write went through another member."""
     with (
         Client(cluster.endpoints[0], timeout=10.0) as writer,
         Client(cluster.endpoints[1], timeout=10.0) as reader,
@@ -83,7 +83,7 @@ def test_events_of_one_transaction_arrive_together(cluster: Cluster) -> None:
 
 
 def test_a_stopped_watcher_costs_itself_only(cluster: Cluster) -> None:
-    """A client that stops reading delays nobody; when it reads again, it has lost nothing."""
+    """A client that stops reading does not delay others, and has missed no events when it resumes."""
     prefix, count = b"stopped/", 2_000
     with (
         Client(cluster.endpoints[0], timeout=30.0) as stopped,
@@ -108,7 +108,7 @@ def test_a_stopped_watcher_costs_itself_only(cluster: Cluster) -> None:
 
 
 def test_a_lease_is_kept_alive_across_the_death_of_the_leader(tmp_path: Path) -> None:
-    """Whoever renews in time keeps the lease, whoever leads: its key is there all along."""
+    """A lease that is renewed in time survives a leader change, and its key exists throughout."""
     ttl = 5
     with Cluster(tmp_path) as cluster, client_of(cluster) as client:
         lease = client.lease_grant(ttl)
@@ -118,7 +118,7 @@ def test_a_lease_is_kept_alive_across_the_death_of_the_leader(tmp_path: Path) ->
             assert client.get(b"held").kvs[0].create_revision == created
             if renewals == 2:
                 cluster.leader().kill()
-            # More than a whole TTL after the kill.
+            # By the sixth renewal, more than a full TTL has passed since the kill.
             if renewals == 6:
                 break
         client.lease_revoke(lease.id)
@@ -129,7 +129,7 @@ def test_a_lease_is_kept_alive_across_the_death_of_the_leader(tmp_path: Path) ->
 
 @pytest.mark.parametrize("change", ["none", "move", "moves"])
 def test_a_lease_expires_everywhere_and_never_early(cluster: Cluster, change: str) -> None:
-    """Its keys go on all members, and not before its TTL has passed since the last renewal."""
+    """The lease's keys are deleted on all members, but no earlier than one TTL after the last renewal."""
     ttl, key = 2, b"expires/" + change.encode()
     with client_of(cluster) as client, client.watch(key) as watch:
         lease = client.lease_grant(ttl)
@@ -153,7 +153,7 @@ def _is_gone(client: Client, key: bytes) -> bool:
 
 
 def test_thousands_of_leases_expire_while_writes_go_on(cluster: Cluster) -> None:
-    """2,000 leases that end at once are revoked bit by bit, and writes pass between them."""
+    """When 2,000 leases expire at once, they are revoked gradually so that writes can proceed."""
     count = 2_000
     with client_of(cluster, timeout=30.0) as client, Writer(cluster.endpoints, b"amid/") as writer:
         grants = client.call_many([LeaseGrantRequest(2)] * count)

@@ -1,4 +1,4 @@
-"""zetcdctl against a live cluster: every command as its user types it, output as etcdctl prints it."""
+"""Runs every zetcdctl command against a live cluster and checks that the output matches etcdctl's."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _COMMAND: Final = [sys.executable, "-m", "zetcd.commands.zetcdctl.main"]
 
 
 class Control:
-    """Runs zetcdctl with the endpoints of a cluster."""
+    """Runs zetcdctl against a cluster's endpoints."""
 
     def __init__(self, endpoints: list[str]) -> None:
         self.environment = {**os.environ, "ETCDCTL_ENDPOINTS": ",".join(endpoints)}
@@ -46,7 +46,7 @@ class Control:
         )
 
     def __call__(self, *arguments: str, stdin: str = "") -> str:
-        """Return the output of a command that succeeds."""
+        """Run a command, assert that it succeeds, and return its output."""
         done = self.run(*arguments, stdin=stdin)
         assert (done.returncode, done.stderr) == (0, ""), done
         return done.stdout
@@ -68,7 +68,7 @@ class Control:
 
 
 class Running:
-    """A command that goes on; its lines can be waited for."""
+    """A long-running command whose output can be read line by line."""
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         assert process.stdout is not None
@@ -83,11 +83,11 @@ class Running:
                 self._lines.put(line.rstrip("\n"))
 
     def lines(self, count: int) -> list[str]:
-        """Return the next lines, once they are there."""
+        """Wait for and return the next ``count`` lines of output."""
         return [self._lines.get(timeout=PATIENCE_SECONDS) for _ in range(count)]
 
     def interrupt(self) -> int:
-        """Send what Ctrl-C sends; return the exit code."""
+        """Send SIGINT, as Ctrl-C does, and return the exit code."""
         self._process.send_signal(signal.SIGINT)
         return self._process.wait(PATIENCE_SECONDS)
 
@@ -118,7 +118,7 @@ def ctl(cluster: Cluster) -> Control:
 
 @pytest.fixture(scope="module", params=["native protocol", "etcd API"])
 def either(request: pytest.FixtureRequest, cluster: Cluster) -> Control:
-    """Return zetcdctl with each kind of endpoint: what the user sees is the same."""
+    """Return a zetcdctl runner for each type of endpoint. The output must be the same for both."""
     urls = [f"http://127.0.0.1:{node.client_port}" for node in cluster.nodes]
     return Control(cluster.endpoints if request.param == "native protocol" else urls)
 
@@ -132,7 +132,7 @@ def test_a_key_with_a_time_to_live(ctl: Control, cluster: Cluster) -> None:
     shown = ctl("lease", "timetolive", lease, "--keys")
     assert "granted with TTL(1800s)" in shown
     assert "attached keys([brief])" in shown
-    # Neither the lease of the first put is left, nor, after an ordinary one, that of the second.
+    # The second put removed the first put's lease, and this plain put removes the second lease.
     assert ctl("put", "brief", "2") == "OK\n"
     assert ctl("lease", "list") == "found 0 leases\n"
 
@@ -157,7 +157,8 @@ def test_both_protocols_tell_the_same(ctl: Control, cluster: Cluster) -> None:
         ("member", "list", "-w", "json"),
     ):
         shown = (ctl(*arguments, "--command-timeout=30s"), web(*arguments))
-        # Another member may have answered, and etcd does not know native URLs.
+        # Ignore member ids, since a different member may have responded, and native URLs, since the etcd API does not
+        # have them.
         only = r',?"(member_id|MemberID|nativeURLs)".*?[,\n\]]'
         first, second = (re.sub(only, "", each) for each in shown)
         assert first == second
@@ -191,7 +192,7 @@ def test_a_snapshot_over_the_etcd_api(cluster: Cluster, tmp_path: Path) -> None:
 
 
 def test_put_get_and_del(ctl: Control) -> None:
-    """Keys and values on lines of their own; del prints how many."""
+    """Keys and values are printed on separate lines, and del prints the number of deleted keys."""
     assert ctl("put", "greeting", "hello") == "OK\n"
     assert ctl("put", "greeting", "hello again", "--prev-kv") == "OK\ngreeting\nhello\n"
     assert ctl("get", "greeting") == "greeting\nhello again\n"
@@ -204,7 +205,7 @@ def test_put_get_and_del(ctl: Control) -> None:
 
 
 def test_history_and_compaction(ctl: Control) -> None:
-    """--rev reads the past until compaction takes it away, with etcd's error."""
+    """--rev reads an old revision, and fails with etcd's error once that revision has been compacted."""
     revisions = []
     for word in ("one", "two", "three"):
         header = ctl.json("put", "history", word)
@@ -222,7 +223,7 @@ def test_history_and_compaction(ctl: Control) -> None:
 
 @pytest.mark.parametrize("name", ["Ada", "Grace"])
 def test_txn(either: Control, name: str) -> None:
-    """Conditions, what to do if they hold, what if not, each ended by an empty line."""
+    """The input lists comparisons, success requests and failure requests, each followed by a blank line."""
     either("put", "name", name)
     script = 'value("name") = "Ada"\n\nput other "is Ada"\nget name\n\nget name\n\n'
     expected = {
@@ -233,7 +234,7 @@ def test_txn(either: Control, name: str) -> None:
 
 
 def test_watch(either: Control) -> None:
-    """Each event is printed at once: what happened, the key, the value."""
+    """Each event's type, key and value are printed immediately."""
     header = either.json("put", "watched/a", "1")
     assert isinstance(header, dict)
     revision = str(header["header"]["revision"])
@@ -247,10 +248,10 @@ def test_watch(either: Control) -> None:
 
 
 def test_watch_runs_a_program_for_each_event(ctl: Control, cluster: Cluster) -> None:
-    """The program sees the event in its environment."""
+    """The event is passed to the program in environment variables."""
     program = ["sh", "-c", "echo ran for $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY"]
     with ctl.started("watch", "program", "--", *program) as watch, client_of(cluster) as client:
-        # It watches from now on: put until it has seen one.
+        # The watch only sees writes made after it starts, so keep writing until it reports one.
         lines: list[str] = []
 
         def has_run() -> bool:
@@ -263,7 +264,7 @@ def test_watch_runs_a_program_for_each_event(ctl: Control, cluster: Cluster) -> 
 
 
 def test_leases(either: Control) -> None:
-    """Grant, attach, time to live, keep alive, list, revoke."""
+    """Grant a lease, attach a key, query the TTL, and then renew, list and revoke the lease."""
     granted = either("lease", "grant", "600")
     match = re.fullmatch(r"lease ([0-9a-f]{16}) granted with TTL\(600s\)\n", granted)
     assert match is not None, granted
@@ -276,7 +277,7 @@ def test_leases(either: Control) -> None:
     )
     renewed = either("lease", "keep-alive", "--once", lease)
     assert renewed == f"lease {lease} keepalived with TTL(600)\n"
-    # A candidate that was killed leaves its lease behind for a while.
+    # Other leases may be listed too, because a killed election candidate's lease takes a while to expire.
     head, *listed = either("lease", "list").splitlines()
     assert head == f"found {len(listed)} leases"
     assert lease in listed
@@ -288,7 +289,7 @@ def test_leases(either: Control) -> None:
 
 
 def test_lock(either: Control) -> None:
-    """Who holds the lock prints its key; the next one has it when the first lets go."""
+    """The lock holder prints its key, and the waiter acquires the lock when the holder releases it."""
     with either.started("lock", "job") as first, either.started("lock", "job") as second:
         lines: dict[Running, str] = {}
         (holder_key,) = [line for line in first_line(first, second, lines) if line]
@@ -306,7 +307,7 @@ def test_lock(either: Control) -> None:
 
 
 def first_line(first: Running, second: Running, lines: dict[Running, str]) -> list[str]:
-    """Return the first line that one of two commands prints."""
+    """Return the first line that either of the two commands prints."""
 
     def came() -> bool:
         for each in (first, second):
@@ -320,7 +321,7 @@ def first_line(first: Running, second: Running, lines: dict[Running, str]) -> li
 
 
 def test_elect(either: Control) -> None:
-    """A candidate leads with its proposal; observers are told of each leader."""
+    """The winning candidate publishes its proposal, and observers are notified of each new leader."""
     with either.started("elect", "chair", "--listen") as observer:
         with either.started("elect", "chair", "Ada") as candidate:
             key, proposal = candidate.lines(2)
@@ -331,12 +332,12 @@ def test_elect(either: Control) -> None:
         with either.started("elect", "chair", "Grace") as candidate:
             assert candidate.lines(2)[1] == "Grace"
             assert observer.lines(2)[1] == "Grace"
-            # Resigns: the next election for this chair begins with nobody.
+            # Resign, so that the next election with this name starts without a leader.
             assert candidate.interrupt() == 0
 
 
 def test_endpoints(ctl: Control, cluster: Cluster) -> None:
-    """Health, status and hash of each endpoint; one leader, one cluster, one history."""
+    """Check each endpoint's health, status and hash. All must agree on the leader, cluster and history."""
     health = ctl("endpoint", "health").splitlines()
     assert len(health) == 3
     assert all("is healthy: successfully committed proposal" in line for line in health)
@@ -361,7 +362,7 @@ def test_endpoints(ctl: Control, cluster: Cluster) -> None:
 
 
 def test_an_endpoint_that_is_down(ctl: Control, cluster: Cluster) -> None:
-    """It is named on stderr, the others are shown, and the exit code says that something is wrong."""
+    """The failed endpoint is reported on stderr, the others are still shown, and the exit code is nonzero."""
     endpoints = ",".join([cluster.endpoints[0], "127.0.0.1:1"])
     done = ctl.run("--endpoints", endpoints, "--dial-timeout=1s", "endpoint", "health")
     assert done.returncode == 1
@@ -371,7 +372,7 @@ def test_an_endpoint_that_is_down(ctl: Control, cluster: Cluster) -> None:
 
 
 def test_member_list(ctl: Control, cluster: Cluster) -> None:
-    """Ids, names and addresses as configured."""
+    """The listed ids, names and addresses match the configuration."""
     rows = [line.split(", ") for line in ctl("member", "list").splitlines()]
     expected = sorted(
         (f"{node.config.member_id():x}", "started", node.name, node.peer_url)
@@ -381,7 +382,7 @@ def test_member_list(ctl: Control, cluster: Cluster) -> None:
 
 
 def test_move_leader(ctl: Control, cluster: Cluster) -> None:
-    """The transferee leads when the command returns, although the first endpoint is down."""
+    """The transferee is the leader when the command returns, even though the first endpoint is down."""
     leader = cluster.leader()
     target = cluster.followers()[0]
     from_id, to_id = leader.config.member_id(), target.config.member_id()
@@ -410,14 +411,14 @@ def test_a_mirror_has_all_keys_and_every_change(either: Control, cluster: Cluste
 
 @pytest.mark.parametrize("arguments", [("check", "datascale")])
 def test_what_is_not_there_says_so(ctl: Control, arguments: tuple[str, ...]) -> None:
-    """A command of etcdctl's that does not exist yet fails with a clear text."""
+    """An etcdctl command that is not implemented yet fails with a clear error message."""
     done = ctl.run(*arguments)
     assert done.returncode != 0
     assert "not implemented yet" in done.stderr
 
 
 def test_the_installed_command_answers() -> None:
-    """The entry point that `make run` names exists and works."""
+    """The entry point that `make run` refers to exists and works."""
     program = Path(sys.executable).parent / "zetcdctl"
     if not program.exists():
         pytest.skip("zetcd is not installed")
@@ -457,7 +458,7 @@ def test_the_quick_get_leaves_everything_else_to_the_usual_client(cluster, capfd
         (["get", "a", f"--endpoints={node.endpoint},http://127.0.0.1:1"], {}),
         (["get", "a", f"--endpoints=127.0.0.1:{node.client_port}"], {}),
         (["get", "a", f"--endpoints=127.0.0.1:{node.peer_port}"], {}),
-        # The member refuses it.
+        # The member rejects this request.
         (["get", "k" * 2_000_000], there),
     ):
         assert quick_get(arguments, environment) is None

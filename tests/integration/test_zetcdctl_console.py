@@ -1,4 +1,4 @@
-"""``zetcdctl console`` passes on only what is below its random path, and says at once why it cannot."""
+"""Checks that ``zetcdctl console`` only proxies requests under its random path, and reports errors early."""
 
 from __future__ import annotations
 

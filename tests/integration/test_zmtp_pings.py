@@ -1,4 +1,7 @@
-"""libzmq aborts at a ZMTP PING on a connection that broke with a full queue. Members keep that queue from filling."""
+"""Checks that members avoid a libzmq abort by never letting a connection's queue fill up.
+
+libzmq aborts if it processes a ZMTP PING on a connection that broke while its queue was full.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ pytestmark = pytest.mark.integration
 
 GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x01" + b"NULL".ljust(52, b"\0")
 FRAME, PING = b"\x00\x01x", b"\x04\x07\x04PING\x00\x00"
-#: Twice the requests that a session may have under way, and twice a member's queue for urgent messages.
+#: Twice the limit on a session's in-flight requests, which is also twice the size of a member's urgent message queue.
 FRAMES = 2 * GatewayConfig().session_requests_max
 
 
@@ -27,7 +30,7 @@ def send_and_reset(port, kind):
             connection.sendall(bytes([4, len(ready)]) + ready)
             answers.read(answers.read(2)[1])
             connection.sendall((FRAME * 128 + PING) * (FRAMES // 128))
-            # The first PONG: libzmq is amid the frames.
+            # Wait for the first PONG, which shows that libzmq is partway through the frames.
             answers.read(1)
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 

@@ -1,4 +1,7 @@
-"""A rig that stays, to try things by hand and to run stories quickly: ``python -m tests.kubernetes --help``."""
+"""Manages a persistent test rig for manual experiments and fast test runs.
+
+See ``python -m tests.kubernetes --help``.
+"""
 
 import os
 import signal
@@ -12,56 +15,75 @@ from tests.kubernetes.rig.volumes import provide_volumes
 
 @click.group()
 def main():
-    """A real Kubernetes in namespaces of this machine. Its files are in $ZETCD_RIG, or in build/rig."""
+    """Manage a local Kubernetes test rig.
+
+    The rig is a real Kubernetes cluster that runs in Linux namespaces on this machine. Its files are stored in
+    $ZETCD_RIG, or in build/rig by default.
+    """
     if reason := obstacle():
         raise click.ClickException(reason)
-    # So that a start that is interrupted cleans up.
+    # Treat SIGTERM like Ctrl-C, so that an interrupted startup cleans up after itself.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
 @main.command()
 def up():
-    """Start it, unless it runs, and leave it running. Replaces the volumes that were used up."""
+    """Start the rig if necessary, and leave it running.
+
+    This command also replaces any volumes that have been used up.
+    """
     provide_volumes(_running())
 
 
 @main.command()
 def down():
-    """End it, and remove all but its downloads, images and logs."""
+    """Stop and remove the rig.
+
+    Downloads, images and logs are preserved.
+    """
     for name in ("cluster", "kubeadm"):
         Rig(name).remove()
 
 
 @main.command()
 def image():
-    """Build the image again, and give it to the nodes under the name that the charts use."""
+    """Rebuild the image and load it onto the nodes.
+
+    The image is given the name that the charts use.
+    """
     _load_image(_running())
 
 
 @main.command()
 @click.argument("node", type=click.Choice(NODES))
 def halt(node):
-    """Cut the power of a node."""
+    """Cut the power to a node."""
     Rig().machine(node).halt()
 
 
 @main.command()
 @click.argument("node", type=click.Choice(NODES))
 def boot(node):
-    """Start a node again, with its disk."""
+    """Restart a node with its existing disk."""
     _running().restart_node(node)
 
 
 @main.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
 @click.argument("command", nargs=-1, required=True)
 def run(command):
-    """Run COMMAND in its network, with kubectl and helm. Starts it if need be."""
+    """Run COMMAND in the rig's network.
+
+    The command can use kubectl and helm. The rig is started first if it is not running.
+    """
     _become(_running().inside(*command))
 
 
 @main.command()
 def shell():
-    """Open a shell in its network, with kubectl and helm. Starts it if need be."""
+    """Open a shell in the rig's network.
+
+    kubectl and helm are available in the shell. The rig is started first if it is not running.
+    """
     rig = _running()
     provide_volumes(rig)
     _become(rig.inside("env", r"PS1=rig \w\$ ", "bash", "--norc"))

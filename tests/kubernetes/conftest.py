@@ -1,6 +1,7 @@
-"""The fixtures of the stories on Kubernetes; README.md here says what the rig is.
+"""Fixtures for the Kubernetes tests. README.md in this directory describes the test rig.
 
-They use the rig that `python -m tests.kubernetes up` has left running. Otherwise they start one and remove it.
+If `python -m tests.kubernetes up` has left a rig running, the tests use it. Otherwise, they start their own rig and
+remove it afterward.
 """
 
 import os
@@ -20,7 +21,7 @@ from tests.kubernetes.rig.namespace import Namespace
 from tests.kubernetes.rig.volumes import provide_volumes
 from tests.kubernetes.rig.writer import Writer
 
-#: For a story, with the downloads that the first one waits for.
+#: Timeout for each test. It allows for the downloads that the first test has to wait for.
 _STORY_SECONDS = 3600
 
 
@@ -32,7 +33,7 @@ def pytest_collection_modifyitems(items):
 
 @pytest.fixture(scope="session")
 def new_rig():
-    """Return `Rig` where it can run. SIGTERM then ends the tests as Ctrl-C does: after their clean-up."""
+    """Yield `Rig` if this machine supports it, and make SIGTERM trigger cleanup as Ctrl-C does."""
     if reason := obstacle():
         pytest.fail(reason, pytrace=False)
     before = signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -55,7 +56,7 @@ def session_rig(new_rig):
 
 @pytest.fixture
 def rig(session_rig, request):
-    """Return the rig. A story that hurts it waits for the stories of other processes, and keeps them waiting."""
+    """Yield the rig. A disruptive test locks it exclusively against tests in other processes."""
     is_harmless = {"nodes", "frozen"}.isdisjoint(request.fixturenames)
     with locked(session_rig.directory / "stories.lock", is_shared=is_harmless):
         provide_volumes(session_rig)
@@ -74,7 +75,7 @@ class Released(NamedTuple):
 
 @pytest.fixture
 def released(rig, tmp_path):
-    """Return a function that gives the charts and the image of a release, made from its commit."""
+    """Return a function that builds a release's charts and image from its commit."""
 
     def make(release):
         sources = tmp_path / release
@@ -126,7 +127,7 @@ class Node(NamedTuple):
 
 @pytest.fixture
 def nodes(rig):
-    """Return the nodes by name, for a story that hurts what all stories share. All is repaired afterwards."""
+    """Yield the nodes by name, for tests that disrupt the shared rig. The rig is repaired afterward."""
     yield {name: Node(rig, name) for name in NODES}
     registered = {each["metadata"]["name"] for each in rig.list("nodes")}
     for name in NODES:
@@ -138,7 +139,7 @@ def nodes(rig):
 
 @pytest.fixture
 def frozen(rig):
-    """Return a context in which a program of the rig is silent: it accepts connections, and answers nothing."""
+    """Return a context manager that suspends a program, so that it accepts connections but never responds."""
 
     @contextmanager
     def freeze(machine, program):

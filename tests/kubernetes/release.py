@@ -1,4 +1,4 @@
-"""A release of the chart charts/zetcd in a story's namespace."""
+"""Manages a Helm release of charts/zetcd in a test's namespace."""
 
 import json
 import re
@@ -19,7 +19,7 @@ class Release:
             f"https://{pod}.{name}-members.{namespace.name}.svc:2379" for pod in self.pods
         ]
         repository, _, tag = image.rpartition(":")
-        # The nodes share the cores of one machine.
+        # Keep the resource requests small, because all nodes share one machine's cores.
         small = {"requests": {"cpu": "10m", "memory": "128Mi"}}
         self.values = {
             "image": {"repository": repository, "tag": tag},
@@ -28,7 +28,7 @@ class Release:
         }
 
     def apply(self, *options, **values):
-        """Install or upgrade it with these values only; return how helm ended."""
+        """Install or upgrade the release with only these values, and return helm's result."""
         return self.namespace.rig.run(
             *("helm", "upgrade", "--install", f"--namespace={self.namespace.name}"),
             *(self.name, self._chart, *options, "--values=-"),
@@ -37,7 +37,7 @@ class Release:
         )
 
     def install(self, *options, **values):
-        """Install or upgrade it, and wait for the members."""
+        """Install or upgrade the release, and wait until the members are ready."""
         done = self.apply(*options, **values)
         assert done.returncode == 0, done.stderr
         self.namespace.kubectl(
@@ -89,6 +89,6 @@ class Release:
         return found is not None and is_ready(found)
 
     def delete_volumes(self, *pods):
-        """Delete claims and pods, as the manual does."""
+        """Delete the claims and their pods, as described in the manual."""
         self.namespace.kubectl("delete", "pvc", "--wait=false", *(f"data-{pod}" for pod in pods))
         self.namespace.kubectl("delete", "pod", *pods)

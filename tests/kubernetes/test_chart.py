@@ -1,6 +1,6 @@
-"""The chart without operator, through what docs/kubernetes.md describes. A client writes all the while.
+"""Tests the chart without the operator, following docs/kubernetes.md while a client writes continuously.
 
-Times are printed (``PYTEST=-s``), not asserted.
+Timings are printed (use ``PYTEST=-s`` to see them) but not asserted.
 """
 
 import json
@@ -26,7 +26,7 @@ def main(namespace, image):
 
 
 def survive(release, client, event, action):
-    """Do something, and wait until all is well again."""
+    """Run an action and wait for the cluster to recover."""
     began = time.time()
     action()
     release.await_members()
@@ -36,7 +36,7 @@ def survive(release, client, event, action):
 
 
 def seconds_until_ready(pods):
-    """Return the time from the start of the last member's container until all were ready."""
+    """Return the number of seconds from the last container start until all members were ready."""
     started = [
         pod["status"]["containerStatuses"][0]["state"]["running"]["startedAt"] for pod in pods
     ]
@@ -152,7 +152,7 @@ def test_a_node_is_drained_and_another_loses_power_and_is_deleted(
 
 
 def lose_two_volumes(namespace):
-    # At once, so that neither is refilled before the other is lost.
+    # Delete both volumes together, so that neither member can catch up before the other loses its data.
     namespace.kubectl("scale", "statefulset/main", "--replicas=1")
     namespace.kubectl("delete", "pvc", "data-main-1", "data-main-2")
     namespace.kubectl("scale", "statefulset/main", "--replicas=3")
@@ -184,7 +184,7 @@ def test_each_lost_quorum_continues_from_the_survivors_snapshot(
     main, namespace, writer, rig, tmp_path
 ):
     main.install()
-    # The certificate of the first release stays valid.
+    # The certificate from the first Helm release remains valid.
     tls, clients = main.tls(), []
     for _ in range(2):
         clients.append(writer(main.endpoints, tls))
@@ -239,7 +239,7 @@ def test_a_deleted_namespace_comes_back_twice_from_the_encrypted_archive(
         client = writer(main.endpoints, main.tls())
         client.await_writes(20)
         client.stop()
-        # Without this label, the rig does not remove it.
+        # Remove the label so that the rig does not delete the volume.
         rig.kubectl("label", "pv", volume, "rig-")
         namespace.delete()
 
@@ -249,7 +249,7 @@ def test_a_deleted_namespace_comes_back_twice_from_the_encrypted_archive(
         rig.kubectl("label", "pv", volume, "rig=shared")
         client.tls = main.tls()
         client.check()
-        # From now on the archive has several clusters.
+        # The archive now contains several clusters, so the next restore must specify one.
         restore["cluster"] = json.loads(main.zetcdctl("status", "--write-out=json"))["cluster_id"]
     native = (f"--endpoints=tcp://main.{namespace.name}.svc:2382", "--command-timeout=60s")
     keys, last = ("--cacert=members.pub", "--key=shop.key"), client.acknowledged[-1].key
@@ -267,7 +267,7 @@ def test_a_deleted_namespace_comes_back_twice_from_the_encrypted_archive(
 def test_one_member_without_tls_archives_its_last_write_and_takes_a_new_size(namespace, image):
     one = Release(namespace, image, replicas=1)
     shared_claim(namespace)
-    # No LimitRange has a default, so the chart must give limits to each container.
+    # There is no LimitRange to supply defaults, so the chart must set limits on every container.
     namespace.kubectl("create", "quota", "limits", "--hard=limits.memory=2Gi")
     values = {
         "resources": LIMITED,
@@ -292,7 +292,7 @@ def test_one_member_without_tls_archives_its_last_write_and_takes_a_new_size(nam
 
 
 def test_an_archiver_that_exits_takes_no_member_out_of_service(namespace, image):
-    """It has no credentials. With such an archive no cluster would be founded."""
+    """The archiver has no credentials. It is added later, because an unreadable archive blocks bootstrap."""
     one = Release(namespace, image, replicas=1).install()
     one.install(backup={"to": "s3://bucket/prod"})
     log = ("logs", "main-0", "--container=backup")
@@ -320,7 +320,7 @@ def test_no_cluster_is_founded_beside_an_archive_and_one_in_use_is_cloned(
     await_log("empty-0", "has an earlier cluster")
     namespace.helm("uninstall", "empty")
 
-    # One pod starts late, when the archive has another end.
+    # Delay one pod, so that the archive has grown by the time that pod starts.
     copy, late = Release(namespace, image, "copy"), max(nodes)
     values = {"backup": {"claim": "backups"}, "restore": {"archive": "prod"}}
     rig.kubectl("cordon", late)
@@ -336,7 +336,7 @@ def test_no_cluster_is_founded_beside_an_archive_and_one_in_use_is_cloned(
 
 def test_the_store_for_events_starts_again_after_two_pods_were_lost(namespace, image):
     events = Release(namespace, image, "events").install(storage={"ephemeral": True})
-    # At once, so that neither is refilled before the other is lost.
+    # Remove both pods together, so that neither member can catch up before the other loses its data.
     namespace.kubectl("scale", "statefulset/events", "--replicas=1")
     until(lambda: list(events.uids()) == ["events-0"], "the end of two pods")
     namespace.kubectl("scale", "statefulset/events", "--replicas=3")

@@ -1,4 +1,4 @@
-"""docs/kubeadm.md, typed on control planes. A client writes through the apiservers all the while."""
+"""Runs the commands in docs/kubeadm.md on control planes while a client writes through the apiservers."""
 
 import base64
 import json
@@ -22,7 +22,7 @@ from tests.manual.blocks import DOCS, chapters
 pytestmark = pytest.mark.kubernetes
 
 PAGE = chapters((DOCS / "kubeadm.md").read_text())
-#: The machines have no ssh, but see each other's /var/lib below /rig.
+#: The machines do not have ssh, but they can access each other's /var/lib under /rig.
 _PRELUDE = """export KUBECONFIG=/etc/kubernetes/admin.conf
 scp() { cp "$1" "/rig/${2%%:*}/lib/${2#*:/var/lib/}"; }
 """
@@ -41,7 +41,7 @@ def status_at(machine):
 
 @contextmanager
 def archiving(rig):
-    """Run the backup pod on the first node; give a function that waits until a key is archived."""
+    """Run the backup pod on the first node, and yield a function that waits until a key is archived."""
     control, manifest = rig.machine("control1"), "/etc/kubernetes/manifests/etcd-backup.yaml"
     control.run("mkdir", "-p", "/var/backups/zetcd")
     control.write(manifest, (PROJECT / "deploy/kubeadm-backup.yaml").read_text())
@@ -58,7 +58,7 @@ def archiving(rig):
 
 
 def test_a_new_control_plane_runs_on_zetcd_and_is_archived(rig, namespace):
-    """The rig itself is one."""
+    """The rig's own control plane serves as the new control plane for this test."""
     assert "Writes" in until(lambda: status_at(rig.machine("control1")), "the status")
     with archiving(rig) as await_key:
         await_key(f"/registry/namespaces/{namespace.name}")
@@ -66,7 +66,7 @@ def test_a_new_control_plane_runs_on_zetcd_and_is_archived(rig, namespace):
 
 @pytest.fixture
 def on_etcd(new_rig):
-    """Return a rig of its own, whose control plane has two nodes and runs on etcd."""
+    """Yield a separate rig with a two-node control plane that runs on etcd."""
     try:
         programs = {each: build_program(each) for each in ("etcd", "etcdctl", "etcdutl")}
     except BuildUnavailable as error:
@@ -81,7 +81,10 @@ def on_etcd(new_rig):
 
 
 class Shells:
-    """A shell on each control-plane node. It keeps what "Prepare" defines, so that is typed before each block."""
+    """Simulates a shell session on each control plane node.
+
+    A real session would retain the definitions from the "Prepare" section, so they are repeated before each block.
+    """
 
     def __init__(self, rig, names, old, new):
         self._machines = list(map(rig.machine, names))
@@ -116,7 +119,7 @@ def move(rig, names, old, new):
 
 
 def restore(rig, names, client):
-    """Restore the end of the archive, once that has the last acknowledged write."""
+    """Wait until the last acknowledged write is archived, and then restore the archive's latest state."""
     shells, (stop, _, *start) = Shells(rig, names, ZETCD, ZETCD), PAGE["Move"]
     with archiving(rig) as await_key:
         shells.type(*PAGE["Prepare"], stop)

@@ -1,4 +1,4 @@
-"""What users of Bitnami's chart need: a parent chart, a rendering without a cluster, and a password."""
+"""Tests features that users of Bitnami's chart rely on: parent charts, offline rendering and passwords."""
 
 import base64
 import json

@@ -1,4 +1,4 @@
-"""The rig keeps to itself."""
+"""Checks that the rig is isolated from the host."""
 
 import json
 import subprocess

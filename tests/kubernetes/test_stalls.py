@@ -1,4 +1,4 @@
-"""The block device of a member's volume answers nothing for a minute, while a client writes."""
+"""Stalls the block device behind a member's volume for a minute while a client is writing."""
 
 import json
 import time
@@ -17,12 +17,12 @@ STALL_SECONDS = 60
 def test_the_leaders_volume_stalls_for_a_minute(namespace, image, writer, tmp_path):
     require_devices()
     with device_volume(namespace, "data-main-0", tmp_path / "device") as device:
-        # The other pods may take the node of that volume first.
+        # Another pod may be scheduled first on the node that has this volume.
         values = {"resources": LIMITED, "spread": {"hosts": "Preferred"}}
         main = Release(namespace, image).install(**values)
         members = json.loads(main.zetcdctl("status", "--write-out=json"))["members"]
         main.zetcdctl("move-leader", members[0]["id"], pod=main.leader())
-        # This client knows only the member whose volume stalls.
+        # This client only connects to the member whose volume will stall.
         client, pods = writer(main.endpoints[:1], main.tls()), main.uids()
         client.await_writes()
 

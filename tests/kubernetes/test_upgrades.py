@@ -1,4 +1,4 @@
-"""Releases of earlier charts are upgraded under a writer, a memory limit and a quota that has no room to spare."""
+"""Upgrades from earlier chart versions under write load, with a memory limit and no spare resource quota."""
 
 import statistics
 import time
@@ -14,7 +14,10 @@ pytestmark = pytest.mark.kubernetes
 
 
 def limit_memory(namespace, release):
-    """Allow exactly the limits that three pods of that release have. Its archiver has none before 0.4.0."""
+    """Set a memory quota that exactly fits three pods of the release.
+
+    Before 0.4.0, the archiver container has no memory limit of its own.
+    """
     archiver_mib = 1024
     if release == "0.3.0":
         archiver_mib = 256
@@ -64,7 +67,7 @@ def seconds_to_replace(release, pod):
 
 
 def test_lost_pods_come_back_beside_those_of_0_3_0(namespace, image, released):
-    """The two releases take turns, so that both meet the same load. Times are printed, not asserted."""
+    """Alternate between the two releases so that both see the same load. Timings are printed, not asserted."""
     charts, earlier_image = released("0.3.0")
     shared_claim(namespace)
     releases = {

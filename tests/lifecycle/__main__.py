@@ -1,4 +1,4 @@
-"""`make lifecycle`: runs lifecycles of clusters from seeds, and keeps the files of those that fail."""
+"""Implements `make lifecycle`, which runs seeded cluster lifecycles and keeps the files of failed runs."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ from tests.surroundings.description import HELP, surroundings_of
 def main(
     *, seed: int, count: int, steps: int, surroundings: str, jobs: int, first: tuple[str, ...]
 ) -> None:
-    """Run lifecycles of clusters. Each begins with the steps that are named."""
+    """Run cluster lifecycle tests.
+
+    Each lifecycle starts with the steps that are given as arguments.
+    """
     if surroundings_of(surroundings) is None and jobs > 1:
         raise click.UsageError("--jobs needs --surroundings: on loopback, ports could collide")
     seeds = range(seed, seed + count)

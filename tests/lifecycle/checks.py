@@ -1,4 +1,4 @@
-"""What must hold between the steps of a lifecycle, and at its end."""
+"""Invariants that are checked between the steps of a lifecycle and at the end."""
 
 from __future__ import annotations
 
@@ -15,12 +15,15 @@ from zetcd.errors import LimitReached, UserEmpty, ZetcdError
 from zetcd.health import Verdict, Writes
 from zetcd.health.verdict.evidence import Cause
 
-#: Has a limit of one key, and that key.
+#: A prefix that is limited to one key and already contains one.
 FULL = b"full/"
 
 
 def check_members(world: World, writers: Writers) -> None:
-    """Every member has each acknowledged write and no undone one, the same hash, and the same members."""
+    """Check that all members agree on the hash and the member list, and have the right keys.
+
+    Each member must have every acknowledged write and no write that was rolled back.
+    """
     revision = max(writers.record.acknowledged.copy().values(), default=1)
     hashes = set()
     for member in world.members:
@@ -36,7 +39,7 @@ def check_members(world: World, writers: Writers) -> None:
 
 
 def check_rules(world: World) -> None:
-    """Log-ins and limits still count."""
+    """Check that authentication and limits are still enforced."""
 
     def refusals(client: Client) -> None:
         with contextlib.suppress(LimitReached):
@@ -50,7 +53,7 @@ def check_rules(world: World) -> None:
 
 
 def check_verdict(world: World, writers: Writers) -> None:
-    """Each member of today's version comes to the true verdict, and writes do what it says."""
+    """Check that each member on the current version reports the correct verdict, and that writes match it."""
     has_quorum = len(world.up) > len(world.members) // 2
     judges = [each for each in world.up if not each.is_rolled_back]
     for member in judges:
@@ -67,7 +70,7 @@ def check_verdict(world: World, writers: Writers) -> None:
 
 
 def _put(world: World, writers: Writers, members: list[Member], timeout: float) -> bool:
-    """Write as a client that connects now."""
+    """Write a key through a newly connected client."""
     with world.client(members, "app", timeout) as client:
         return writers.put(client) > 0
 
@@ -106,7 +109,7 @@ def _truth(world: World, member: Member) -> dict[str, object]:
 
 
 def archived(world: World, revision: int) -> Contents:
-    """Return the keys that the archive has at ``revision`` of its newest history."""
+    """Return the keys at ``revision`` in the archive's most recent history."""
     words = ["backup", "get", world.archive, PREFIX.decode(), "--prefix", "--json"]
     shown = world.run("zetcd", *words, *world.archive_flags(), "--to-revision", revision)
     return {
@@ -116,14 +119,14 @@ def archived(world: World, revision: int) -> Contents:
 
 
 def check_archive(world: World, writers: Writers) -> int:
-    """The archive comes to have what the clients were told, and nothing else; return up to which revision."""
+    """Wait until the archive matches the clients' record of writes, and return the revision that was checked."""
     writers.wait_writes(1)
     revision = max(writers.record.acknowledged.copy().values())
 
     def has_it() -> bool:
         world.keep_archiving()
         found = archived(world, revision)
-        # Until the archiver has begun this history, the newest one in the archive is the previous.
+        # Until the archiver starts on the current history, the archive's most recent history is the previous one.
         if wrong := writers.record.lost_in(found, revision) + writers.record.strangers_in(found):
             raise NotYet(f"the archive at revision {revision}: {wrong[:10]}")
         return True
@@ -133,7 +136,7 @@ def check_archive(world: World, writers: Writers) -> int:
 
 
 def check_disks(world: World) -> None:
-    """After all have stopped: archive and data directories are whole, and no value is readable."""
+    """After shutdown, check that the archive and data directories are intact and contain no plaintext values."""
     world.run("zetcd", "backup", "verify", world.archive, "--identity", world.archive_key)
     world.run("zetcd", "check", world.rng.choice(world.members).config_path)
     for directory in (world.archive, *(each.data_dir for each in world.members + world.former)):

@@ -1,4 +1,4 @@
-"""Clients that write all the time, and the record of what they were told."""
+"""Runs clients that write continuously, and records the outcome of each write."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from tests.lifecycle.world import World
 from zetcd.errors import ZetcdError
 
 PREFIX: Final = b"app/"
-#: Every value begins so; no disk may show it.
+#: The prefix of every value. It must never appear in plaintext on any disk.
 SECRET: Final = b"secret value of "
-#: Between two writes of one client, so that the load leaves room for the members.
+#: Delay between a client's writes, so that the load does not starve the members.
 _PAUSE_SECONDS: Final = 0.2
 _CLIENTS: Final = 2
 
-#: Value and revision, by key.
+#: Maps each key to its value and revision.
 Contents = dict[bytes, tuple[bytes, int]]
 
 
@@ -28,20 +28,20 @@ def value_of(key: bytes) -> bytes:
 
 
 class Record:
-    """Each key is written once. So the keys with their revisions are the whole history."""
+    """A record of all writes. Each key is written once, so keys and revisions describe the whole history."""
 
     def __init__(self) -> None:
-        #: The revision of each.
+        #: The revision of each acknowledged key.
         self.acknowledged: dict[bytes, int] = {}
-        #: Sent, and not acknowledged.
+        #: Keys that were sent but not acknowledged.
         self.unknown: set[bytes] = set()
 
     def go_back(self, revision: int) -> None:
-        """Note a new history that begins at ``revision``: later writes are undone, and must stay so."""
+        """Record that a new history starts at ``revision``. Later writes are rolled back and must not reappear."""
         self.acknowledged = {key: at for key, at in self.acknowledged.items() if at <= revision}
 
     def lost_in(self, found: Contents, revision: int) -> list[str]:
-        """Return what was acknowledged up to ``revision`` and is not so in ``found``."""
+        """Return the acknowledged writes up to ``revision`` that are missing or different in ``found``."""
         return [
             f"{key!r} of revision {at} is {f'at {found[key][1]}' if key in found else 'lost'}"
             for key, at in self.acknowledged.copy().items()
@@ -49,8 +49,9 @@ class Record:
         ]
 
     def strangers_in(self, found: Contents) -> list[str]:
-        """Return keys that nobody wrote in this history."""
-        # In this order: a key leaves the first only after it is in the second.
+        """Return the keys that were not written in the current history."""
+        # The order of the copies matters, because a key is added to the acknowledged keys before it is removed from the
+        # unknown keys.
         written = self.unknown.copy() | self.acknowledged.copy().keys()
         return [f"{key!r} is of another history" for key in found if key not in written]
 
@@ -80,7 +81,7 @@ class Writers:
 
     @contextlib.contextmanager
     def stopped(self) -> Iterator[None]:
-        """Write nothing meanwhile, so that each write belongs to one history."""
+        """Pause writing for the duration of the block, so that each write belongs to exactly one history."""
         self.stop()
         yield
         self.start()
@@ -90,7 +91,7 @@ class Writers:
         self._world.wait(lambda: len(self.record.acknowledged) >= wanted, "writes are acknowledged")
 
     def put(self, client) -> int:
-        """Write one new key; return its revision."""
+        """Write one new key and return its revision."""
         key = b"%s%06d" % (PREFIX, next(self._numbers))
         self.record.unknown.add(key)
         revision = client.put(key, value_of(key)).header.revision
@@ -99,7 +100,7 @@ class Writers:
         return revision
 
     def _write(self, first: int) -> None:
-        """Use one member after the other, each until it fails or for some writes."""
+        """Write to each member in turn, moving to the next one after an error or a fixed number of writes."""
         for turn in itertools.count(first):
             members = list(self._world.members)
             member = members[turn % len(members)]

@@ -1,4 +1,4 @@
-"""One lifecycle of a cluster: it is founded, steps are drawn from a seed, and every promise is checked after each."""
+"""Runs one lifecycle: bootstraps a cluster, runs seeded random steps, and checks all guarantees after each."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
 STEP_COUNT: Final = 5
-#: Possible only after certain other steps, so they are preferred then.
+#: These steps are only possible after certain other steps, so they are preferred whenever they are available.
 _RARE: Final = ("upgrade", "return_former")
 
 
@@ -42,9 +42,9 @@ def run_lifecycle(
     trouble: str = "",
     site: Site | None = None,
 ) -> None:
-    """Run a lifecycle of ``count`` steps, which begins with those named in ``first``; raises if a promise is broken.
+    """Run a lifecycle of ``count`` steps, starting with those in ``first``. Raise if a guarantee is violated.
 
-    Its ``trouble`` is drawn unless one is named.
+    If ``trouble`` is not given, a fault is chosen at random.
     """
     world = World(directory, Random(seed), site)
     writers = Writers(world)
@@ -54,12 +54,12 @@ def run_lifecycle(
         stack.callback(writers.stop)
         done: list[str] = []
         count = max(count, len(first))
-        # Drawn apart, so that a seed has the same steps with any trouble.
+        # Use a separate random generator, so that a seed produces the same steps regardless of the fault.
         trouble_at, drawn = draw_trouble(seed, count)
         trouble = trouble or drawn
         for number in range(count):
             _check(world, writers)
-            # The previous release observes none of them.
+            # The previous release does not detect any of these faults.
             if trouble and number >= trouble_at and not world.is_mixed:
                 tell(trouble)
                 TROUBLES[trouble](world, writers)
@@ -84,7 +84,7 @@ def run_lifecycle(
 
 
 def passes(seed: int, steps: int, first: Sequence[str], surroundings: str) -> bool:
-    """Run a lifecycle in a directory of its own, and print its progress. A failed one keeps its files."""
+    """Run a lifecycle in its own directory and print its progress. If it fails, keep the files."""
     directory = Path(tempfile.mkdtemp(prefix=f"zetcd-lifecycle-{seed}-"))
     began = time.monotonic()
 
@@ -123,7 +123,8 @@ def _found(world: World) -> None:
     world.start(*world.members)
 
     def is_set_up() -> bool:
-        # Only the native protocol has limits. A log-in is demanded once the last request has been executed.
+        # Limits are only available over the native protocol. The last setup request enables authentication, so a login
+        # error means that setup is complete.
         with contextlib.suppress(UserEmpty), Client(world.members[0].endpoint) as client:
             _set_up(client)
         return True
@@ -132,7 +133,7 @@ def _found(world: World) -> None:
 
 
 def _set_up(client: Client) -> None:
-    """Make users and limits. What an attempt with an unknown outcome has done is not repeated."""
+    """Create the users and limits, skipping any work that an earlier attempt with an unknown outcome has done."""
     if "app" not in client.role_list().roles:
         client.role_add("app")
     client.role_grant_permission("app", PermissionType.READWRITE, PREFIX, b"app0")

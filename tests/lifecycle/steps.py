@@ -1,4 +1,4 @@
-"""An operator's tasks, and accidents. Each begins and ends with all members running."""
+"""Lifecycle steps: administrative tasks and accidents. Each starts and ends with all members running."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def grow(world: World, _writers: Writers) -> None:
 
 
 def shrink(world: World, writers: Writers) -> None:
-    """Remove a member, which may be the leader or be down; then have three at least."""
+    """Remove a member, which may be the leader or may be down, and then grow back to at least three members."""
     member = world.rng.choice(world.members)
     if world.rng.random() < 0.5:
         member.kill()
@@ -93,7 +93,7 @@ def restore_archive(world: World, writers: Writers) -> None:
 
 
 def _restore(world: World, writers: Writers, revision: int, *command: str | Path | int) -> None:
-    """Restore on the founders' machines with the same ids; other members keep their old data."""
+    """Restore the cluster on the founders' machines with the same ids. Other members keep their old data."""
     with writers.stopped():
         world.stop_archiver()
         for member in world.members:
@@ -113,7 +113,7 @@ def _restore(world: World, writers: Writers, revision: int, *command: str | Path
 
 
 def force(world: World, writers: Writers) -> None:
-    """Continue with one member, which was cut off before the last writes of the others."""
+    """Force a new cluster from one member that missed the other members' latest writes."""
     check_archive(world, writers)
     survivor = world.rng.choice(world.members)
     seen = _revision(world, survivor)
@@ -134,7 +134,7 @@ def force(world: World, writers: Writers) -> None:
 
 
 def rotate_keys(world: World, _writers: Writers) -> None:
-    """Renew the certificate, and change the key of the disks."""
+    """Renew the certificate and rotate the disk encryption key."""
     replace_certificate(world.certificate, world.issue("renewed"))
     world.add_disk_key()
     for member in world.rng.sample(world.members, len(world.members)):
@@ -142,7 +142,7 @@ def rotate_keys(world: World, _writers: Writers) -> None:
 
 
 def roll_back(world: World, writers: Writers) -> None:
-    """Prepare it, and put the previous release on some members, or on all."""
+    """Enable a downgrade, and then restart some or all members on the previous release."""
     prepare = (world.members, "downgrade", "enable", DOWNGRADE_TARGET, "--wait", "5s")
     world.wait(lambda: "are ready" in world.zetcdctl(*prepare), "the downgrade is ready")
     environment = released.environment_of(DOWNGRADE_TARGET)
@@ -165,7 +165,7 @@ def upgrade(world: World, writers: Writers) -> None:
 
 
 def lose_disk(world: World, _writers: Writers) -> None:
-    """The member starts again with the settings that it had, however old they are."""
+    """Wipe a member's disk and restart it with its existing settings, even if they are out of date."""
     member = world.rng.choice(world.members)
     member.kill()
     member.wipe()
@@ -173,7 +173,7 @@ def lose_disk(world: World, _writers: Writers) -> None:
 
 
 def return_former(world: World, writers: Writers) -> None:
-    """A former member starts with its old data, and is there while the leader is lost."""
+    """Start a former member with its old data, and kill the leader while that member is running."""
     former = world.rng.choice(world.former)
     former.start()
     world.wait(lambda: _has_spoken(former), f"{former.name} runs")
@@ -193,7 +193,7 @@ def pause(world: World, writers: Writers) -> None:
 
 
 def kill(world: World, writers: Writers) -> None:
-    """Kill one member, a majority, or all."""
+    """Kill a random number of members, from one to all of them."""
     victims = world.rng.sample(world.members, world.rng.randint(1, len(world.members)))
     for member in victims:
         member.kill()
@@ -207,7 +207,7 @@ def kill_actor(world: World, _writers: Writers) -> None:
     member.wait_actor_back(actor, member.kill_actor(actor))
 
 
-# --- parts of steps ---------------------------------------------------------------------------------
+# --- helpers ----------------------------------------------------------------------------------------
 
 
 def _grow_to_three(world: World, writers: Writers) -> None:
@@ -236,20 +236,20 @@ def _leader(world: World) -> Member:
 
 
 def _has_spoken(former: Member) -> bool:
-    """Return whether its raft runs, or it has been told to stop."""
+    """Return whether a former member's raft actor is running or the member has been told to shut down."""
     assert former.process is not None
     return former.process.poll() is not None or "term" in dict(former.actor("raft-0").facts)
 
 
 class Step(NamedTuple):
-    """One thing that may happen."""
+    """A lifecycle step and the condition under which it can run."""
 
     run: Callable[[World, Writers], None]
     is_possible: Callable[[World], bool] = lambda _world: True
 
 
 def _is_upgraded(world: World) -> bool:
-    """The manual forbids changes of the members in a mixed cluster."""
+    """The manual forbids membership changes in a mixed-version cluster."""
     return not world.is_mixed
 
 

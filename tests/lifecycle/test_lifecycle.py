@@ -1,4 +1,7 @@
-"""Two lifecycles of a cluster, and proof that the record notices what it is for. `make lifecycle` runs more."""
+"""Runs two cluster lifecycles, and checks that the write record detects lost and unexpected keys.
+
+Use `make lifecycle` to run more lifecycles.
+"""
 
 from __future__ import annotations
 

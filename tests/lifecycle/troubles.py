@@ -1,4 +1,4 @@
-"""Troubles that leave every member running. The verdict must name each, and take it back when it is over."""
+"""Faults that leave all members running. The verdict must report each fault and clear it afterward."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _CONNECTIONS_MAX: Final = 8
 
 
 def break_audit_log(world: World, writers: Writers) -> None:
-    """The directory of a required audit log goes away, while no client writes."""
+    """Move the directory of a required audit log away while no client is writing."""
     logs, away = world.directory / "audit", world.directory / "audit-away"
     logs.mkdir()
     setting = f'[audit]\nfile = "{logs / "log"}"\nrequired = true\n[gateway]'
@@ -71,7 +71,7 @@ def take_archive_away(world: World, writers: Writers) -> None:
 
 
 def cut_one_way(world: World, writers: Writers) -> None:
-    """The packets from one member to another are dropped, until a log has said so. Writes continue."""
+    """Drop packets in one direction between two members until they log the failure. Writes must continue."""
     assert world.site is not None
 
     def losses() -> int:
@@ -86,7 +86,7 @@ def cut_one_way(world: World, writers: Writers) -> None:
 
 @contextlib.contextmanager
 def _reconfigured(world: World, gateway_section: str) -> Iterator[Member]:
-    """Let one member run with other settings meanwhile."""
+    """Run one member with different settings for the duration of the block."""
     member = world.members[-1]
     settings = member.config_path.read_text()
     member.config_path.write_text(settings.replace("[gateway]", gateway_section))
@@ -97,7 +97,7 @@ def _reconfigured(world: World, gateway_section: str) -> Iterator[Member]:
 
 
 def _archiving(world: World) -> Member:
-    """Return the member that is archived, once its archiver has begun."""
+    """Wait for the archiver to start, and return the member that it is archiving."""
     member = world.archiving
     assert member is not None
 
@@ -111,7 +111,7 @@ def _archiving(world: World) -> Member:
 
 
 def _wait_for_backup(world: World, member: Member, code: str | None) -> None:
-    """Return when the member's verdict has this finding about its backup, or none."""
+    """Wait until the member's verdict has the given backup finding, or no backup finding if ``code`` is None."""
 
     def says_it() -> bool:
         with Client(member.endpoint, timeout=5.0) as client:
@@ -137,6 +137,6 @@ TROUBLES: Final = {
 
 
 def draw_trouble(seed: int, steps: int) -> tuple[int, str]:
-    """Return before which step a trouble comes, and its name."""
+    """Choose a random fault. Return the index of the step before which it occurs, and the fault's name."""
     rng = Random(f"trouble {seed}")
     return rng.randrange(max(steps, 1)), rng.choice(list(TROUBLES))

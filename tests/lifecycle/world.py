@@ -1,4 +1,4 @@
-"""The machines of one cluster's lifecycle: members with TLS, users and encrypted disks, and the archiver."""
+"""Manages a lifecycle test's archiver and members. The members use TLS, users and disk encryption."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ from zetcd.errors import ZetcdError
 from zetcd.runtime.files.runtime_directory import remove_runtime_dir
 
 PASSWORDS: Final = {"root": "password of root", "app": "password of app"}
-#: Only a lifecycle that is stuck waits this long.
+#: This timeout is only reached if a lifecycle is stuck.
 PATIENCE_SECONDS: Final = 120.0
-#: Most conditions cost a connection and a log-in.
+#: Poll slowly, because checking most conditions requires a new connection and a login.
 _POLL_SECONDS: Final = 0.15
-#: Small, so that a short lifecycle has checkpoints, released segments and snapshots between members.
+#: Small limits, so that even a short lifecycle creates checkpoints, releases log segments and transfers snapshots.
 _SETTINGS: Final = """
 bcrypt-cost = 4
 max-request-bytes = 131072
@@ -65,7 +65,8 @@ class Member(SiteNode):
         self.peer_scheme = "https"
         self.client_url = f"https://{self.host}:{self.client_port}"
         self.is_paused = False
-        #: The code of the finding that says why no client can write through it; empty = they can.
+        #: The code of the finding that explains why clients cannot write through this member, or an empty string if
+        #: they can.
         self.trouble = ""
 
     @property
@@ -87,11 +88,11 @@ class Member(SiteNode):
 
 
 class World:
-    """Everything that runs, and what is true of it."""
+    """Owns all of the running processes and tracks the cluster's actual state."""
 
     def __init__(self, directory: Path, rng: Random, site: Site | None = None) -> None:
         self.site = site
-        #: The time-out of clients that give up early. It allows ten round trips for a log-in and a write.
+        #: The timeout for clients that should fail fast. It allows ten round trips for a login and a write.
         self.short_timeout = 2 + (10 * site.surroundings.rtt / 1000 if site else 0)
         self.directory = directory
         self.rng = rng
@@ -106,15 +107,16 @@ class World:
         self._archiver: subprocess.Popen[bytes] | None = None
         self.archiving: Member | None = None
         self._machines: list[Member] = []
-        #: A restore uses their URLs again, and so gets the same cluster id.
+        #: A restore reuses the founders' URLs, so the restored cluster gets the same id.
         self.founders = tuple(self.new_machine() for _ in range(3))
         #: The voters.
         self.members = list(self.founders)
-        #: Stopped machines with data that must never count again: removed, or of an earlier history.
+        #: Stopped machines whose data must never be used again, because they were removed or belong to an earlier
+        #: history.
         self.former: list[Member] = []
 
     def close(self) -> None:
-        """End every process."""
+        """Kill all processes."""
         if self._archiver is not None:
             self._archiver.kill()
             self._archiver.wait()
@@ -131,14 +133,14 @@ class World:
         return self._machines[-1]
 
     def issue(self, name: str) -> Issued:
-        """Return a certificate for all members, including those of machines that are added later."""
+        """Issue a certificate that is valid for all members, including any that are added later."""
         if self.site is None:
             return member_certificate(self.authority, name)
         subnet = ip_network(f"{self.site.network.home.address}/26", strict=False)
         return self.authority.issue(name, addresses=tuple(map(str, subnet.hosts())))
 
     def configure(self, member: Member, cluster: Sequence[Member], state: str) -> None:
-        """Write settings that every release with encrypted disks knows."""
+        """Write a member's configuration, using only settings that every release with disk encryption supports."""
         member.directory.mkdir(exist_ok=True)
         member.config_path.write_text(f"""
 name = "{member.name}"
@@ -161,7 +163,7 @@ key-file = "{self.certificate.key}"
         self.disk_keys.write_text(f"{key}\n{self.disk_keys.read_text()}")
 
     def start(self, *members: Member) -> None:
-        """Start ``members``, and return when each is ready."""
+        """Start ``members`` and wait until all of them are ready."""
         for member in members:
             member.start()
         for member in members:
@@ -177,13 +179,13 @@ key-file = "{self.certificate.key}"
 
     @property
     def is_mixed(self) -> bool:
-        """Some member runs the previous release."""
+        """Whether any member is running the previous release."""
         return any(each.is_rolled_back for each in self.members)
 
     # --- the archiver -----------------------------------------------------------------------------
 
     def keep_archiving(self) -> None:
-        """Do what a service manager does; move the archiver if its machine is no member any more."""
+        """Restart the archiver as a service manager would, and move it if its machine is no longer a member."""
         if self.archiving not in self.members:
             self.stop_archiver()
             self.archiving = self.members[0]
@@ -195,9 +197,10 @@ key-file = "{self.certificate.key}"
                 self._archiver = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
 
     def archive_flags(self) -> tuple[str | Path, ...]:
-        """Return the flags with which commands read the newest history in the archive.
+        """Return the flags that make a command read the archive's most recent history.
 
-        With a wrong clock an older history can seem to have changed last. Commands then demand a name.
+        If a clock is wrong, an older history can appear to be the most recently modified one. In that case, commands
+        require an explicit cluster name.
         """
         flags = ("--identity", self.archive_key)
         if self.site is None or self.site.clock is None:
@@ -212,17 +215,17 @@ key-file = "{self.certificate.key}"
             self._archiver.wait(PATIENCE_SECONDS)
         self._archiver = self.archiving = None
 
-    # --- asking -----------------------------------------------------------------------------------
+    # --- clients and commands ---------------------------------------------------------------------
 
     def client(self, members: Sequence[Member], user: str = "root", timeout: float = 10) -> Client:
-        """Return a client of the etcd API over TLS; an empty ``user`` does not log in."""
+        """Return an etcd API client that uses TLS. If ``user`` is empty, the client does not log in."""
         options = ClientOptions(tls=TlsOptions(ca_file=str(self.authority.file)))
         urls = [each.client_url for each in members]
         password = PASSWORDS.get(user, "")
         return Client(urls, options=options, timeout=timeout, user=user, password=password)
 
     def ask(self, call: Callable[[Client], Result], member: Member | None = None) -> Result:
-        """Return the first answer to ``call`` that is no error."""
+        """Retry ``call`` until it succeeds, and return its result."""
         answers: list[Result] = []
 
         def is_answered() -> bool:
@@ -234,7 +237,7 @@ key-file = "{self.certificate.key}"
         return answers[0]
 
     def wait(self, condition: Callable[[], bool], what: str) -> None:
-        """Return when ``condition`` holds. Its errors count as "not yet"; a member that exits ends the lifecycle."""
+        """Wait until ``condition`` is true, retrying on errors. Fail the lifecycle if a member exits."""
         deadline, last = time.monotonic() + PATIENCE_SECONDS, ""
         while True:
             for member in self.up:
@@ -248,10 +251,10 @@ key-file = "{self.certificate.key}"
             time.sleep(_POLL_SECONDS)
 
     def run(self, program: str, *arguments: object) -> str:
-        """Run one of today's programs; return what it prints.
+        """Run a program from the current version and return its output.
 
         Raises:
-            NotYet: it failed.
+            NotYet: the program failed.
         """
         command = [Path(sys.executable).with_name(program), *map(str, arguments)]
         environment = {**os.environ, "ZETCD_ENCRYPTION_KEY_FILE": str(self.disk_keys)}
@@ -269,7 +272,7 @@ key-file = "{self.certificate.key}"
 
 
 class NotYet(AssertionError):
-    """A failure, unless it passes while `World.wait` waits."""
+    """A possibly transient failure, which `World.wait` retries until its timeout expires."""
 
 
 def initial_cluster(members: Sequence[Member]) -> str:

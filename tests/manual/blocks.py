@@ -1,8 +1,9 @@
-"""Finds the commands in the manual, and puts them in the order in which an operator types them.
+"""Extracts the commands from the manual, in the order in which an administrator would run them.
 
-A block of commands begins with ``sh`` and says where it is typed: nothing is the first machine, ``every`` the members
-at once, ``each`` the members one after the other, ``everywhere`` also the machine that joins later, ``checkout`` a
-clone of the repository, and anything else the machine of that name.
+A command block is tagged ``sh``, optionally followed by a word that specifies where it runs. By default, it runs on the
+first machine. ``every`` runs it on all members in parallel, and ``each`` on one member at a time. ``everywhere`` also
+includes the machine that joins later, and ``checkout`` runs it in a clone of the repository. Any other word is the name
+of a machine.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from textwrap import dedent
 from typing import NamedTuple
 
 DOCS = Path(__file__).parents[2] / "docs"
-#: Page and chapter, in the order of typing. ``None`` stands for the page's chapters that are not named here.
+#: The pages and chapters, in execution order. ``None`` stands for all of a page's chapters that are not listed here.
 ORDER = (
     ("operations.md", "Install"),
     ("own-authority.md", "TLS"),
@@ -32,14 +33,14 @@ _CHAPTER = re.compile(r"^##+ (?P<title>.+)$", re.MULTILINE)
 
 
 class Block(NamedTuple):
-    """Commands that are typed together."""
+    """A group of commands that are run together."""
 
     where: str
     script: str
 
 
 def chapters(text: str) -> dict[str, list[Block]]:
-    """Return the blocks below each heading, in the order of the page."""
+    """Return the command blocks under each heading, in page order."""
     parts = _CHAPTER.split(text)
     found = {
         title: [Block(each[1], dedent(each[2])) for each in _BLOCK.finditer(body)]
@@ -49,7 +50,7 @@ def chapters(text: str) -> dict[str, list[Block]]:
 
 
 def operators_chapters() -> dict[str, list[Block]]:
-    """Return the blocks that are typed on the manual's machines, by chapter, in the order of typing."""
+    """Return the blocks to run on the manual's example machines, by chapter and in execution order."""
     found: dict[str, list[Block]] = {}
     for page, named in ORDER:
         on_page = chapters((DOCS / page).read_text())
@@ -60,16 +61,16 @@ def operators_chapters() -> dict[str, list[Block]]:
 
 
 def other_chapters(page: str) -> dict[str, list[Block]]:
-    """Return the chapters of ``page`` that `ORDER` does not name."""
+    """Return the chapters of ``page`` that are not listed in `ORDER`."""
     on_page = chapters((DOCS / page).read_text())
     return {title: blocks for title, blocks in on_page.items() if (page, title) not in ORDER}
 
 
 def standby_chapters() -> dict[str, list[Block]]:
-    """Return the blocks that are typed on machines with a running etcd, by chapter, in the order of typing."""
+    """Return the blocks to run on machines that already run etcd, by chapter and in execution order."""
     move, region = (chapters((DOCS / page).read_text()) for page in ("migrate.md", "standby.md"))
     order = [*move][: [*move].index("Go back to etcd")]
-    # The way back ends the primary, which is the disaster.
+    # Going back to etcd shuts down the primary, which simulates the disaster in the last chapter.
     order += ["Set up", "Exchange the roles", "Go back to etcd", "After a disaster"]
     assert set(region) <= set(order)
     return {title: (move | region)[title] for title in order}

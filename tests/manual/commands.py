@@ -1,4 +1,4 @@
-"""Finds zetcd's commands in messages, pages and scripts, by the command lines of the programs themselves."""
+"""Finds zetcd commands in messages, pages and scripts, using the programs' own command definitions."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from zetcd.commands.zetcdctl.main import root as zetcdctl
 from zetcd.commands.zetcdutl.main import root as zetcdutl
 
 _PROGRAMS = {"zetcd": zetcd, "zetcdctl": zetcdctl, "zetcdutl": zetcdutl}
-#: A program, and its line up to the next program or to what ends a command or a sentence.
+#: Matches a program name and its arguments, up to the next program name or the end of the command or sentence.
 _LINE = re.compile(
     r"(?<![\w.-])(zetcd(?:ctl|utl)?) (?=((?:(?!zetcd(?:ctl|utl)? |[.,:] )[^`;|&\n])*))"
 )
@@ -23,7 +23,7 @@ _GLOBAL = {name: each for each in global_options(with_environment=False) for nam
 
 
 def commands_in(text: str) -> set[str]:
-    """Return each command of ``text``, alone and with each of its flags; not zetcdctl's global flags."""
+    """Return each command in ``text``, both alone and with each flag, ignoring zetcdctl's global flags."""
     found = set()
     for program, line in _LINE.findall(text.replace("\\\n", " ")):
         words = [each.strip("\"'().,") for each in line.split()]
@@ -50,7 +50,7 @@ def _resolve(program: str, words: list[str]) -> tuple[str, click.Command]:
 
 
 def texts_of(source: Path) -> Iterator[str]:
-    """Yield what a file can print: of Python its strings without docstrings, of others everything."""
+    """Yield the text that a file could print: a Python file's non-docstring strings, or any other file in full."""
     text = source.read_text()
     if source.suffix != ".py":
         yield text

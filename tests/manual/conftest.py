@@ -1,4 +1,4 @@
-"""The machines of the manual, with what its reader has: a checkout, and packages that pip can find."""
+"""Sets up the manual's example machines, with the checkout and pip packages that a reader would have."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ ROOT = Path(__file__).parents[2]
 
 @pytest.fixture(scope="session")
 def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return a directory with all that zetcd needs from the package index: the machines do not reach it."""
+    """Download zetcd's dependencies into a directory, because the machines cannot reach the package index."""
     directory = tmp_path_factory.mktemp("packages")
     pip = [
         str(ROOT / ".venv/bin/python"),
@@ -31,7 +31,8 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
     ]
     code, said = run_bounded([*pip, "--requirement", "requirements.lock"], ROOT, 300)
     if code == 0:
-        # The extra `backup`. It has no hashes here, so pip takes it only by itself.
+        # Download the `backup` extra separately, because pip does not allow mixing requirements with and without
+        # hashes.
         extra = [f"{name}=={version(name)}" for name in ("obstore", "pyrage")]
         code, said = run_bounded([*pip, *extra], ROOT, 300)
     if code != 0:
@@ -41,10 +42,10 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def cluster(packages: Path) -> Iterator[dict[str, Machine]]:
-    """Yield the machines of the manual; each file of tests gets new ones."""
+    """Yield the manual's example machines. Each test file gets a fresh set."""
     if (reason := why_not()) is not None:
         pytest.skip(reason)
-    # Not within the tests' own directory, whose paths are long, and which is kept when a test fails.
+    # Avoid pytest's temporary directory, because its paths are long and it is not deleted when a test fails.
     directory = Path(tempfile.mkdtemp(prefix="zetcd-manual-"))
     try:
         with machines(["node1", "node2", "node3", "node4"], directory) as booted:

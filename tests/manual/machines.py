@@ -1,8 +1,8 @@
-"""Machines that the manual's commands are typed on.
+"""Simulated machines for running the commands in the manual.
 
-Each is a set of namespaces of its own: processes, mounts, host name and network. Its file system is this
-machine's, seen through an overlay, so whatever a command writes, installs or deletes stays there.
-The machines know each other by name over a bridge, and reach nothing else.
+Each machine has its own process, mount, host name and network namespaces. Its file system is an overlay on the host's,
+so nothing that a command writes, installs or deletes affects the host. The machines can reach each other by name over a
+bridge, but have no other network access.
 """
 
 from __future__ import annotations
@@ -18,14 +18,15 @@ from pathlib import Path
 
 from tests.bounded import run_bounded
 
-#: Seconds for one block of the manual.
+#: Timeout for one command block from the manual, in seconds.
 BLOCK_SECONDS = 300
-#: Where the administrator is, with no settings but those that the manual makes.
+#: The administrator's home directory. It contains only the settings that the manual creates.
 HOME = "/srv/administrator"
 _NAMESPACES = ("--mount", "--net", "--uts", "--ipc", "--pid", "--cgroup")
 _STAND_INS = {"systemctl": "systemctl.py", "journalctl": "systemctl.py", "scp": "scp.sh"}
 
-#: Run in new namespaces: the machine's root becomes the overlay. The last process collects orphans, as init does.
+#: The boot script, which runs in the new namespaces and makes the overlay the root file system. Its final process reaps
+#: orphans, as init does.
 _BOOT = """
 set -eu
 mount --make-rprivate /
@@ -50,10 +51,10 @@ while True: time.sleep(3600)'
 
 
 class Machine:
-    """One machine: runs scripts, as its root unless a user is named."""
+    """A simulated machine that runs scripts, as root unless another user is given."""
 
     def __init__(self, name: str, directory: Path) -> None:
-        """Boot it; its files are below ``directory``."""
+        """Boot the machine, storing its files under ``directory``."""
         self.name = name
         for part in ("upper", "work", "root"):
             (directory / part).mkdir(parents=True)
@@ -68,11 +69,11 @@ class Machine:
         assert self._holder.stdout is not None
         assert self._holder.stdout.readline() == "ready\n", "the machine does not boot"
         children = Path(f"/proc/{self._holder.pid}/task/{self._holder.pid}/children").read_text()
-        #: The first process of the machine, as seen from outside.
+        #: The host pid of the machine's init process.
         self.pid = int(children)
 
     def _shell(self, script: str, user: str) -> list[str]:
-        """Return the command that types ``script`` into a login shell of ``user``."""
+        """Return the command that runs ``script`` in a login shell as ``user``."""
         entering = ["nsenter", f"--target={self.pid}", "--all", "--root", "--wd"]
         if user != "root":
             entering += ["setpriv", f"--reuid={user}", f"--regid={user}", "--init-groups"]
@@ -88,18 +89,18 @@ class Machine:
     def type(
         self, script: str, seconds: float = BLOCK_SECONDS, user: str = "root"
     ) -> tuple[int | None, str]:
-        """Return the exit code and the output of ``script``."""
+        """Run ``script`` and return its exit code and output."""
         return run_bounded(self._shell(script, user), Path("/"), seconds)
 
     def run(self, script: str, user: str = "root") -> str:
-        """Return the output of ``script``, which must succeed."""
+        """Run ``script``, assert that it succeeds, and return its output."""
         code, said = self.type(script, user=user)
         assert code == 0, f"on {self.name}: exit code {code}\n{script}\n--- said:\n{said[-8000:]}"
         return said
 
     @contextmanager
     def running(self, script: str, user: str) -> Iterator[str]:
-        """Yield the first line that ``script`` prints, and kill it afterwards."""
+        """Start ``script``, yield its first line of output, and kill it on exit."""
         with subprocess.Popen(
             self._shell(script, user),
             stdin=subprocess.DEVNULL,
@@ -116,7 +117,7 @@ class Machine:
 
     @contextmanager
     def program(self, path: str) -> Iterator[Path]:
-        """Yield a program that runs the one at ``path`` of the outside in this machine's network."""
+        """Yield a wrapper that runs the host program at ``path`` in this machine's network namespace."""
         with tempfile.TemporaryDirectory() as directory:
             wrapper = Path(directory, "program")
             wrapper.write_text(f'#!/bin/sh\nexec nsenter --target={self.pid} --net {path} "$@"\n')
@@ -124,11 +125,11 @@ class Machine:
             yield wrapper
 
     def path(self, inside: str) -> Path:
-        """Return where the machine's file ``inside`` is seen from outside."""
+        """Return the host path that corresponds to the path ``inside`` on this machine."""
         return Path(f"/proc/{self.pid}/root") / inside.lstrip("/")
 
     def copy(self, source: Path, target: str) -> None:
-        """Put the file or directory ``source`` of the outside at ``target``."""
+        """Copy the file or directory ``source`` from the host to ``target`` on this machine."""
         inside = self.path(target)
         inside.parent.mkdir(parents=True, exist_ok=True)
         if source.is_dir():
@@ -137,7 +138,7 @@ class Machine:
             shutil.copy(source, inside)
 
     def power_off(self) -> None:
-        """End all its processes at once; its disk is gone too."""
+        """Kill all of the machine's processes at once and discard its disk."""
         self._holder.kill()
         self._holder.wait()
         assert self._holder.stdout is not None
@@ -145,7 +146,7 @@ class Machine:
 
 
 def why_not() -> str | None:
-    """Return why this machine cannot hold others; None: it can."""
+    """Return why this host cannot run simulated machines, or None if it can."""
     if os.getuid() != 0:
         return "namespaces and mounts need root"
     for program in ("unshare", "nsenter", "ip", "pivot_root", "setpriv"):
@@ -164,7 +165,7 @@ ip link add type bridge
 
 @contextmanager
 def machines(names: Sequence[str], directory: Path) -> Iterator[dict[str, Machine]]:
-    """Yield machines of these names, joined by a network of their own."""
+    """Yield machines with the given names, connected by a private network."""
     booted: dict[str, Machine] = {}
     try:
         for name in names:
@@ -179,7 +180,7 @@ def machines(names: Sequence[str], directory: Path) -> Iterator[dict[str, Machin
 
 
 def _join(booted: Sequence[Machine]) -> None:
-    """Join the machines by a bridge in the first one; machine number n has the address 10.0.0.n."""
+    """Connect the machines through a bridge on the first one. Machine n gets the address 10.0.0.n."""
     first = booted[0]
     script = [
         "ip link add lan type bridge",
@@ -191,7 +192,7 @@ def _join(booted: Sequence[Machine]) -> None:
             f"ip link add to{number} type veth peer name lan netns /proc/{machine.pid}/ns/net",
             f"ip link set to{number} master lan up",
         ]
-    # The first one's network, and the process numbers of the outside.
+    # Enter the first machine's network namespace, but keep using host pids.
     entering = ["nsenter", f"--target={first.pid}", "--net", "bash", "-euc", "\n".join(script)]
     code, said = run_bounded(entering, Path("/"), 30)
     assert code == 0, said
@@ -200,7 +201,7 @@ def _join(booted: Sequence[Machine]) -> None:
 
 
 def _furnish(machine: Machine, names: Sequence[str]) -> None:
-    """Give the machine what administrators have: names of its neighbours, a service manager, a way to copy files."""
+    """Set up name resolution for the other machines, and install stand-ins for a service manager and scp."""
     hosts = "".join(f"10.0.0.{number} {name}\n" for number, name in enumerate(names, start=1))
     machine.run(f"printf '%s' '127.0.0.1 localhost\n{hosts}' >/etc/hosts")
     machine.run("rm -f /etc/profile.d/*")
@@ -210,7 +211,7 @@ def _furnish(machine: Machine, names: Sequence[str]) -> None:
 
 
 def deliver(booted: dict[str, Machine], parcels: Path) -> None:
-    """Bring what ``scp`` has put into the directory ``parcels`` to where it was sent."""
+    """Deliver the files that the fake ``scp`` queued in the directory ``parcels`` to their destinations."""
     for parcel in sorted(parcels.glob("parcels.*")):
         name, _, folder = (parcel / "to").read_text().partition(":")
         for each in (parcel / "files").iterdir():

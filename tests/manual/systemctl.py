@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""What the manual asks of systemd, on machines that have none: starts services as their units say.
+"""A minimal systemd substitute that starts services from their unit files, as the manual requires.
 
-Understands start, stop, restart, reload, enable, disable, daemon-reload, is-enabled and is-active, and `journalctl -u`.
-The service is run with the unit's user, directories and limits, and `start` returns when it has said READY=1.
+This script supports start, stop, restart, reload, enable, disable, daemon-reload, is-enabled and is-active, as well as
+`journalctl -u`. A service runs with the user, directories and limits from its unit file. `start` returns once the
+service has sent READY=1.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Machines like those of `machines`, whose first process is a real systemd.
+"""Simulated machines like those in `machines`, but with a real systemd as the init process.
 
-It gets its own /dev and control group, read-only kernel settings, and no unit but the journal. So it changes nothing
-outside the machine.
+systemd gets its own /dev and cgroup, read-only kernel settings, and no units except the journal, so it cannot change
+anything outside the machine.
 """
 
 from __future__ import annotations
@@ -43,14 +43,14 @@ exec setpriv --bounding-set=-sys_time,-sys_module,-sys_boot,-audit_control,-sysl
 
 
 def _own_group() -> Path | None:
-    """Return the directory of this process's control group of version 2."""
+    """Return this process's cgroup v2 directory."""
     mounts = [line.split() for line in Path("/proc/mounts").read_text().splitlines()]
     own = Path("/proc/self/cgroup").read_text().partition("0::/")[2].strip()
     return next((Path(each[1], own) for each in mounts if each[2] == "cgroup2"), None)
 
 
 def why_no_systemd() -> str | None:
-    """Return why such machines cannot run here; None if they can."""
+    """Return why this host cannot run systemd machines, or None if it can."""
     group = _own_group()
     if not _SYSTEMD.exists() or group is None or not os.access(group, os.W_OK):
         return "needs systemd, and a writable control group of version 2"
@@ -58,7 +58,7 @@ def why_no_systemd() -> str | None:
 
 
 class SystemdMachine(Machine):
-    """A machine that shares ``installation`` with the others, as its /opt/zetcd."""
+    """A systemd machine whose /opt/zetcd is the ``installation`` directory, shared with the other machines."""
 
     def __init__(self, name: str, directory: Path, installation: Path) -> None:
         self.name = name
@@ -90,7 +90,7 @@ class SystemdMachine(Machine):
         self.run("chmod 755 /usr/local/sbin/scp")
 
     def plug_into(self, switch: Machine, address: str) -> None:
-        """Connect this machine to the bridge ``lan`` of another one."""
+        """Connect this machine to the ``lan`` bridge on another machine."""
         script = f"""
 ip link add to{self.pid} type veth peer name lan netns /proc/{self.pid}/ns/net
 ip link set to{self.pid} master lan up"""

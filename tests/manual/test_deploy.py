@@ -1,4 +1,4 @@
-"""The files in deploy/ that other programs read: Prometheus, Grafana and systemd."""
+"""Tests the Prometheus, Grafana and systemd files in deploy/."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ METRIC = re.compile(r"\b(?:etcd|zetcd|grpc|process|os)_\w+")
 
 @pytest.fixture(scope="session")
 def promtool() -> Path:
-    """Return Prometheus' own checker: the installed one, or that of Debian's package, unpacked and not installed."""
+    """Return the path of promtool. If it is not installed, extract it from the Debian package."""
     if (installed := shutil.which("promtool")) is not None:
         return Path(installed)
     unpacked = PROGRAMS_DIR / "promtool"
@@ -38,7 +38,7 @@ def _unpack(target: Path) -> None:
     folder = PROGRAMS_DIR / "prometheus"
     folder.mkdir(exist_ok=True)
     try:
-        # Debian 13 has a package for it; in Debian 12 it is part of prometheus.
+        # promtool is a separate package in Debian 13, but part of the prometheus package in Debian 12.
         download = "apt-get download -qq promtool || apt-get download -qq prometheus"
         script = f"apt-get update -qq; ({download}) && dpkg-deb -x prom*.deb ."
         code, said = run_bounded(["bash", "-c", script], folder, 110)
@@ -102,7 +102,7 @@ def test_systemd_understands_the_units(tmp_path: Path) -> None:
         "zetcd-backup-proof.timer",
     ):
         text = (DEPLOY / unit).read_text()
-        # What the unit starts is installed on other machines.
+        # Replace the unit's executable, because it is only installed on the target machines.
         (tmp_path / unit).write_text(
             re.sub(r"^ExecStart=\S+", "ExecStart=/bin/true", text, flags=re.MULTILINE)
         )

@@ -1,6 +1,7 @@
-"""The runbooks of docs/kubeadm.md, typed again and again on one node, without a "Finish" in between.
+"""Runs the runbooks in docs/kubeadm.md repeatedly on one node, skipping "Finish" between runs.
 
-The member and the tools are real. This test is the kubelet, and there is no apiserver: tests/kubernetes has both.
+The member and the tools are real, but the test stands in for the kubelet and there is no apiserver. The tests in
+tests/kubernetes use a real kubelet and apiserver.
 """
 
 from __future__ import annotations
@@ -25,7 +26,8 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
 PAGE = chapters((DOCS / "kubeadm.md").read_text())
-#: `ctr` runs what follows the container's name. No port is seen, no process killed, and nothing waited for.
+#: Shell stubs. `ctr` runs the command that follows the container name. The other stubs report no open ports, kill no
+#: processes and never wait.
 _STAND_INS = """
 ctr() { while [ "$1" != etcd-move ]; do shift; done; shift; "$@"; }
 etcd() { zetcd etcd "$@"; }; etcdctl() { zetcdctl "$@"; }; etcdutl() { zetcdutl "$@"; }
@@ -35,7 +37,7 @@ OLD=zetcd NEW=zetcd OTHERS=
 
 
 class Node(ControlPlaneNode):
-    """A control-plane node with a shell."""
+    """A control plane node that can run shell commands."""
 
     def __init__(self, directory: Path, running: ExitStack) -> None:
         super().__init__(directory, Authority(directory / "ca"), "cp1", "127.0.0.1")
@@ -61,7 +63,7 @@ class Node(ControlPlaneNode):
             self._member.wait_for(READY)
 
     def type(self, *blocks: Block) -> None:
-        """Type each block in a shell that has seen "Prepare"."""
+        """Run each block in a shell that has the definitions from the "Prepare" section."""
         (prepare,) = PAGE["Prepare"]
         for block in blocks:
             script = "\n".join((prepare.script.partition("\ngrep")[0], block.script))

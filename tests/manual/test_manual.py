@@ -1,7 +1,7 @@
-"""Every command of the operator's pages is typed, in the order of `blocks.ORDER`, on machines like theirs.
+"""Runs every command in the administration pages on realistic machines, following `blocks.ORDER`.
 
-The first chapters make the production set-up, which all later ones meet: members of the system user zetcd, client
-certificates, users with passwords, encrypted disks and an archive.
+The first chapters create the production setup that all later chapters use. It has members running as the zetcd system
+user, client certificates, users with passwords, encrypted disks and an archive.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from tests.manual.machines import Machine, deliver
 
 ROOT = Path(__file__).parents[2]
 CHAPTERS = operators_chapters()
-#: It needs a cluster that an earlier version founded: test_roll_back.py types it.
+#: This chapter requires a cluster that was bootstrapped by an earlier version, so test_roll_back.py runs it instead.
 ROLL_BACK = CHAPTERS.pop("Roll back")
-#: The machines of the cluster; another one joins in a chapter of its own.
+#: The cluster's initial machines. A fourth one joins in a later chapter.
 MEMBERS = ("node1", "node2", "node3")
 
 
 def type_block(cluster: dict[str, Machine], block: Block) -> None:
-    """Type the block where it says, and deliver what it sends."""
+    """Run a block on the machines that it specifies, and deliver any files that it sends."""
     if block.where == "checkout":
         type_in_checkout(cluster, block.script)
         return
@@ -45,7 +45,7 @@ def type_block(cluster: dict[str, Machine], block: Block) -> None:
 
 
 def type_in_checkout(cluster: dict[str, Machine], script: str) -> None:
-    """Type ``script`` in this repository."""
+    """Run ``script`` in this repository."""
     with tempfile.TemporaryDirectory() as directory:
         folder = Path(directory)
         shutil.copy(Path(__file__).with_name("scp.sh"), folder / "scp")
@@ -57,7 +57,10 @@ def type_in_checkout(cluster: dict[str, Machine], script: str) -> None:
 
 
 def advice(machine: Machine, code: str, command: str) -> list[str]:
-    """Wait for a finding and a command, since a verdict knows less at first; return the finding's commands."""
+    """Wait until the verdict includes the finding and the command, and return the finding's commands.
+
+    Waiting is necessary because the verdict is initially incomplete.
+    """
     said = machine.run(f"""
 has() {{ grep -q "\\"$1\\"" /tmp/verdict; }}
 until zetcdctl status -w json >/tmp/verdict && has {code} && has '{command}'; do sleep 0.2; done
@@ -67,12 +70,12 @@ cat /tmp/verdict""")
 
 
 def archive_each_second(cluster: dict[str, Machine]) -> None:
-    """Spare the chapters about backups their waits of ten seconds."""
+    """Archive every second, so that the backup chapters do not have to wait ten seconds each time."""
     cluster["node1"].run("sed -i '/^ExecStart/s/$/ --every 1/' deploy/zetcd-archive.service")
 
 
 def wait_for_the_archive(cluster: dict[str, Machine]) -> None:
-    """Return once something can be restored."""
+    """Wait until the archive contains data that can be restored."""
     cluster["node1"].run("until zetcd backup get $ARCHIVE greeting; do sleep 0.2; done")
 
 
@@ -86,7 +89,7 @@ def lose_the_fourth_member(cluster: dict[str, Machine]) -> None:
 
 
 def lose_two_machines(cluster: dict[str, Machine]) -> None:
-    """Leave one member of three, in the middle of a replacement."""
+    """Destroy two of the three members while a member replacement is in progress."""
     cluster["node1"].run("zetcdctl member replace node3 --even-if-running --no-wait")
     for name in MEMBERS[1:]:
         cluster[name].run("systemctl stop zetcd; rm -r /var/lib/zetcd/data")
@@ -95,7 +98,7 @@ def lose_two_machines(cluster: dict[str, Machine]) -> None:
 
 
 def fill_the_store(cluster: dict[str, Machine]) -> None:
-    """Write until the quota is reached, on the machine that is left."""
+    """Write to the remaining member until it reaches its quota."""
     cluster["node1"].run("""
 sed -i '/ENDPOINTS/s/=.*/=https:\\/\\/node1:2379/' /etc/profile.d/zetcd.sh
 sed -i 's/^quota-backend-bytes = .*/quota-backend-bytes = 16777216/' /etc/zetcd/config.toml
@@ -109,19 +112,19 @@ exit 1
 
 
 def be_on_call(cluster: dict[str, Machine]) -> None:
-    """Type the commands that no block has."""
+    """Run the on-call commands that do not appear in any of the manual's command blocks."""
     script = Path(__file__).with_name("on_call.sh").read_text()
     cluster["node1"].run("useradd --create-home --groups zetcd oncall")
     cluster["node1"].run(script, user="oncall")
 
 
 def be_on_call_as_root(cluster: dict[str, Machine]) -> None:
-    """Type those that need a member's files."""
+    """Run the on-call commands that require access to a member's files."""
     cluster["node1"].run(Path(__file__).with_name("on_call_root.sh").read_text())
 
 
 def open_the_console(cluster: dict[str, Machine]) -> None:
-    """Sign in as an ordinary user, in a browser that has no certificate, and read and watch keys."""
+    """Log in as an ordinary user from a browser without a certificate, and then read and watch keys."""
     if CHROMIUM is None:
         pytest.skip("needs Chromium: apt-get install chromium")
     machine = cluster["node1"]
@@ -149,12 +152,12 @@ def open_the_console(cluster: dict[str, Machine]) -> None:
         expect(page.locator("main")).to_contain_text("greeting/2")
 
 
-#: What is done besides the chapters, while the cluster has three healthy members.
+#: Extra tasks that are not chapters. They run while the cluster has three healthy members.
 TASKS = {"On call": be_on_call, "On call as root": be_on_call_as_root, "Console": open_the_console}
 _TITLES = list(CHAPTERS)
 _AT = _TITLES.index("Add a member")
 STEPS = [*_TITLES[:_AT], *TASKS, *_TITLES[_AT:]]
-#: What has happened before a chapter speaks of it.
+#: Functions that set up the situation that a chapter assumes, by chapter title.
 MISHAPS = {
     "Archive": archive_each_second,
     "See what there is": wait_for_the_archive,

@@ -1,4 +1,4 @@
-"""The manual's move from a running etcd, its standby in another region, the way back to etcd, and the disaster."""
+"""Tests the manual's live migration from etcd, remote standby, return to etcd and disaster recovery."""
 
 from __future__ import annotations
 
@@ -108,7 +108,7 @@ def type_patiently(cluster: dict[str, Machine], block: Block) -> None:
 def type_what_was_printed(
     cluster: dict[str, Machine], block: Block, printed: dict[str, str]
 ) -> None:
-    """Type a step of the move, each of whose commands zetcd must have printed on that machine."""
+    """Run one migration step, asserting that zetcd has printed each of its commands on that machine."""
     for name in MEMBERS:
         for line in block.script.splitlines():
             assert f"$ {line}\n" in printed[name]
@@ -148,7 +148,7 @@ def test_a_running_etcd_is_replaced_and_comes_back(
         if title == "Put zetcd in front of etcd":
             abandon_and_start_again(cluster, printed)
         if title == "After a disaster":
-            # It was written to etcd, which the standby does not follow.
+            # This value was written to etcd, which the standby does not replicate.
             written.remove("Go back to etcd")
         at = "node4" if title == "After a disaster" else "node1"
         written.append(title)

@@ -1,4 +1,7 @@
-"""The manual's way from the previous release to today's and back, with the wheels of both, on the production set-up."""
+"""Follows the manual to upgrade from the previous release and roll back, on the production setup.
+
+Both versions are installed from wheels.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,7 @@ pytestmark = [
 
 
 def send_wheel(members: dict[str, Machine], sources: Path, directory: Path) -> None:
-    """Give each member a wheel of ``sources``, which is not compiled."""
+    """Build an uncompiled wheel from ``sources`` and copy it to each member."""
     build = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(directory)]
     code, said = run_bounded(build, sources, 300, {"ZETCD_COMPILE": "0"})
     assert code == 0, said
@@ -50,7 +53,7 @@ def found_with_the_released_version(members: dict[str, Machine], directory: Path
     _, install = CHAPTERS["Install"]
     start, name_endpoints, _ = CHAPTERS["Start"]
     make_key, use_key = CHAPTERS["Encrypted disks"]
-    # The key is there from the first start, which saves a rolling restart.
+    # Configure the key before the first start to avoid a rolling restart.
     configure = start.script.partition("systemctl")[0]
     start = Block("every", configure + use_key.script)
     for block in (install, *CHAPTERS["TLS"], name_endpoints, make_key, start):
@@ -70,7 +73,7 @@ def upgrade(members: dict[str, Machine], directory: Path) -> None:
 
 
 def assert_serving(members: dict[str, Machine], version: str, values: list[str]) -> None:
-    """Each member runs ``version``, and has ``values`` in its store."""
+    """Assert that each member runs ``version`` and has ``values`` in its store."""
     for name, machine in members.items():
         status = machine.run("zetcd status --config /etc/zetcd/config.toml -w json")
         assert f'"version": "{version}"' in status
@@ -88,7 +91,7 @@ def test_an_upgraded_cluster_goes_back_with_all_its_keys(
     first.run("zetcdctl put /2 upgraded")
     assert_serving(members, __version__, ["founded", "upgraded"])
 
-    # The previous release has the same formats, so it needs no preparation.
+    # The previous release uses the same data formats, so the rollback requires no preparation.
     _, go_back = ROLL_BACK
     first.run(go_back.script)
     first.run("zetcdctl put /3 mixed")

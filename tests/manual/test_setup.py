@@ -1,6 +1,6 @@
-"""Types docs/setup.md on three machines with a real systemd, through two years and the loss of every machine.
+"""Follows docs/setup.md on three systemd machines, simulating two years and the loss of every machine.
 
-The tests are the chapters of one story, and run in order: `make test-setup`.
+The tests form a single scenario and must run in order. Run them with `make test-setup`.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def bucket(key: str) -> str:
 
 
 class Site(dict):
-    """The machines by name. ``vault`` has the bridge and the bucket."""
+    """The machines, keyed by name. ``vault`` hosts the network bridge and the bucket."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -89,7 +89,7 @@ class Site(dict):
 
 
 def set_clock(machine: SystemdMachine, days: int) -> None:
-    """Shift the clock of the shells and services that start from now on."""
+    """Shift the clock for all shells and services that are started after this call."""
     if days:
         library = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"))
         variables = f"LD_PRELOAD={library} FAKETIME=+{days}d FAKETIME_DISABLE_SHM=1 NO_FAKE_STAT=1"

@@ -1,4 +1,4 @@
-"""What a new user reads first is true: the README, the examples, and the lists of what is absent."""
+"""Checks that the introductory docs are accurate: the README, examples and lists of missing features."""
 
 from __future__ import annotations
 
@@ -31,9 +31,9 @@ def test_the_readme_names_this_version() -> None:
 
 @pytest.mark.parametrize("page", [ROOT / "README.md", *OPERATORS_PAGES], ids=lambda page: page.name)
 def test_pip_installs_into_virtual_environments_only(page: Path) -> None:
-    """Debian refuses any other place."""
+    """Debian does not allow pip to install packages outside a virtual environment."""
     text = page.read_text()
-    # The operator's pages continue from the installation in operations.md.
+    # The administration pages assume the installation from operations.md.
     before = (DOCS / "operations.md").read_text() if page in OPERATORS_PAGES else ""
     environments = re.findall(r"python3 -m venv (\S+)", before + text)
     pips = set(re.findall(r"(\S*pip3?) install", text))

@@ -1,4 +1,4 @@
-"""Every command of the tutorial and of the data model is typed, and prints what the page shows."""
+"""Runs every command in the tutorial and data model pages, and checks the output against the page."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ INTERRUPT = "^C\n"
 
 
 class Terminal:
-    """Runs each command in a shell of its own, with the variables of those before it."""
+    """Runs each command in a new shell that inherits the variables set by earlier commands."""
 
     def __init__(self, directory):
         self.directory, self.shells = directory, []
@@ -35,7 +35,7 @@ class Terminal:
         (directory / "variables").touch()
 
     def start(self, command):
-        """Return the shell, and the file with its output."""
+        """Start a command, and return its shell process and output file."""
         command = re.sub(r"(?<=127\.0\.0\.1:)\d+", self._port, command)
         command = command.replace("zetcd local ", f"zetcd local --base-port {self.base_port} ")
         script = f"set -a; . ./variables\n{command}\ncode=$?; export -p >variables; exit $code"
@@ -85,7 +85,7 @@ class Terminal:
             shell.wait()
 
     def follow(self, page):
-        """Type the blocks of ``page``; one of ``sh`` keeps running. Return how many commands there were."""
+        """Run the blocks in ``page`` and return the number of commands. ``sh`` blocks run in the background."""
         for language, block in BLOCK.findall(page):
             if language == "sh":
                 self.start(block)

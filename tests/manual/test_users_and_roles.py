@@ -1,4 +1,4 @@
-"""Every command of docs/users-and-roles.md and docs/limits.md is typed, and prints what the page shows."""
+"""Runs every command in docs/users-and-roles.md and docs/limits.md, and checks the documented output."""
 
 from __future__ import annotations
 
@@ -19,31 +19,31 @@ from bench.peers.build import BuildUnavailable, build_program
 from tests.certificates import Authority
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 
-# Building etcdctl takes minutes where it was never built.
+# Building etcdctl for the first time takes minutes.
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(2400)]
 
 ROOT: Final = Path(__file__).parents[2]
 USERS: Final = (ROOT / "docs" / "users-and-roles.md").read_text().split("\n## ")
 LIMITS: Final = (ROOT / "docs" / "limits.md").read_text().split("\n## ")
-#: The page about limits continues from the two teams.
+#: The limits page builds on the "Two teams" chapter.
 _TEAMS: Final = [each.partition("\n")[0] for each in USERS].index("Two teams") + 1
 CHAPTERS: Final = USERS[:_TEAMS] + LIMITS + USERS[_TEAMS:]
-#: What is typed: a block of a language, or a command in a sentence or a table.
+#: Matches the text to run: either a code block with a language tag, or an inline command in a sentence or table.
 TYPED: Final = re.compile(
     r"^```(?P<language>\w+)\n(?P<block>.*?)^```$|`(?P<command>zetcdctl [^`]+)`",
     re.MULTILINE | re.DOTALL,
 )
-#: Turns off what the page goes on with.
+#: This command is skipped, because the rest of the page requires authentication.
 LEFT_OUT: Final = "zetcdctl --user root auth disable"
-#: The password wherever one is asked for, twice for a new one.
+#: The password to enter at every prompt. A new password is entered twice.
 PASSWORD: Final = "change-me"
 
 
 class Reader:
-    """Follows the page, at a member of one's own."""
+    """Simulates a reader who follows the page using a dedicated member."""
 
     def __init__(self, node: Node, directory: Path) -> None:
-        """Type in ``directory``, which has what the page takes for granted."""
+        """Run commands in ``directory``, which contains the files that the page assumes."""
         self.node = node
         self.directory = directory
         self.places = {
@@ -65,13 +65,13 @@ key-file = "/etc/zetcd/server.key"
 """
 
     def here(self, text: str) -> str:
-        """Return what the page says with the names that things have here."""
+        """Replace the page's example paths and addresses with those that the test uses."""
         for name, place in self.places.items():
             text = text.replace(name, place)
         return text
 
     def restart(self, settings: str = "") -> None:
-        """Give the member ``settings``; those of TLS stay."""
+        """Restart the member with ``settings``, preserving its TLS settings."""
         if self.node.is_running:
             assert self.node.stop() == 0
         if settings.startswith("["):
@@ -81,13 +81,13 @@ key-file = "/etc/zetcd/server.key"
         wait_until(self.is_serving, "the member serves")
 
     def is_serving(self) -> bool:
-        """Say so without logging in."""
+        """Return whether the member is ready, without logging in."""
         self.node.assert_running()
         status = self.node.status()
         return status is not None and status.state == "ready"
 
     def type(self, *commands: str, user: str = "") -> Iterator[tuple[int, str]]:
-        """Type commands into one shell; yield the exit code of each, and all that it said."""
+        """Run the commands in a single shell, and yield the exit code and combined output of each."""
         script = "".join(f"{{ {each}\n}} 2>&1; printf '\\x1e%s\\x1e' $?\n" for each in commands)
         done = subprocess.run(
             ["bash", "-c", self.here(script)],
@@ -103,7 +103,7 @@ key-file = "/etc/zetcd/server.key"
         return zip(map(int, said[1::2]), said[::2], strict=False)
 
     def follow(self, language: str, block: str) -> None:
-        """Do what a block of the page says."""
+        """Execute one code block from the page."""
         if language == "toml":
             self.restart(block)
         elif language == "python":
@@ -115,13 +115,13 @@ key-file = "/etc/zetcd/server.key"
             lines = re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n)*)", block, re.MULTILINE)
             found = self.type(*(command for command, _ in lines))
             for (command, expected), (code, said) in zip(lines, found, strict=True):
-                # Questions for passwords come first.
+                # Only compare the end of the output, because it may start with password prompts.
                 assert said.endswith(expected), f"{command}: {said}"
                 assert (code != 0) == expected.startswith("Error: "), f"{command}: {said}"
 
 
 def provide(directory: Path, endpoint: str) -> None:
-    """Make the files and programs that the page speaks of; ``endpoint`` is where zetcdctl asks first."""
+    """Create the files and programs that the page refers to. ``endpoint`` is zetcdctl's default endpoint."""
     authority = Authority(directory / "authority")
     shutil.copy(authority.file, directory / "ca.crt")
     for name in ("server", "robot", "root"):
@@ -138,7 +138,7 @@ def provide(directory: Path, endpoint: str) -> None:
     )
     for name, module in (("zetcd", "zetcd"), ("zetcdctl", "zetcd.commands.zetcdctl.main")):
         program = directory / name
-        # As a variable of all commands, etcdctl would refuse it beside its flag.
+        # Only set the variable in these wrappers, because etcdctl rejects it if the corresponding flag is also given.
         program.write_text(
             f'#!/bin/sh\nETCDCTL_ENDPOINTS={endpoint} exec {sys.executable} -m {module} "$@"\n'
         )
@@ -147,7 +147,7 @@ def provide(directory: Path, endpoint: str) -> None:
 
 @pytest.fixture
 def reader(tmp_path: Path) -> Iterator[Reader]:
-    """Yield who reads the page, with a member that nobody has used."""
+    """Yield a simulated reader with a fresh member."""
     for program in ("curl", "jq"):
         if shutil.which(program) is None:
             pytest.skip(f"{program} is not installed")

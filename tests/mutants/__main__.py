@@ -1,4 +1,4 @@
-"""Command line of the planted bugs: plant each, run who has to notice it, show the table.
+"""Runs mutation tests: injects each bug, runs the check that should catch it, and prints a results table.
 
 python -m tests.mutants                       all of them
 python -m tests.mutants --match "fdatasync"   those whose name this pattern is found in
@@ -30,7 +30,7 @@ def _arguments() -> argparse.Namespace:
 
 
 def run_trials(mutants: Sequence[Mutant], jobs: int) -> list[Outcome]:
-    """Try every mutant, several at a time, each job in a copy of its own; in the given order."""
+    """Test the mutants in parallel, with one copy of the code per job. Return the outcomes in input order."""
     free: SimpleQueue[Workshop] = SimpleQueue()
     outcomes: dict[str, Outcome] = {}
 
@@ -67,7 +67,7 @@ def _row(outcome: Outcome) -> str:
 
 
 def main() -> int:
-    """Run the trials; return 1 unless every mutant was caught."""
+    """Run the trials, and return 1 unless every mutant was caught."""
     arguments = _arguments()
     mutants = [mutant for mutant in MUTANTS if re.search(arguments.match, mutant.name)]
     started = time.monotonic()

@@ -1,4 +1,4 @@
-"""The list of all planted bugs."""
+"""Lists all mutants, which are bugs that are injected on purpose."""
 
 from __future__ import annotations
 

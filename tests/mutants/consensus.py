@@ -1,4 +1,4 @@
-"""Planted bugs: elections, replication, commit, membership."""
+"""Mutants for elections, replication, commits and membership."""
 
 from __future__ import annotations
 

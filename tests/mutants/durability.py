@@ -1,4 +1,4 @@
-"""Planted bugs: the log on disk, recovery, and the messages between the actors of a node."""
+"""Mutants for the write-ahead log, recovery, and messaging between a node's actors."""
 
 from __future__ import annotations
 

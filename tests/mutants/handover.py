@@ -1,4 +1,4 @@
-"""Planted bugs: a leader that hands over, and calls that wait."""
+"""Mutants for leadership transfer and queued calls."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Planted bugs: two histories are taken for one, or a removal leaves a write on one disk."""
+"""Mutants that confuse two histories, or that let a member removal leave a write on only one disk."""
 
 from __future__ import annotations
 

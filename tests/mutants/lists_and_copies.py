@@ -1,4 +1,4 @@
-"""Planted bugs: large lists over etcd's API, and a backup that is copied over a data directory."""
+"""Mutants for large range reads over the etcd API, and for backups copied over a data directory."""
 
 from __future__ import annotations
 

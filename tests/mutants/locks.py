@@ -1,4 +1,4 @@
-"""Planted bugs: locks and elections over etcd's API."""
+"""Mutants for locks and elections over the etcd API."""
 
 from __future__ import annotations
 

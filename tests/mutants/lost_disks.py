@@ -1,4 +1,4 @@
-"""Planted bugs: members that have lost their disk, or a part of it."""
+"""Mutants for members that have lost all or part of their disk."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a planted bug is: an edit of the real code, and who has to notice it."""
+"""Defines a mutant: an edit that injects a bug into the real code, and the check that must catch it."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ ROOT: Final = Path(__file__).parents[2]
 
 
 class StaleEdit(LookupError):
-    """The code that an edit changes is not there any more, or is there more than once."""
+    """Raised when the code that an edit replaces no longer exists or occurs more than once."""
 
 
 @dataclass(frozen=True, slots=True)
 class Edit:
-    """One replacement in one file."""
+    """A single text replacement in one file."""
 
     path: str
     old: str
     new: str
 
     def apply(self, root: Path) -> None:
-        """Change the file under ``root``.
+        """Apply the edit to the file under ``root``.
 
         Raises:
             StaleEdit: ``old`` does not occur exactly once.
@@ -37,44 +37,47 @@ class Edit:
 
 @dataclass(frozen=True, slots=True)
 class Seeds:
-    """The simulator notices it in one of ``count`` seeds."""
+    """Specifies that the simulator must catch the mutant within ``count`` seeds."""
 
     count: int = 60
     first: int = 1
-    #: Further arguments: which kind of run.
+    #: Extra simulator arguments that select the type of run.
     options: tuple[str, ...] = ()
     simulator: str = "tests.simulation"
 
     def command(self) -> tuple[str, ...]:
-        """Return what to run, behind the name of the interpreter."""
+        """Return the arguments to pass to the Python interpreter."""
         seeds = ("--seed", str(self.first), "--count", str(self.count))
         return ("-m", self.simulator, *seeds, *self.options, "--until-failure")
 
 
 @dataclass(frozen=True, slots=True)
 class NamedTests:
-    """One of these tests notices it: something that a simulated cluster cannot come to, or rarely."""
+    """Specifies a set of tests, at least one of which must catch the mutant.
+
+    This is used for situations that the simulator rarely or never reaches.
+    """
 
     names: tuple[str, ...]
     why: str
 
     def command(self) -> tuple[str, ...]:
-        """Return what to run, behind the name of the interpreter."""
+        """Return the arguments to pass to the Python interpreter."""
         return ("-m", "pytest", "-x", "-q", "-p", "no:cacheprovider", *self.names)
 
 
 @dataclass(frozen=True, slots=True)
 class Mutant:
-    """A bug of a kind that somebody has written before."""
+    """An injectable bug, modeled on a kind of mistake that has occurred in practice."""
 
     name: str
-    #: What is wrong with it, as a sentence.
+    #: A one-sentence description of the bug.
     story: str
     edits: tuple[Edit, ...]
     caught_by: Seeds | NamedTests = Seeds()
 
     def apply(self, root: Path = ROOT) -> None:
-        """Plant the bug under ``root``.
+        """Inject the bug into the code under ``root``.
 
         Raises:
             StaleEdit: see `Edit.apply`.

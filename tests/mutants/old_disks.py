@@ -1,4 +1,4 @@
-"""Planted bugs: a disk comes back, or is set back to a copy."""
+"""Mutants for old disks that come back, and for disks that are rolled back to an earlier copy."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Planted bugs: the Kubernetes operator endangers a cluster."""
+"""Mutants that make the Kubernetes operator put a cluster at risk."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Planted bugs: linearizable reads and leases."""
+"""Mutants for linearizable reads and leases."""
 
 from __future__ import annotations
 

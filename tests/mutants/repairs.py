@@ -1,4 +1,4 @@
-"""Planted bugs: a repair does more harm than the damage, or trusts a log that has lost something."""
+"""Mutants in which a repair makes the damage worse or trusts an incomplete log."""
 
 from __future__ import annotations
 

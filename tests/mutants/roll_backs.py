@@ -1,4 +1,4 @@
-"""Planted bugs: an earlier release gets at what it would misread."""
+"""Mutants that expose an earlier release to data that it would misinterpret."""
 
 from __future__ import annotations
 

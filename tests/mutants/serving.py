@@ -1,4 +1,4 @@
-"""Planted bugs: a member answers, or refuses for good, from state that it has no reason to trust."""
+"""Mutants in which a member serves or permanently rejects requests based on untrusted state."""
 
 from __future__ import annotations
 

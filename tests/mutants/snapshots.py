@@ -1,4 +1,4 @@
-"""Planted bugs: checkpoints, marks, release of the log, snapshots to peers, restoring."""
+"""Mutants for checkpoints, checkpoint marks, log compaction, snapshot transfers and restores."""
 
 from __future__ import annotations
 

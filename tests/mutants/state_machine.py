@@ -1,4 +1,4 @@
-"""Planted bugs: apply, the store, compaction, watches."""
+"""Mutants for the apply actor, the store, compaction and watches."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One trial: plant a bug in a copy of the code, run who has to notice it, authorize the outcome."""
+"""Runs one trial: injects a bug into a copy of the code, runs its check, and classifies the outcome."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ from typing import Final, Protocol
 
 from tests.mutants.mutant import ROOT, Mutant, Seeds, StaleEdit
 
-#: What a copy needs to run simulator and tests.
+#: The directories and files to copy in order to run the simulator and the tests.
 _FOLDERS: Final = ("zetcd", "tests")
 _FILES: Final = ("pyproject.toml",)
-#: Seconds of CPU that a trial may use, and of time that it may take; a bug that makes the code hang has not
-#: been noticed by anything.
+#: CPU time and wall-clock limits for a trial, in seconds. A mutant that only makes the code hang does not count as
+#: caught.
 TRIAL_CPU_SECONDS_MAX: Final = 300
 TRIAL_SECONDS_MAX: Final = 1_200.0
-#: An edit that makes nonsense of the code shows nothing about those who ought to notice.
+#: These errors mean that the edit produced invalid code, so the failure says nothing about the quality of the checks.
 _NONSENSE: Final = (
     "SyntaxError",
     "NameError",
@@ -40,11 +40,11 @@ _FAILED_TEST: Final = re.compile(r"^(?:FAILED|ERROR) (\S+)", re.MULTILINE)
 
 
 class Verdict(Enum):
-    """What became of a planted bug."""
+    """Whether a mutant was caught."""
 
     CAUGHT = "caught"
     SURVIVED = "SURVIVED"
-    #: The edit does not apply, or what it makes is not a program, or it hangs.
+    #: The edit could not be applied, produced invalid code, or caused a hang.
     VOID = "VOID"
 
 
@@ -54,24 +54,24 @@ class Outcome:
 
     mutant: Mutant
     verdict: Verdict
-    #: Which invariant or test, or why the trial is void.
+    #: The invariant or test that caught the mutant, or the reason why the trial is void.
     by: str
-    #: Seeds that were run; 0 = tests were.
+    #: Number of seeds that were run, or 0 if the trial ran tests instead of the simulator.
     seeds: int
     seconds: float
 
 
 class _Maker(Protocol):
-    """Makes the outcome of the trial under way."""
+    """A function that builds the outcome of the current trial."""
 
     def __call__(self, verdict: Verdict, by: str, seeds: int = 0) -> Outcome: ...
 
 
 class Workshop:
-    """A copy of the code, in which one bug after the other is planted."""
+    """A copy of the code into which bugs are injected one at a time."""
 
     def __init__(self, root: Path) -> None:
-        """Copy what is needed to ``root``."""
+        """Copy the required files to ``root``."""
         self.root = root
         for folder in _FOLDERS:
             shutil.copytree(
@@ -82,8 +82,8 @@ class Workshop:
 
     @contextmanager
     def planted(self, mutant: Mutant) -> Iterator[None]:
-        """Let the copy have the bug for a while."""
-        # From the copy, not from the original: that may have changed since.
+        """Inject the bug into the copy for the duration of the block."""
+        # Save the unmodified text from the copy, because the original may have changed since it was copied.
         sound = {
             self.root / edit.path: (self.root / edit.path).read_text() for edit in mutant.edits
         }
@@ -95,15 +95,16 @@ class Workshop:
                 path.write_text(text)
 
     def run(self, arguments: tuple[str, ...]) -> tuple[int, str]:
-        """Run Python in the copy; return exit code and output.
+        """Run Python in the copy, and return the exit code and output.
 
         Raises:
-            subprocess.TimeoutExpired: it took too long, and was killed with all that it started.
+            subprocess.TimeoutExpired: the process timed out and was killed along with its children.
         """
         with subprocess.Popen(
             [sys.executable, *arguments],
             cwd=self.root,
-            # The copy, not what is installed; no bytecode, whose age in seconds hides an edit.
+            # Import the copy instead of the installed package. Disable bytecode caching, because its one-second
+            # timestamps could hide an edit.
             env={**os.environ, "PYTHONPATH": str(self.root), "PYTHONDONTWRITEBYTECODE": "1"},
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -123,7 +124,7 @@ class Workshop:
 
 @contextmanager
 def workshop() -> Iterator[Workshop]:
-    """Make a copy of the code for a while."""
+    """Yield a temporary copy of the code."""
     with tempfile.TemporaryDirectory(prefix="zetcd-mutants-") as folder:
         made = Workshop(Path(folder))
         code, output = made.run(("-c", "import zetcd; print(zetcd.__file__)"))
@@ -133,7 +134,7 @@ def workshop() -> Iterator[Workshop]:
 
 
 def try_mutant(mutant: Mutant, place: Workshop) -> Outcome:
-    """Plant the bug and run who has to notice it."""
+    """Inject the bug and run the check that should catch it."""
     started = time.monotonic()
 
     def outcome(verdict: Verdict, by: str, seeds: int = 0) -> Outcome:
@@ -173,13 +174,13 @@ def _judge_tests(code: int, output: str, outcome: _Maker) -> Outcome:
 
 
 def _sense_of(output: str) -> Verdict:
-    """Say whether the failure shows anything."""
+    """Classify a failure as a caught mutant, or as a void trial if the edit produced invalid code."""
     is_nonsense = re.search(rf"^(?:E +)?({'|'.join(_NONSENSE)})\b.*:", output, re.MULTILINE)
     return Verdict.VOID if is_nonsense else Verdict.CAUGHT
 
 
 def _first_words(text: str) -> str:
-    """Return the name of the invariant, or what an assertion says."""
+    """Return the name of the violated invariant, or the assertion message."""
     kind, _, rest = text.partition(": ")
     return rest.split(":")[0] if kind == "Violation" else f"{kind}: {rest}"
 

@@ -1,4 +1,4 @@
-"""Planted bugs: where a watcher begins, and the order within its stream."""
+"""Mutants for a watcher's start revision and for ordering within a watch stream."""
 
 from __future__ import annotations
 

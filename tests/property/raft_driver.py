@@ -1,4 +1,4 @@
-"""Does random things to a cluster of raft cores; every choice comes from the caller."""
+"""Applies random actions to a cluster of Raft cores. The caller supplies all of the randomness."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ Choose = Callable[[int, int], int]
 
 
 class ChosenTimeouts:
-    """Draws what the caller chooses."""
+    """A random number source for timeouts that delegates to the caller's choice function."""
 
     def __init__(self, choose: Choose) -> None:
         self.choose = choose
@@ -35,7 +35,7 @@ class ChosenTimeouts:
 
 
 class RaftDriver:
-    """A cluster, the model beside it, and the things that can happen to it."""
+    """Runs actions on a simulated cluster and checks the cluster against a model."""
 
     def __init__(
         self,
@@ -45,9 +45,9 @@ class RaftDriver:
         log_tail_bytes_max: int = 1 << 20,
         is_as_in_the_paper: bool = False,
     ) -> None:
-        """Build three voters, and ``extra`` nodes that are not members yet.
+        """Create three voters, plus the ``extra`` nodes, which are not members yet.
 
-        Without pre-vote and check-quorum, ``is_as_in_the_paper``, elections are many and messy.
+        ``is_as_in_the_paper`` disables pre-vote and check-quorum, so that elections are frequent and chaotic.
         """
         self.choose = choose
         self.cluster = FakeCluster()
@@ -73,7 +73,7 @@ class RaftDriver:
     def check(self) -> None:
         self.model.check()
 
-    # --- things that happen ---------------------------------------------------------------------
+    # --- actions --------------------------------------------------------------------------------
 
     def tick(self, node_id: int, count: int = 1) -> None:
         member = self.cluster.members[node_id]
@@ -90,7 +90,7 @@ class RaftDriver:
         return self.cluster.write(node_id)
 
     def turn(self, node_id: int) -> None:
-        """What a healthy node does: everything it has to, and what was sent to it."""
+        """Run one iteration of a healthy node, handling its incoming messages and all pending work."""
         for message in self.cluster.take(node_id):
             self.cluster.deliver(message)
         self.ready(node_id)
@@ -100,7 +100,7 @@ class RaftDriver:
         self.ready(node_id)
 
     def deliver(self, *, is_duplicate: bool = False) -> None:
-        """Deliver any message: the oldest or not, once or twice."""
+        """Deliver a random message, possibly out of order, and optionally leave a duplicate in the network."""
         network = self.cluster.network
         if network:
             place = self.choose(0, min(len(network) - 1, 20))
@@ -136,9 +136,9 @@ class RaftDriver:
             member.node.check()
 
     def change(self, node_id: int) -> None:
-        """Propose to add, promote or remove a member.
+        """Propose adding, promoting or removing a member.
 
-        Not to remove one of two: see "Caveats" in `zetcd.core.raft`.
+        A member is never removed from a two-voter cluster. See "Caveats" in `zetcd.core.raft`.
         """
         member = self.cluster.members[node_id]
         if member.is_up and member.node.is_leader:
@@ -150,7 +150,7 @@ class RaftDriver:
             member.node.check()
 
     def crash(self, node_id: int) -> None:
-        """Lose what is in memory, some writes possibly having reached the disk unacknowledged."""
+        """Crash a node and discard its in-memory state. Some unacknowledged writes may have reached the disk."""
         member = self.cluster.members[node_id]
         if not member.is_up:
             return
@@ -168,7 +168,7 @@ class RaftDriver:
             member.start()
 
     def restart_apply(self, node_id: int) -> None:
-        """Apply dies alone; its state is in its database, its queue is lost."""
+        """Restart only the apply actor, which loses its queue but retains the state in its database."""
         member = self.cluster.members[node_id]
         if member.is_up:
             member.apply.queue.clear()
@@ -176,7 +176,7 @@ class RaftDriver:
             member.node.check()
 
     def partition(self, node_id: int) -> None:
-        """Cut off one member, preferably a leader: it does not know, and may answer reads."""
+        """Isolate one member, preferably a leader, since it may keep serving reads without noticing."""
         leaders = [i for i in self.ids if self.cluster.members[i].node.is_leader]
         if leaders and self.choose(0, 2):
             node_id = leaders[0]
@@ -188,7 +188,7 @@ class RaftDriver:
         self.cluster.cut = set()
 
     def snapshot(self, node_id: int) -> None:
-        """Make a snapshot of what is applied and compact the log behind it."""
+        """Take a snapshot of the applied state, and compact the log up to that point."""
         member = self.cluster.members[node_id]
         apply = member.apply
         if not member.is_up or apply.queue or apply.index > member.wal.last_index:
@@ -205,7 +205,7 @@ class RaftDriver:
         wal.snapshot = meta
 
     def report_snapshots(self) -> None:
-        """Tell leaders of snapshots that were lost, as the one who carries them would."""
+        """Report lost snapshots to the leaders, as the snapshot transport would."""
         under_way = {m.to for m in self.cluster.network if isinstance(m, InstallSnapshot)}
         for member in self.cluster.members.values():
             for peer in member.node.status().progress:
@@ -213,7 +213,7 @@ class RaftDriver:
                     member.node.report_snapshot(peer.node_id, is_ok=False)
 
     def converge(self) -> None:
-        """Stop the faults: a leader must emerge and everybody must apply the same."""
+        """Stop injecting faults, and check that a leader is elected and all members apply the same entries."""
         self.heal()
         for node_id in self.ids:
             self.restart(node_id)
@@ -229,7 +229,7 @@ class RaftDriver:
         raise AssertionError("no agreement after the faults stopped")
 
     def is_converged(self) -> bool:
-        """Whether one member leads and all members of its membership have applied its log."""
+        """Return whether there is exactly one leader and every member of its configuration has applied its log."""
         nodes = {node_id: self.cluster.members[node_id] for node_id in self.ids}
         leaders = [m for m in nodes.values() if m.node.is_leader]
         if len(leaders) != 1:
@@ -240,7 +240,7 @@ class RaftDriver:
         return all(nodes[i].apply.index == last for i in (*conf.voters, *conf.learners))
 
 
-#: Things that happen, with how often.
+#: The possible actions and their relative weights.
 ACTIONS: tuple[tuple[str, int], ...] = (
     ("turn", 40),
     ("tick", 16),
@@ -261,7 +261,7 @@ ACTIONS: tuple[tuple[str, int], ...] = (
 
 
 def act(driver: RaftDriver, name: str) -> None:
-    """Do one thing."""
+    """Perform the named action."""
     if name == "deliver":
         driver.deliver()
     elif name == "duplicate":

@@ -1,4 +1,4 @@
-"""What must be true of any cluster of raft cores, checked against everything that was ever seen."""
+"""Checks the invariants of a cluster of Raft cores against the entire observed history."""
 
 from __future__ import annotations
 
@@ -10,27 +10,27 @@ from zetcd.messages.raft import ConfState, LogEntry
 
 
 class RaftModel:
-    """Remembers leaders, committed entries and reads; asserts the properties of Raft."""
+    """Tracks leaders, committed entries and reads, and asserts Raft's safety properties."""
 
     def __init__(self, cluster: FakeCluster) -> None:
         self.cluster = cluster
         #: Leader of each term.
         self.leaders: dict[int, int] = {}
-        #: Every entry that any member called committed, by index.
+        #: Every entry that any member has reported as committed, by index.
         self.committed: dict[int, LogEntry] = {}
         self.committed_max = max(member.node.committed for member in cluster.members.values())
-        #: The newest membership that any member has handed to apply.
+        #: The latest membership that any member has passed to its apply actor.
         self.conf = next(iter(cluster.members.values())).apply.conf_state
         self.conf_index = 0
-        #: Highest committed index when a read was asked for, by its context.
+        #: The highest committed index at the time each read was requested, keyed by read context.
         self.reads: dict[int, int] = {}
         self.reads_answered = 0
         self.applied_seen: dict[int, int] = {}
 
-    # --- what is seen ---------------------------------------------------------------------------
+    # --- observations ---------------------------------------------------------------------------
 
     def note_ready(self, node_id: int, ready: Ready) -> None:
-        """Check the answers to reads in ``ready``."""
+        """Check the read results in ``ready``."""
         for state in ready.read_states:
             floor = self.reads.pop(state.context)
             assert state.index >= floor, f"a read at {state.index} misses commit {floor}"
@@ -39,11 +39,11 @@ class RaftModel:
             self.reads.pop(refused.context)
 
     def note_read(self, context: int) -> None:
-        """Remember what a read asked for now has to see."""
+        """Record the commit index that a read requested at this moment must observe."""
         self.reads[context] = self.committed_max
 
     def forget_reads_of(self, node_id: int) -> None:
-        """Forget the reads that died with a member; contexts tell whose they were."""
+        """Discard a crashed member's pending reads. Each read's context identifies its member."""
         for context in [context for context in self.reads if context % 100 == node_id]:
             del self.reads[context]
 
@@ -64,7 +64,7 @@ class RaftModel:
         self.current_conf()
 
     def entries(self, node_id: int) -> list[LogEntry]:
-        """Return the log of a member that is up: in memory, and before that on its disk."""
+        """Return a running member's log, combining the older entries on disk with the newer ones in memory."""
         member = self.cluster.members[node_id]
         log = member.node._raft.log
         held = log.tail.slice(log.tail.first_index, log.tail.next_index)
@@ -82,7 +82,7 @@ class RaftModel:
             assert self.leaders.setdefault(node.term, node_id) == node_id, "two leaders in one term"
 
     def check_committed_immutable(self, node_id: int) -> None:
-        """What is committed stays what it is, and is on the disks of a majority."""
+        """Check that committed entries never change and are persisted on a majority of members."""
         node = self.cluster.members[node_id].node
         if node.committed <= self.committed_max and node.role is not Role.LEADER:
             seen = self.applied_seen.get(node_id, 0)
@@ -99,21 +99,22 @@ class RaftModel:
             self.check_durable_on_majority(node.committed)
 
     def check_durable_on_majority(self, index: int) -> None:
-        """No acknowledgement before a majority of disks has it."""
+        """Check that an entry is not acknowledged until a majority of members have persisted it."""
         holders = {
             other_id
             for other_id, other in self.cluster.members.items()
             if other.wal.snapshot.index >= index
             or any(entry == self.committed[index] for entry in other.wal.entries)
         }
-        # It was committed by the majority of the membership before or after a change in this turn.
+        # If the membership changed in this step, a majority of either the old or the new voters may have committed the
+        # entry.
         before, after = self.conf, self.current_conf()
         assert has_majority(before.voters, holders) or has_majority(after.voters, holders), (
             f"{index} committed on {sorted(holders)} only"
         )
 
     def current_conf(self) -> ConfState:
-        """Return the membership after all committed changes but possibly the last."""
+        """Return the membership that results from all committed changes, except possibly the latest one."""
         leaders = [
             member.node
             for member in self.cluster.members.values()
@@ -125,13 +126,13 @@ class RaftModel:
         return self.conf
 
     def check_state_machine_safety(self, node_id: int) -> None:
-        """If a member has applied an entry, no other applies a different one at its index."""
+        """Check that no two members apply different entries at the same index."""
         applied = self.cluster.members[node_id].apply.applied
         for entry in applied[-3:]:
             assert self.committed.get(entry.index, entry) == entry, "applied differs"
 
     def check_leader_completeness(self, node_id: int) -> None:
-        """A leader has every entry that was committed before its term."""
+        """Check that a leader has every entry that was committed before its term."""
         node = self.cluster.members[node_id].node
         log = node._raft.log
         for index, entry in self.committed.items():
@@ -139,7 +140,7 @@ class RaftModel:
                 assert log.term_at(index) == entry.term, f"leader lacks committed entry {index}"
 
     def check_log_matching(self) -> None:
-        """If two logs have an entry with the same index and term, they agree up to there."""
+        """Check that two logs that have an entry with the same index and term are identical up to that entry."""
         logs = [
             {entry.index: entry for entry in self.entries(node_id)}
             for node_id, member in self.cluster.members.items()

@@ -1,4 +1,4 @@
-"""The dumbest store there is: a list of every change ever made. Shares no code with `zetcd.core.mvcc`."""
+"""A naive reference store that keeps a list of every change. It shares no code with `zetcd.core.mvcc`."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from zetcd.messages.kv import (
 
 @dataclass(frozen=True)
 class Change:
-    """One change; a deletion has no kv."""
+    """A change to one key. For a deletion, kv is None."""
 
     revision: int
     key: bytes
@@ -31,7 +31,7 @@ class Change:
 
 @dataclass(frozen=True)
 class Answer:
-    """What a range returns."""
+    """The result of a range request."""
 
     kvs: tuple[KeyValue, ...]
     more: bool
@@ -40,13 +40,13 @@ class Answer:
 
 @dataclass
 class StoreModel:
-    """All versions, and what etcd's rules say about them."""
+    """Stores every version of every key and evaluates requests according to etcd's rules."""
 
     changes: list[Change] = field(default_factory=list)
     current: int = 1
     compacted: int = 0
     leases: dict[int, int] = field(default_factory=dict)
-    #: Of these, those that end with their last key.
+    #: The leases that are removed when their last key is deleted or detached.
     brief: set[int] = field(default_factory=set)
 
     # --- reading ---
@@ -63,7 +63,7 @@ class StoreModel:
 
     def check_revision(self, revision: int) -> int:
         if revision <= 0:
-            # Within a transaction its own changes are visible: they are newer than `current`.
+            # A transaction can see its own changes, whose revision is higher than `current`.
             return self.current + 1
         if revision > self.current:
             raise FutureRev
@@ -92,7 +92,7 @@ class StoreModel:
                 kvs = [kv for kv in kvs if passes(kv, bound)]
         has_bounds = any(bound for bound, _ in bounds)
         if request.limit > 0 and request.sort_order == SortOrder.NONE and not has_bounds:
-            # etcd reads no more than this, and sorts what it has read.
+            # etcd only reads this many keys, and sorts them afterward.
             kvs = kvs[: request.limit + 1]
         kvs.sort(
             key=SORT_KEYS[request.sort_target], reverse=request.sort_order == SortOrder.DESCEND
@@ -112,12 +112,12 @@ class StoreModel:
         return [key for key in sorted(state) if state[key].lease == lease]
 
     def survivors(self) -> list[Change]:
-        """Return the changes that compaction keeps."""
+        """Return the changes that survive compaction."""
         newest = {c.key: c for c in self.changes if c.revision <= self.compacted}
         kept = [c for c in newest.values() if c.kv or c.revision == self.compacted]
         return [c for c in self.changes if c.revision > self.compacted or c in kept]
 
-    # --- writing; `finish` ends a revision ---
+    # --- writing (`finish` completes a revision) ---
 
     def put(self, request: PutRequest) -> KeyValue | None:
         before = self.state_at(self.current + 1).get(request.key)
@@ -169,7 +169,7 @@ class StoreModel:
     # --- transactions ---
 
     def check_put(self, request: PutRequest) -> None:
-        """Check a put that stands alone."""
+        """Validate a put that is not part of a transaction."""
         self.check_lease(request)
         self.check_kept(request)
 
@@ -183,7 +183,10 @@ class StoreModel:
             raise KeyNotFound
 
     def resolve(self, request: TxnRequest) -> list[object]:
-        """Return [succeeded, operation or resolved nested transaction, ...], before any change."""
+        """Evaluate all comparisons in a transaction before any change is made.
+
+        The result has the form [succeeded, operation or resolved nested transaction, ...].
+        """
         succeeded = all(self.holds(compare) for compare in request.compare)
         branch = request.success if succeeded else request.failure
         return [

@@ -1,4 +1,4 @@
-"""Whatever fails, and whoever archives: the archive has every committed entry, and nothing else."""
+"""Checks that the archive contains exactly the committed entries, despite faults and archiver failover."""
 
 from __future__ import annotations
 
@@ -28,10 +28,11 @@ CLUSTER = 0xC1
 
 @dataclass
 class MemoryStore:
-    """Objects in a dictionary; the next writes and removals can be made to fail."""
+    """An in-memory object store in which upcoming writes and deletions can be made to fail."""
 
     objects: dict[str, bytes] = field(default_factory=dict)
-    #: For each write to come: None = it works; else it fails, and the object may be there all the same.
+    #: One item per upcoming write. None means that the write succeeds. Otherwise the write fails, although the object
+    #: may still be stored.
     faults: list[bool | None] = field(default_factory=list)
 
     def check(self, name: str) -> None:
@@ -76,7 +77,7 @@ class MemoryStore:
 
 
 class Member:
-    """A log on disk, and whoever archives it."""
+    """A simulated member that has an on-disk log and an archiver."""
 
     def __init__(self, directory: Path, member_id: int, store: MemoryStore) -> None:
         self.paths = MemberPaths.of_data_dir(directory)
@@ -84,13 +85,13 @@ class Member:
         options = LogOptions(cluster_id=CLUSTER, member_id=member_id, segment_bytes=2048)
         self.storage: LogStorage = open_log(OSFileSystem(), str(self.paths.wal_dir), options)
         self.said = Said(0, 0)
-        #: What raft has, and the disk has not yet.
+        #: Appends that Raft has accepted but that have not been written to disk yet.
         self.unwritten: list[StorageAppend] = []
         self.archiver: Archiver | None = None
         self.now = 0.0
 
     def append(self, entries: list[LogEntry], committed: int, *, is_slow: bool) -> None:
-        """Take entries; a slow disk has them only when the next ones come."""
+        """Append entries. If the disk is slow, they are not written until a later append."""
         term = entries[-1].term
         self.unwritten.append(StorageAppend(tuple(entries), HardState(term, 0, 0)))
         self.said = Said(term, committed)
@@ -99,7 +100,7 @@ class Member:
             self.unwritten = []
 
     def archive(self, *, is_last: bool = False) -> None:
-        """Do a step; what fails is tried again the next time."""
+        """Run one archiver step. Any failed work is retried in the next step."""
         self.now += 1.0
         try:
             if self.archiver is None:
@@ -123,8 +124,9 @@ def entry(index: int, term: int) -> LogEntry:
     return LogEntry(EntryType.NORMAL, term, index, b"%d of %d" % (index, term))
 
 
-#: Entries that are new, how many of the uncommitted ones a new leader replaces, how many of all get committed,
-#: who archives, whether that crashes, whose disk is slow, and what the place does.
+#: Each step specifies the number of new entries, the number of uncommitted entries that a new leader replaces, the
+#: number of entries to commit, which members archive, whether the archiver crashes, which member has a slow disk, and
+#: the object store's faults.
 STEPS = st.lists(
     st.tuples(
         st.integers(1, 9),

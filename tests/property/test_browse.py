@@ -1,4 +1,7 @@
-"""`children` and `history` equal a model, over any keys, separators, deletions, revisions and compactions."""
+"""Checks `children` and `history` against a model.
+
+The tests use arbitrary keys, separators, deletions, revisions and compactions.
+"""
 
 from __future__ import annotations
 
@@ -20,16 +23,16 @@ from zetcd.messages.browse import ChildrenRequest, HistoryRequest
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.limits import Budget
 
-#: The long part makes keys that the index holds by their hash.
+#: The long part produces keys that the index stores by hash.
 PARTS = st.sampled_from([b"a", b"b", b"/", b"/", b"\xff", b"\0", b"L" * 470])
 TEXTS = st.lists(PARTS, max_size=2).map(b"".join)
 KEYS = st.lists(PARTS, min_size=1, max_size=5).map(b"".join)
-#: A key and the size of its new value; None deletes it.
+#: Each change is a key and the size of its new value, or None to delete the key.
 CHANGES = st.lists(st.tuples(KEYS, st.none() | st.integers(0, 9)), max_size=40)
 
 
 def stored(changes):
-    """Return a store, and the model: key → size, for each revision."""
+    """Apply the changes, and return the store and a model that maps keys to value sizes at each revision."""
     stage, states = EtcdStage(), {1: {}}
     for key, size in changes:
         state = dict(states[max(states)])
@@ -101,7 +104,7 @@ def test_the_pages_of_a_history_are_the_changes_that_can_still_be_read(changes, 
     stage, states = stored(changes)
     compacted = data.draw(st.sampled_from([0, *states]))
     if compacted:
-        # Nothing is removed yet, as during a compaction.
+        # No records are removed yet, as if the compaction were still in progress.
         stage.store([CompactionRequest(compacted)])
     effective, live = [], set()
     for each, size in changes:

@@ -1,4 +1,4 @@
-"""Every message survives the wire, old versions read new ones, and no bytes do more than raise."""
+"""Checks that messages round-trip, that old versions can read new ones, and that bad input only raises."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from zetcd.messages.codec import DECODE_ERRORS, TAGS, UnionDecoder, encode
 
 _EVERYTHING: Any = reduce(or_, TAGS.values())
 DECODE = UnionDecoder(_EVERYTHING).decode
-#: Messages within messages; deeper ones are empty.
+#: Maximum nesting depth for generated messages. Anything nested more deeply is empty.
 DEPTH_MAX = 3
 
 _SCALARS: dict[type, st.SearchStrategy[Any]] = {
@@ -36,7 +36,7 @@ _SCALARS: dict[type, st.SearchStrategy[Any]] = {
 
 @cache
 def strategy_of(kind: Any, depth: int = 0) -> st.SearchStrategy[Any]:
-    """Return what draws values of a field's type."""
+    """Return a strategy that generates values of the given field type."""
     origin, arguments = get_origin(kind), get_args(kind)
     if origin in (Union, types.UnionType):
         return st.one_of([strategy_of(each, depth) for each in arguments])
@@ -48,7 +48,7 @@ def strategy_of(kind: Any, depth: int = 0) -> st.SearchStrategy[Any]:
     if origin is Annotated:
         return st.integers(arguments[1].ge, arguments[1].le)
     if origin is frozenset:
-        # Equal sets with more items may be encoded in different orders.
+        # Use at most one item, because larger sets may be encoded in different orders even if they are equal.
         return st.frozensets(strategy_of(arguments[0], depth), max_size=1)
     if origin is dict:
         return st.dictionaries(*(strategy_of(each, depth) for each in arguments), max_size=2)
@@ -60,7 +60,7 @@ def strategy_of(kind: Any, depth: int = 0) -> st.SearchStrategy[Any]:
 
 
 def message_of(kind: type[Message], depth: int) -> st.SearchStrategy[Any]:
-    """Return what draws messages of one class; deferred, for transactions hold transactions."""
+    """Return a strategy for one message class. It is deferred because transactions can be nested."""
     make: Callable[..., Message] = kind
 
     def build() -> st.SearchStrategy[Message]:
@@ -75,7 +75,7 @@ EVERY_MESSAGE = pytest.mark.parametrize(
     "kind", list(TAGS.values()), ids=lambda kind: str(kind.__name__)
 )
 ANY_MESSAGE = st.sampled_from(list(TAGS.values())).flatmap(strategy_of)
-#: What a later version may append to a message.
+#: Extra fields that a later version might append to a message.
 APPENDED = st.lists(
     st.none() | st.booleans() | st.integers(0, 9) | st.binary(max_size=5) | st.text(max_size=5),
     min_size=1,

@@ -1,4 +1,7 @@
-"""Whatever comes, cut anywhere: the same events, the same answers, no exception, nothing left over."""
+"""Checks that any input yields the same events and responses however it is split into chunks.
+
+No input may raise an exception or leak state.
+"""
 
 from __future__ import annotations
 
@@ -67,7 +70,7 @@ contents = st.binary(max_size=40) | st.sampled_from([b"x" * 3000, b"x" * 6000])
 
 @st.composite
 def good_frames(draw: st.DrawFn) -> bytes:
-    """Return something a client may say, though not always now."""
+    """Return well-formed client frames, which may not be valid in the connection's current state."""
     stream_id = draw(stream_ids)
     timeout = draw(st.sampled_from([(), ((b"grpc-timeout", b"1S"),), ((b"grpc-timeout", b"x"),)]))
     block = header_block(draw(paths), *timeout)
@@ -91,7 +94,7 @@ def good_frames(draw: st.DrawFn) -> bytes:
 
 @st.composite
 def odd_frames(draw: st.DrawFn) -> bytes:
-    """Return a frame of any type, with any flags and payload."""
+    """Return a frame with an arbitrary type, flags and payload."""
     return pack_frame(
         draw(st.integers(0, 12)),
         draw(st.integers(0, 255)),
@@ -102,7 +105,7 @@ def odd_frames(draw: st.DrawFn) -> bytes:
 
 @st.composite
 def damaged(draw: st.DrawFn) -> bytes:
-    """Return good frames with some bytes changed, cut, or repeated."""
+    """Return valid frames with some bytes modified, truncated or repeated."""
     raw = bytearray(b"".join(draw(st.lists(good_frames(), min_size=1, max_size=4))))
     for _ in range(draw(st.integers(1, 4))):
         raw[draw(st.integers(0, len(raw) - 1))] = draw(st.integers(0, 255))
@@ -116,7 +119,7 @@ any_bytes = st.lists(good_frames() | good_frames() | odd_frames() | damaged(), m
 
 
 class Echo:
-    """Answers everything at once, and what finds no room later."""
+    """An echo service that responds immediately, or later if the send queue is full."""
 
     def __init__(self, transport: Transport) -> None:
         self.transport = transport
@@ -153,7 +156,7 @@ class Echo:
 
 
 def check(transport: Transport) -> None:
-    """Check what must hold at any time."""
+    """Check the transport's invariants."""
     shared = transport._shared
     connections = list(transport._connections.values())
     assert shared.stream_count == sum(len(each.streams) for each in connections)
@@ -185,7 +188,7 @@ def check_connection(connection: Connection) -> None:
 
 
 def run(raw: bytes, cuts: list[int]) -> tuple[list[tuple[object, ...]], bytes, Transport]:
-    """Feed bytes in chunks, answering after all of them; return what was heard and said."""
+    """Feed the bytes in chunks and then respond. Return the events, the output and the transport."""
     transport = Transport(Peer(OPTIONS, is_started=False).transport.methods, OPTIONS)
     number = transport.connect(0.0)
     assert number is not None
@@ -268,7 +271,7 @@ def test_noise_after_the_preface_is_refused_or_awaited(noise: bytes) -> None:
 
 
 def test_much_noise_quickly() -> None:
-    """Plain random bytes and flipped bits, many more than Hypothesis would try."""
+    """Try far more inputs than Hypothesis would, using plain random bytes and bit flips."""
     import random  # noqa: PLC0415 - only this test rolls its own dice
 
     rng = random.Random(7)
@@ -285,7 +288,7 @@ def test_much_noise_quickly() -> None:
         check(transport)
 
 
-# --- flow control against the dumbest client ------------------------------------------------------
+# --- flow control, checked against a naive client -------------------------------------------------
 
 ops = st.one_of(
     st.tuples(st.just("send"), st.integers(0, 2), st.integers(0, 4000)),
@@ -299,7 +302,7 @@ ops = st.one_of(
 
 @given(st.integers(0, 3000), st.lists(ops, max_size=60))
 def test_windows_are_kept_and_used(initial: int, script: list[tuple[str, int, int]]) -> None:
-    """The server never sends more than a plain count of windows allows, and at the end everything."""
+    """The server never exceeds the flow-control windows that the test tracks, and eventually sends all data."""
     peer = Peer(
         TransportOptions(stream_queue_bytes_max=2**30),
         settings={SETTINGS_INITIAL_WINDOW_SIZE: initial},
@@ -351,7 +354,7 @@ def test_windows_are_kept_and_used(initial: int, script: list[tuple[str, int, in
     peer.open_window(0, 2**29)
     for token, stream_id in zip(tokens, windows, strict=True):
         peer.open_window(stream_id, 2**29)
-        # Of calls that were answered, only bytes may be left.
+        # Once the service has responded to a call, all that can remain of it is unsent data.
         peer.transport.finish(token)
     assert {each: peer.body(each) for each in wanted} == wanted
     assert peer.transport.stream_count == 0

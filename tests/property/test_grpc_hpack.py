@@ -1,4 +1,4 @@
-"""Header blocks mean to us what they mean to the `hpack` package, over whole connections."""
+"""Checks that zetcd and the `hpack` package decode a connection's header blocks identically."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ from zetcd.gateway.transport.grpc.routes import HeadReader, Route, RouteReader
 _HUFFMAN: Final = HuffmanEncoder(REQUEST_CODES, REQUEST_CODES_LENGTH)
 _METHOD: Final = Method("/t.T/Unary")
 
-# Few names and values, so that entries repeat, and some of which few fit into a table.
+# Use a small set of names and values so that entries repeat. Some are so large that only a few fit in the dynamic
+# table.
 names = st.sampled_from([b"a", b"grpc-x", b":path", b"te", b"user-agent", b"n" * 60, b"n" * 700])
 values = st.one_of(
     st.sampled_from([b"", b"v", b"trailers", b"w" * 300, b"w" * 2000, b"w" * 4000]),
@@ -30,7 +31,7 @@ values = st.one_of(
 
 
 class Blocks:
-    """Representations of RFC 7541 §6, as bytes."""
+    """Encodes the representations that are defined in RFC 7541 §6."""
 
     @staticmethod
     def integer(value: int, prefix_bits: int, first: int) -> bytes:
@@ -53,7 +54,7 @@ class Blocks:
 
 @st.composite
 def representations(draw: st.DrawFn) -> bytes:
-    """Return one field's representation; indices beyond the table are rare and wanted."""
+    """Return one encoded header field. Occasionally, its index is deliberately out of range."""
     kind = draw(st.sampled_from(["indexed", "indexed", "insert", "insert", "literal", "never"]))
     index = draw(st.one_of(st.integers(1, 61), st.integers(62, 68), st.integers(62, 130)))
     if kind == "indexed":
@@ -70,7 +71,7 @@ def representations(draw: st.DrawFn) -> bytes:
 
 @st.composite
 def blocks(draw: st.DrawFn) -> bytes:
-    """Return a block, now and then with a new size of the table first."""
+    """Return a header block, which occasionally starts with a dynamic table size update."""
     sizes = draw(st.lists(st.sampled_from([0, 33, 200, 1000, 4096, 5000]), max_size=2))
     if draw(st.integers(0, 3)):
         sizes = []
@@ -85,7 +86,7 @@ def library_decoder() -> hpack.Decoder:
 
 
 def decode_with_library(decoder: hpack.Decoder, block: bytes) -> list[Field] | None:
-    """Return what the library makes of a block; None: an error."""
+    """Decode a block with the reference library, or return None if decoding fails."""
     try:
         return [(bytes(name), bytes(value)) for name, value in decoder.decode(block, raw=True)]
     except hpack.HPACKError:
@@ -148,7 +149,7 @@ def test_huffman_is_undone(text: bytes) -> None:
 
 
 class FieldReader(HeadReader):
-    """Heads that are nothing but their fields, so that they can be compared."""
+    """A reader that returns the raw header fields as the request head, so that they can be compared."""
 
     def __init__(self) -> None:
         super().__init__({}, 2**30)
@@ -158,7 +159,7 @@ class FieldReader(HeadReader):
         return Head(_METHOD, named, ""), None
 
 
-#: Blocks that mean something else after each other: insertions, references, sizes of the table.
+#: Blocks whose meaning depends on the preceding blocks. They include insertions, references and table size updates.
 _TELLING: Final = [
     b"\x40\x01a\x011",
     b"\x40\x01a\x012",
@@ -175,7 +176,7 @@ _TELLING: Final = [
 
 
 def compare_with_cache(sequence: list[bytes]) -> int:
-    """Read blocks with and without a cache until one is refused; return how many were read."""
+    """Decode blocks with and without a cache until one is rejected, and return the number decoded."""
     routes, decoder = RouteReader(FieldReader()), HeaderDecoder()
     for count, block in enumerate(sequence):
         try:
@@ -194,7 +195,7 @@ def compare_with_cache(sequence: list[bytes]) -> int:
 
 @given(st.lists(blocks(), max_size=3), st.data())
 def test_the_cache_of_blocks_never_shows(pool: list[bytes], data: st.DataObject) -> None:
-    """The same few blocks again and again, with and without a cache."""
+    """Decode the same few blocks repeatedly, with and without a cache."""
     blocks_again = st.lists(st.sampled_from(_TELLING + pool), max_size=60)
     compare_with_cache(_TELLING[:2] + data.draw(blocks_again))
 

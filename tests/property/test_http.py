@@ -1,4 +1,4 @@
-"""HTTP/1.1 and JSON that are wrong in any way are answered, and never break the gateway."""
+"""Checks that malformed HTTP/1.1 and JSON requests get a response and never crash the gateway."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ GOOD = [
 
 @st.composite
 def damaged(draw: st.DrawFn) -> bytes:
-    """Draw requests with something wrong somewhere."""
+    """Generate requests with random corruption."""
     data = bytearray(
         "".join(draw(st.lists(st.sampled_from(GOOD), min_size=1, max_size=3))), "ascii"
     )

@@ -1,9 +1,9 @@
-"""The hub against the dumbest model: every watcher is owed every event of its range from its start on.
+"""Checks the hub against a naive model: a watcher must get every event in its range since its start.
 
-Batches arrive, are late, are lost; clients create, cancel, ask, run out of credit and come back; the store is
-compacted; apply and watch restart; gateways get stuck. Whatever happens, what a watcher received is
-at every moment exactly what it is owed up to the header's revision, and in the end it has everything,
-or was told that its history was compacted.
+Batches may be delivered, delayed or lost. Clients create and cancel watchers, request progress, run out of credit and
+resume. The store is compacted, the apply and watch actors restart, and gateways stall. At all times, each watcher must
+have received exactly the expected events up to the revision in the response header. By the end, each watcher must have
+received either all of its events or a notice that its history was compacted.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from zetcd.messages.watch import (
     WatchResponse,
 )
 
-#: Few of each, so that what is drawn concerns each other.
+#: Use small sets of values, so that the generated operations are likely to interact.
 KEYS = st.sampled_from([b"a", b"ab", b"b"])
 ENDS = st.sampled_from([b"\0", b"\0", b"", b"b", b"c"])
 CHANGES = st.lists(
@@ -43,15 +43,15 @@ ANY_RESPONSE_BYTES = 1 << 20
 
 @dataclass(eq=False)
 class Owed:
-    """One watcher as its client sees it."""
+    """The client's view of one watcher."""
 
     request: WatchCreateRequest
-    #: Revision of the store when the client asked.
+    #: The store's revision when the client sent the create request.
     asked_at: int
     start: int = 0
-    #: Complete up to here.
+    #: The revision up to which all events have been received.
     seen: int = 0
-    #: A fragmented response is being received.
+    #: Whether a fragmented response is being received.
     is_partial: bool = False
     is_canceling: bool = False
     events: list[Event] = field(default_factory=list)
@@ -59,14 +59,14 @@ class Owed:
 
 @dataclass(eq=False)
 class Client:
-    """One stream as its client sees it."""
+    """The client's view of one watch stream."""
 
     creating: list[Owed] = field(default_factory=list)
     watchers: dict[int, Owed] = field(default_factory=dict)
 
 
 class HubMachine(RuleBasedStateMachine):
-    """The stage, and what each client is owed."""
+    """Drives the hub and tracks the events that each client must receive."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -97,7 +97,7 @@ class HubMachine(RuleBasedStateMachine):
             response_bytes_max=options["response_bytes_max"],
         )
         self.stage.store.part_events = options["part_events"]
-        # Begin in the middle of things: some history, and watchers of all of it.
+        # Start with some existing history and with watchers that cover all of it.
         for number in range(4):
             self.stage.put(b"a", b"%d" % number)
         for start, prev_kv in ((0, True), (2, False)):
@@ -188,7 +188,7 @@ class HubMachine(RuleBasedStateMachine):
 
     @rule(session_id=SESSIONS, stream_id=STREAMS, messages=st.integers(0, 2))
     def stop_reading(self, session_id: int, stream_id: int, messages: int) -> None:
-        # What the hub has already allowed itself to send is sent.
+        # First flush any responses that the hub has already decided to send.
         self.stage.turn()
         self._take()
         for session in self.stage.hub.gateway(0).sessions.values():
@@ -228,12 +228,12 @@ class HubMachine(RuleBasedStateMachine):
 
     @rule()
     def watch_restarts(self) -> None:
-        """What the gateway does: registers what it knows, then says again what was never answered."""
+        """Act as the gateway does: re-register the known watchers, then resend any unanswered requests."""
         self.stage.new_hub()
         self.held.clear()
         for key, client in list(self.clients.items()):
             if any(owed.is_partial for owed in client.watchers.values()):
-                # The gateway ends a stream that is in the middle of fragments.
+                # The gateway closes any stream that is in the middle of a fragmented response.
                 self._forget(key)
         for (gateway, session_id, stream_id), client in self.clients.items():
             resumes = [
@@ -247,7 +247,7 @@ class HubMachine(RuleBasedStateMachine):
             for owed in client.creating:
                 self.stage.say(owed.request, session_id=session_id)
 
-    # --- what the clients see ------------------------------------------------------------------
+    # --- client-side checks --------------------------------------------------------------------
 
     def _take(self) -> None:
         fresh, self.stage.fresh = self.stage.fresh, []
@@ -296,7 +296,7 @@ class HubMachine(RuleBasedStateMachine):
         client.watchers[response.watch_id] = owed
 
     def _complete(self, owed: Owed, revision: int) -> None:
-        """Everything up to ``revision`` was received: exactly that, in order, each once."""
+        """Check that exactly the expected events up to ``revision`` were received, in order and once each."""
         assert revision >= owed.request.start_revision
         self._check_events(owed, revision)
         owed.seen = max(owed.seen, revision)
@@ -329,7 +329,7 @@ class HubMachine(RuleBasedStateMachine):
         compact_revision, store.compact_revision = store.compact_revision, 0
         was = store.get_at(event.kv.key, before)
         store.compact_revision = compact_revision
-        # Absent is right if that revision was compacted when the event was sent.
+        # The previous value may be missing if its revision had been compacted when the event was sent.
         assert event.prev_kv == was or (event.prev_kv is None and before < compact_revision)
 
     @invariant()
@@ -338,14 +338,14 @@ class HubMachine(RuleBasedStateMachine):
             self.stage.hub.check()
 
     def teardown(self) -> None:
-        """Everything recovers: now each watcher must get all it is owed."""
+        """Clear all faults, and check that each watcher then receives all of its events."""
         if not hasattr(self, "stage"):
             return
         self.stage.stuck_gateways.clear()
         for _, session_id, stream_id in list(self.clients):
             credit = WatchCredit(stream_id, 50_000, 1 << 25)
             self.stage.say(credit, session_id=session_id)
-        # Batches that were lost are noticed at the latest by the check for stale ones.
+        # Advance the clock so that the staleness check detects any lost batches that have not been noticed yet.
         for _ in range(3):
             self.stage.advance(1.0)
             self._take()

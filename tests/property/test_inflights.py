@@ -15,7 +15,7 @@ STEPS = st.lists(
 
 @given(STEPS, st.integers(1, 6), st.integers(1, 100))
 def test_window_is_a_list(steps: list[tuple[str, int, int]], messages: int, bytes_max: int) -> None:
-    """Against a plain list of (index, bytes)."""
+    """Compare the inflight window with a plain list of (index, bytes) pairs."""
     window = Inflights(messages_max=messages, bytes_max=bytes_max)
     model: list[tuple[int, int]] = []
     last = 0

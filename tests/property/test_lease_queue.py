@@ -1,4 +1,4 @@
-"""The lease queue against a sorted list."""
+"""Checks the lease queue against a sorted list."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ times = st.integers(0, 40).map(float)
 
 
 class LeaseQueueMachine(RuleBasedStateMachine):
-    """The model is a dictionary, sorted at every look."""
+    """Compares the queue with a dictionary that is sorted on every lookup."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""Whatever a client sends, a gateway answers or ignores it, keeps its invariants and serves others."""
+"""Checks that a gateway handles or ignores any input, maintains its invariants and keeps serving others."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ headers = st.builds(
 
 @st.composite
 def damaged(draw: st.DrawFn) -> bytes:
-    """Return a good frame with some bytes changed, cut, or added."""
+    """Return a valid frame with some bytes modified, truncated or appended."""
     frame = bytearray(draw(frames))
     for _ in range(draw(st.integers(1, 4))):
         if frame:
@@ -52,7 +52,7 @@ anything = st.one_of(frames, headers, damaged(), st.binary(max_size=40), st.none
 
 
 def is_served(stage: Stage) -> bool:
-    """Whether a good client gets its answers, once it has put out whatever alarms were raised."""
+    """Disarm any active alarms, and return whether a well-behaved client is still served."""
     raised = stage.do(AlarmRequest(), BOB)
     assert isinstance(raised, AlarmResponse)
     for alarm in raised.alarms:
@@ -81,7 +81,7 @@ def test_nothing_a_client_sends_raises_or_harms_another(
         stage.turn(0.01)
         stage.commit()
         stage.confirm_reads()
-    # Whatever came back can be read by a client.
+    # A client must be able to decode every frame that the gateway sent back.
     for frame in stage.sent.pop(ALICE, []):
         decoded(frame)
     assert is_served(stage)
@@ -95,7 +95,7 @@ def test_every_request_of_a_session_that_lives_is_answered(sent: list[bytes | No
     for frame in sent:
         stage.frame(ALICE, frame)
     for _ in range(20):
-        # Frames keep the session alive until every deadline has passed.
+        # Send frames to keep the session alive until every deadline has passed.
         stage.frame(BOB, pack_frame(FrameType.PONG, 0))
         stage.turn(0.4)
     assert stage.gateway.facts()["pending"] == 0
@@ -111,7 +111,7 @@ def test_transactions_of_any_depth_are_answered(depth: int) -> None:
     request_id = stage.raw_request(body)
     stage.settle()
     answer = stage.answer(request_id)
-    # The limit counts transactions; all of them are within what a decoder can hold.
+    # The depth limit counts nested transactions. The decoder itself can handle every depth that is tested here.
     assert hasattr(answer, "succeeded") == (depth <= stage.options.limits.txn_depth_max)
     assert is_served(stage)
 
@@ -146,10 +146,10 @@ def test_watch_frames_keep_the_books(requests: list[object], data: st.DataObject
     assert is_served(stage)
 
 
-# --- requests that decode ---------------------------------------------------------------------------
+# --- well-formed requests ---------------------------------------------------------------------------
 
-#: What arithmetic, ``struct`` and Python's own functions trip over, and numbers that mean something.
-#: Mostly harmless, so that most requests pass the checks before the one that matters.
+#: Meaningful numbers, plus edge cases that can break arithmetic, ``struct`` and Python's built-in functions. Most of
+#: the values are harmless, so that most requests get past the early checks and reach the interesting one.
 numbers = st.one_of(
     st.sampled_from([0, 0, 0, 1, 2, 7]),
     st.sampled_from([-1, 2**32, 2**63 - 1, 2**63, 2**64 - 1, -(2**63)]),
@@ -165,7 +165,7 @@ _SCALARS: Final[dict[object, st.SearchStrategy[object]]] = {
 
 
 def anything_of(kind: object) -> st.SearchStrategy[object]:
-    """Return every value of a field's type, small and extreme."""
+    """Return a strategy that generates both small and extreme values of a field's type."""
     if kind in _SCALARS:
         return _SCALARS[kind]
     if typing.get_origin(kind) is tuple:
@@ -190,7 +190,7 @@ requests = st.one_of([anything_of(each) for each in typing.get_args(UnaryRequest
 @example([RangeRequest(b"a", limit=2**63)])
 @given(st.lists(requests, min_size=10, max_size=30))
 def test_no_request_that_decodes_ends_a_gateway_or_apply(sent: list[Message]) -> None:
-    """What reaches the log is executed by every member: one exception there ends the cluster."""
+    """Every member applies each logged request, so an exception in apply would bring down the whole cluster."""
     stage = Stage()
     stage.hello(ALICE)
     stage.hello(BOB)
@@ -198,5 +198,5 @@ def test_no_request_that_decodes_ends_a_gateway_or_apply(sent: list[Message]) ->
         stage.request(request)
         stage.settle()
     stage.applier.check()
-    # Not a put: an alarm may be on now.
+    # Use a read instead of a put, because an alarm may be active by now.
     assert isinstance(stage.do(RangeRequest(b"good"), BOB), RangeResponse)

@@ -9,7 +9,7 @@ VOTERS = st.sets(st.integers(1, 9), max_size=7)
 
 @given(INDEXES)
 def test_committed_index_is_the_highest_on_a_majority(indexes: list[int]) -> None:
-    """Against counting for every candidate."""
+    """Compare the result with a brute-force count for every candidate index."""
     candidates = [
         index for index in indexes if sum(1 for m in indexes if m >= index) * 2 > len(indexes)
     ]
@@ -20,7 +20,7 @@ def test_committed_index_is_the_highest_on_a_majority(indexes: list[int]) -> Non
 def test_vote_result_is_what_the_missing_votes_cannot_change(
     voters: set[int], votes: dict[int, bool]
 ) -> None:
-    """Against trying both outcomes for those who have not answered."""
+    """Compare the result with a model that tries both outcomes for the voters that have not responded."""
     granted = sum(1 for voter in voters if votes.get(voter) is True)
     missing = sum(1 for voter in voters if voter not in votes)
     wins_now = granted * 2 > len(voters)
@@ -31,7 +31,7 @@ def test_vote_result_is_what_the_missing_votes_cannot_change(
 
 @given(VOTERS, VOTERS, VOTERS)
 def test_two_majorities_share_a_member(voters: set[int], one: set[int], other: set[int]) -> None:
-    """What everything rests on."""
+    """All of Raft's safety guarantees depend on this property."""
     if has_majority(sorted(voters), one) and has_majority(sorted(voters), other):
         assert one & other & voters
 

@@ -1,9 +1,8 @@
-"""Random histories of clusters of raft cores, against the properties of Raft Figure 3.
+"""Checks random histories of a cluster of Raft cores against the safety properties in Raft Figure 3.
 
-The rules are what can happen to a cluster: time passes, messages are delivered late, twice, out of
-order or never, disks are slow, nodes crash and lose what was not written, links break, members
-change. After each step the model checks everything that was ever seen; at the end the faults stop
-and the cluster has to agree.
+The rules model the events that a cluster can experience. Time passes, and messages are delayed, duplicated, reordered
+or lost. Disks are slow, nodes crash and lose unwritten data, links fail, and the membership changes. After each step,
+the model checks the entire observed history. At the end, the faults stop and the cluster must converge.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ NODES = st.sampled_from([1, 2, 3])
 
 
 class RaftMachine(RuleBasedStateMachine):
-    """Three members under the adversary that Hypothesis shrinks to its shortest bad day."""
+    """Subjects three members to adversarial faults, which Hypothesis shrinks to a minimal failing sequence."""
 
     driver: RaftDriver
 
@@ -120,7 +119,7 @@ TestRaftMachine.settings = settings(
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("kind", ["plain", "paper", "short-tail", "everything"])
 def test_long_histories(kind: str, seed: int) -> None:
-    """Longer than Hypothesis likes them; with ``everything`` the membership changes too."""
+    """Run longer histories than Hypothesis generates. ``everything`` also includes membership changes."""
     rng = random.Random(seed)
     is_everything = kind == "everything"
     driver = RaftDriver(

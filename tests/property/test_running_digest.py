@@ -1,4 +1,4 @@
-"""Members that execute the same log have the same digest at every index, whatever else differs between them."""
+"""Checks that the digest at each index depends only on the log, not on any other member state."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def some_entry(rng: Random, index: int) -> LogEntry:
 def digests_of(
     backend: Backend, node_id: int, log: list[LogEntry], rng: Random
 ) -> list[int | None]:
-    """Execute the log in a way of this member's own; the first member does no background work."""
+    """Apply the log with member-specific variations. The first member does no background work."""
     urls = URLS[:: 1 if node_id == 1 else -1]
     initialise(backend, Identity(9, node_id), tuple(cluster.Member(n, "", urls) for n in (1, 2, 3)))
     digests: list[int | None] = []
@@ -123,7 +123,7 @@ def test_members_agree_at_every_index(seed: int) -> None:
         closing(LmdbBackend(Path(directory), map_bytes=1 << 28, keys=keys)) as encrypted,
     ):
         found = digests_of(encrypted, 2, log, rng)
-    # A downgrade makes a member forget the digests before it, some of which it may not have been asked for.
+    # A downgrade makes a member discard its earlier digests, possibly before the test has collected them.
     pairs = [each for each in zip(expected, found, strict=True) if None not in each]
     assert all(ours == theirs for ours, theirs in pairs)
     assert pairs[-1] == (expected[-1], found[-1])

@@ -1,4 +1,4 @@
-"""`sizes` and `search` equal a model, over any keys, deletions, permissions and budgets."""
+"""Checks `sizes` and `search` against a model, with arbitrary keys, deletions, permissions and budgets."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ from zetcd.gateway.reads.sizes import measure_children
 from zetcd.messages.browse import ChildSize, FoundKey, SearchRequest, SizesRequest
 from zetcd.messages.limits import Budget
 
-#: A key and the size of its new value; None deletes it. Few keys, so that they have a history.
+#: Each change is a key and the size of its new value, or None to delete the key. Only a few keys are used, so that each
+#: builds up a history.
 CHANGES = st.lists(KEYS, min_size=1, max_size=10).flatmap(
     lambda keys: st.lists(
         st.tuples(st.sampled_from(keys), st.none() | st.integers(0, 9)), max_size=25
@@ -27,7 +28,7 @@ BUDGETS = st.builds(Budget, st.integers(0, 3), st.sampled_from([0, 2_500]))
 
 
 def history_of(changes):
-    """Return revision, key and size of each change that changed something."""
+    """Return the revision, key and size of each change, skipping changes that had no effect."""
     history, live = [], set()
     for key, size in changes:
         if size is not None or key in live:

@@ -1,6 +1,6 @@
-"""Any checkpoint arrives whole, whatever is lost, repeated, held up or belongs to another file.
+"""Checks that a checkpoint arrives intact even if chunks are lost, duplicated, delayed or from another file.
 
-The model of a sender is the content itself: it answers each request with a slice of it.
+The simulated sender simply responds to each request with a slice of the content.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The store, driven through the applier, against a list of all versions, on both backends."""
+"""Drives the store through the applier on both backends, and compares it with a list of all versions."""
 
 from __future__ import annotations
 
@@ -64,7 +64,8 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 NODE_ID = 1
 RESPONSES = UnionDecoder(UnaryResponse | ErrorBody)
 
-#: Few keys, so that they meet; some differ only beyond what the index can hold.
+#: Use only a few keys, so that operations overlap. Some keys differ only after the longest prefix that the index can
+#: store.
 LONG = b"L" * PLAIN_BYTES_MAX
 KEYS = [
     b"a",
@@ -80,7 +81,7 @@ VALUES = [b"", b"x", b"y", b"\0" * 600]
 
 
 def one_of(choices: list[bytes]) -> st.SearchStrategy[bytes]:
-    """Choose by number: the long ones would make every report unreadable."""
+    """Choose a value by its index, because long values would make failure reports unreadable."""
     return st.integers(0, len(choices) - 1).map(lambda position: choices[position])
 
 
@@ -146,7 +147,7 @@ txns = txns_of(st.one_of(operations, txns_of(operations)))
 
 
 def refusal_of(call: Callable[[], object]) -> int:
-    """Return the number of the error that a call ends with; 0 = none."""
+    """Return the number of the error that a call raises, or 0 if it succeeds."""
     try:
         call()
     except ZetcdError as error:
@@ -155,7 +156,7 @@ def refusal_of(call: Callable[[], object]) -> int:
 
 
 class StoreMachine(RuleBasedStateMachine):
-    """Rules do the same to the store and to the model and compare what comes back."""
+    """Applies each operation to both the store and the model, and compares the results."""
 
     uses_lmdb = False
 
@@ -177,7 +178,7 @@ class StoreMachine(RuleBasedStateMachine):
         initialise(self.backend, Identity(1, NODE_ID), (Member(NODE_ID),))
         self.open_applier()
 
-        # The machine is worth little while nearly every put names an unknown lease.
+        # Grant some leases up front. Otherwise, nearly every put would refer to an unknown lease and test very little.
         for lease in (7, 8):
             self.grant(lease)
 
@@ -189,7 +190,7 @@ class StoreMachine(RuleBasedStateMachine):
             self.backend.close()
         self.directory.cleanup()
 
-    # --- doing ---
+    # --- helpers ---
 
     def apply(self, *requests: Proposal, node: int = NODE_ID) -> ApplyOutput:
         self.index += 1
@@ -201,7 +202,7 @@ class StoreMachine(RuleBasedStateMachine):
         return output
 
     def ask(self, request: Proposal) -> Any:
-        """Apply one request; return its response, or the number of its error."""
+        """Apply one request, and return its response or its error number."""
         output = self.apply(request)
         [(_, results, _)] = output.results
         response = RESPONSES.decode(bytes(results.bodies[0]))
@@ -210,7 +211,7 @@ class StoreMachine(RuleBasedStateMachine):
         return response.number if isinstance(response, ErrorBody) else response
 
     def check_events(self) -> None:
-        """What watch is told is what the model changed."""
+        """Check that the events sent to the watch actor match the changes in the model."""
         told = [
             (each.revision, event.kv.key, event.kv if event.type is EventType.PUT else None)
             for each in self.output.revisions
@@ -269,7 +270,7 @@ class StoreMachine(RuleBasedStateMachine):
 
     @rule(changes=st.lists(st.tuples(keys, st.one_of(st.none(), values)), min_size=4, max_size=10))
     def churn(self, changes: list[tuple[bytes, bytes | None]]) -> None:
-        """Some history at once: what compaction, old revisions and hashes live on."""
+        """Make several changes at once, to build up history for compaction, historical reads and hashes."""
         for key, value in changes:
             if value is None:
                 self.delete(DeleteRangeRequest(key))
@@ -290,7 +291,7 @@ class StoreMachine(RuleBasedStateMachine):
     def txn(self, request: TxnRequest, is_foreign: bool) -> None:
         response = None
         if is_foreign:
-            # Nobody waits on this member: answers are skipped, changes are not.
+            # The request came from another member, so this member applies the changes but builds no response.
             self.output = self.apply(request, node=NODE_ID + 1)
             assert self.output.results == []
         else:
@@ -357,14 +358,14 @@ class StoreMachine(RuleBasedStateMachine):
     @rule(ago=st.integers(0, 4), records_max=st.integers(1, 8), delete=flags)
     def compact_to_the_end(self, ago: int, records_max: int, delete: bool) -> None:
         if delete:
-            # Tombstones at and just before the compact revision are where the rules differ.
+            # Compaction treats tombstones at the compact revision differently from those just before it.
             self.delete(DeleteRangeRequest(b"a", b"\0"))
         self.compact(ago)
         while self.applier.is_compacting:
             self.remove_a_slice(records_max, removed_max=16)
 
     def check_survivors(self) -> None:
-        """Exactly what compaction keeps is left, in both tables."""
+        """Check that both tables contain exactly the records that should survive compaction."""
         with self.backend.read() as transaction:
             records = transaction.table(Table.REV)
             left = [unpack_key(key) for key, _ in records.scan(b"", None)]
@@ -389,7 +390,7 @@ class StoreMachine(RuleBasedStateMachine):
 
     @rule(prefix=st.sampled_from([b"a", b"b", b"ab"]), keys=st.sampled_from([0, 10_000]))
     def limit(self, prefix: bytes, keys: int) -> None:
-        """Nothing is ever too much here, but everything is counted."""
+        """Set a limit that is never reached, so that usage is tracked without rejecting any request."""
         self.ask(LimitSetRequest(Limit(prefix=prefix, keys=keys)))
 
     @rule()
@@ -442,7 +443,7 @@ class StoreMachine(RuleBasedStateMachine):
 
     @invariant()
     def scrubbing_finds_nothing(self) -> None:
-        """A round lasts for several rules, and sees another store in each slice."""
+        """A scrub pass spans several rules, so the store can change between slices."""
         with self.backend.read() as transaction:
             is_over = any(self.scrub.step(transaction) for _ in range(4))
         assert self.scrub.findings == []
@@ -468,7 +469,7 @@ class StoreMachine(RuleBasedStateMachine):
 
 
 class LmdbStoreMachine(StoreMachine):
-    """The same on LMDB, with real restarts."""
+    """Runs the same rules on LMDB, with real restarts."""
 
     uses_lmdb = True
 

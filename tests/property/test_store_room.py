@@ -1,7 +1,8 @@
-"""The real store below its quota, on a small map and on a small disk: whatever is written, nothing ends it.
+"""Checks that the real store survives any writes within its quota, even on a small map or a small disk.
 
-Sizes go from nothing to the request limit. Keys are deleted and history is compacted, while checkpoints are copied
-slowly or the file is defragmented. A writer asks for room first, as gateways do. All is compared with a dictionary.
+Value sizes range from zero to the request size limit. Keys are deleted and history is compacted while checkpoints are
+being slowly copied or the file is being defragmented. Like a gateway, the writer checks for free space first. The
+store's contents are compared with a dictionary.
 """
 
 from __future__ import annotations
@@ -35,9 +36,9 @@ from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 MIB = 1 << 20
 NODE_ID = 1
 REQUEST_BYTES_MAX = 3 * MIB // 2
-#: Bytes of one transaction: with all copies of pages it fits into what is kept free.
+#: Maximum size of one transaction, in bytes. Even with all of its page copies, it fits in the reserved free space.
 BATCH_BYTES_MAX = 2 * MIB
-#: What etcd adds to each put.
+#: The overhead that etcd adds to the cost of each put.
 PUT_COST = 256
 
 sizes = st.one_of(
@@ -49,7 +50,7 @@ sizes = st.one_of(
 
 
 class RoomMachine(RuleBasedStateMachine):
-    """One member's store, and what it should hold."""
+    """Drives one member's store and tracks its expected contents."""
 
     map_bytes = 24 * MIB
     quota_bytes = 20 * MIB
@@ -62,7 +63,7 @@ class RoomMachine(RuleBasedStateMachine):
         self.files.prepare()
         self.index = 0
         self.number = 0
-        #: What is under way, and what the store held when it began.
+        #: The checkpoint in progress, and the store's contents when that checkpoint began.
         self.draft: CheckpointDraft | None = None
         self.drafted: dict[bytes, bytes] = {}
         self.model: dict[bytes, bytes] = {}
@@ -86,10 +87,10 @@ class RoomMachine(RuleBasedStateMachine):
         self.store.close()
         shutil.rmtree(self.directory)
 
-    # --- doing ---
+    # --- helpers ---
 
     def apply(self, *requests: Proposal) -> None:
-        """Execute one entry; a member that cannot write stops, and gets the entry again when it has room."""
+        """Apply one entry. If the disk is full, free some space, restart the member and apply the entry again."""
         self.index += 1
         batch = ProposalBatch(Origin(2, ActorRole.GATEWAY, 0, 1), self.index, requests)
         entry = LogEntry(EntryType.NORMAL, 1, self.index, encode(batch))
@@ -101,7 +102,7 @@ class RoomMachine(RuleBasedStateMachine):
         self.step_copies()
 
     def start_with_room(self, error: DiskFailed) -> None:
-        """The member has stopped with ``error``; somebody makes room and starts it again."""
+        """Free some disk space and restart a member that has stopped with ``error``."""
         require_full_disk(error)
         self.make_room()
         self.restart()
@@ -110,7 +111,7 @@ class RoomMachine(RuleBasedStateMachine):
         raise AssertionError("this disk is not full")
 
     def step_copies(self) -> None:
-        """Whatever is being copied gets on a little, while the store is written."""
+        """Advance any running defragmentation or checkpoint by one step, interleaving it with the writes."""
         if self.store.is_defragmenting:
             failure = self.store.defragment_step()
             assert not failure or "No space left" in failure, failure
@@ -144,7 +145,7 @@ class RoomMachine(RuleBasedStateMachine):
 
     @rule(size=sizes, count=st.integers(1, 400), spread=st.integers(1, 60))
     def put(self, size: int, count: int, spread: int) -> None:
-        """Put values of one size, in batches, as long as there is room."""
+        """Put batches of equally sized values, stopping early if the store runs out of space."""
         batch_max = max(1, BATCH_BYTES_MAX // (PUT_COST + size))
         while count > 0:
             requests: list[PutRequest] = []
@@ -201,7 +202,7 @@ class RoomMachine(RuleBasedStateMachine):
 
     @rule()
     def restart(self) -> None:
-        """All processes die, and the next ones find everything."""
+        """Simulate a crash of all processes, and check that no data is missing after the restart."""
         self.drop_draft()
         self.store.close()
         self.open()
@@ -216,7 +217,7 @@ class RoomMachine(RuleBasedStateMachine):
 
 
 def require_full_disk(error: Exception) -> None:
-    """Nothing else may be given up; raise what is something else."""
+    """Re-raise the error unless it was caused by a full disk, which is the only acceptable failure."""
     if "No space left on device" not in str(error):
         raise error
 
@@ -228,7 +229,7 @@ def contents(backend: LmdbBackend | DefragmentableStore) -> dict[bytes, bytes]:
 
 
 class SmallDiskMachine(RoomMachine):
-    """The same on a disk that somebody else fills now and then."""
+    """Runs the same rules on a small disk that another program occasionally fills."""
 
     map_bytes = 1 << 38
     disk_bytes = 64 * MIB
@@ -247,7 +248,7 @@ class SmallDiskMachine(RoomMachine):
 
     @rule(left_bytes=st.integers(0, 8 * MIB))
     def fill_disk(self, left_bytes: int) -> None:
-        """Another program takes nearly all that is free."""
+        """Simulate another program using up nearly all of the free space."""
         self.make_room()
         free = shutil.disk_usage(self.disk.path).free
         with (self.disk.path / "other").open("wb") as file:
@@ -259,7 +260,7 @@ class SmallDiskMachine(RoomMachine):
 
 
 def can_mount() -> bool:
-    """Whether a small disk can be made here."""
+    """Return whether a small test disk can be mounted on this machine."""
     try:
         Tmpfs(Path(tempfile.mkdtemp()) / "disk", MIB).close()
     except (OSError, subprocess.CalledProcessError):
@@ -267,7 +268,7 @@ def can_mount() -> bool:
     return True
 
 
-# The end of the map, and of the disk, comes before the quota does.
+# In these tests, the map or the disk fills up before the quota is reached.
 TestSmallMap = RoomMachine.TestCase
 TestSmallMap.settings = settings(max_examples=settings().max_examples // 4, stateful_step_count=40)
 TestSmallDisk = pytest.mark.skipif(not can_mount(), reason="needs the right to mount a small disk")(

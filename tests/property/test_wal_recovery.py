@@ -1,4 +1,4 @@
-"""Whatever a crash or a flipped bit leaves, nothing acknowledged is lost, nothing is invented."""
+"""Tests that WAL recovery never loses acknowledged data or invents data after a crash or a bit flip."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def entries_from(first: int, term: int, sizes: list[int], fill: int = 1) -> tupl
 
 @dataclass
 class Model:
-    """The dumbest log there is."""
+    """The simplest possible model of a log."""
 
     entries: list[LogEntry] = field(default_factory=list)
     hard_state: HardState = field(default_factory=HardState)
@@ -78,7 +78,7 @@ def check_equal(storage: LogStorage, model: Model) -> None:
 
 
 class LogMachine(RuleBasedStateMachine):
-    """Appends, overwrites, votes, commits, restarts and power failures against a list."""
+    """Checks the WAL against a list model under appends, overwrites, votes, commits, restarts and power loss."""
 
     @initialize()
     def start(self) -> None:
@@ -92,7 +92,7 @@ class LogMachine(RuleBasedStateMachine):
         commit = model.hard_state.commit
         first = max(commit + 1, len(model.entries) + 1 - back)
         if is_new_term or first <= len(model.entries):
-            # Entries are replaced only by those of a newer term.
+            # An entry can only be overwritten by an entry from a later term.
             self.term += 1
         hard_state = HardState(self.term, 1, commit) if self.term != model.hard_state.term else None
         return StorageAppend(entries_from(first, self.term, sizes, self.term % 250 + 1), hard_state)
@@ -178,11 +178,14 @@ LogMachine.TestCase.settings = settings(max_examples=60, stateful_step_count=25,
 TestLogMachine = LogMachine.TestCase
 
 
-# --- one damaged log ------------------------------------------------------------------------------
+# --- recovery from a damaged log ------------------------------------------------------------------
 
 
 def written(batches: list[list[int]]) -> tuple[MemoryFileSystem, list[Model], list[int]]:
-    """Write one batch per list of entry sizes; return disk, the log after each, and their ends."""
+    """Write one batch for each list of entry sizes.
+
+    Return the disk, the expected log after each batch, and the end offset of each batch.
+    """
     disk = MemoryFileSystem(page_bytes=512)
     storage = opened(disk)
     model = Model()
@@ -201,7 +204,7 @@ def written(batches: list[list[int]]) -> tuple[MemoryFileSystem, list[Model], li
 
 
 def keeping(kept: dict[tuple[str, int], bool]) -> Callable[[str, int], bool]:
-    """Keep every unsynced page that ``kept`` does not say is lost."""
+    """Return a predicate that preserves every unsynced page unless ``kept`` marks it as lost."""
     return lambda path, page: kept.get((path, page), True)
 
 
@@ -209,7 +212,7 @@ BATCHES = [[100, 0], [700], [3, 900, 5]]
 
 
 def test_a_log_cut_at_every_byte_recovers_the_batches_before_the_cut() -> None:
-    """Short files and files whose rest reads as zeros are the same to recovery."""
+    """Recovery treats a truncated file the same way as a file with a zero-filled tail."""
     disk, models, ends = written(BATCHES)
     content = disk.content_of(FIRST_SEGMENT)
     for cut in range(ends[0], ends[-1] + 1):
@@ -236,7 +239,7 @@ def test_a_cut_log_is_clean_afterwards() -> None:
 
 
 def test_a_flipped_bit_in_any_byte_is_detected_and_cuts_nothing() -> None:
-    """Every byte of a log that is used; the bit rotates, so that all eight occur."""
+    """Flip one bit in each used byte of the log, cycling through all eight bit positions."""
     disk, models, ends = written(BATCHES)
     content = disk.content_of(FIRST_SEGMENT)
     for at in range(ends[-1]):
@@ -302,7 +305,7 @@ def test_any_subset_of_the_sectors_of_the_last_batch_may_be_missing(
 
 
 def test_a_stored_copy_of_a_batch_does_not_pass_for_a_later_batch() -> None:
-    """A client may store anything, even bytes of this very log; a torn write stays torn."""
+    """A torn write is still recognized if a client's value contains bytes copied from the same log."""
     disk, models, ends = written([[10], [10]])
     stolen = disk.content_of(FIRST_SEGMENT)[ends[1] : ends[2]]
     storage = opened(disk)

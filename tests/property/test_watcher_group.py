@@ -1,4 +1,4 @@
-"""Finding watchers by key, against looking at all of them."""
+"""Compares watcher lookup by key with a linear scan of all watchers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from zetcd.core.watch.watcher import Watcher
 from zetcd.core.watch.watcher_group import PREFIX_BYTES_MAX, WatcherGroup
 from zetcd.messages.watch import WatchCreateRequest
 
-#: Few and awkward bytes, so that keys meet, nest and touch each other's ends.
+#: Keys use a small set of edge-case bytes, so that ranges often overlap, nest or are adjacent.
 KEYS = st.lists(st.sampled_from([0x00, 0x61, 0x62, 0xFE, 0xFF]), max_size=4).map(bytes)
 LONG_PREFIX = st.integers(PREFIX_BYTES_MAX - 1, PREFIX_BYTES_MAX + 1).map(lambda n: b"a" * n)
 PREFIXES = st.one_of(KEYS, LONG_PREFIX)
@@ -24,7 +24,7 @@ def watcher(key: bytes, end: bytes) -> Watcher:
 
 
 class GroupMachine(RuleBasedStateMachine):
-    """The group and a list of its watchers."""
+    """Checks a watcher group against a plain list of watchers."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -86,7 +86,7 @@ RANGES = st.tuples(SHORT, SHORT).filter(lambda pair: pair[0] < pair[1])
 def test_interval_list_equals_linear_scan_over_many_blocks(
     ranges: set[tuple[bytes, bytes]], keys: list[bytes], data: st.DataObject
 ) -> None:
-    # Many more ranges than fit into one block: add systematically wide ones around the drawn ones.
+    # Add a fixed set of wide ranges to the random ones, so that there are far more than fit in one block.
     wide = {(bytes((low,)), bytes((high,))) for low in range(20) for high in range(low + 1, 40)}
     everything = sorted(ranges | wide, key=lambda pair: pair[1][::-1] + pair[0])
     intervals: IntervalList[tuple[bytes, bytes]] = IntervalList()

@@ -1,4 +1,7 @@
-"""The clients in ``clients/`` keep the rules for clients. One that cannot be built here is skipped, with the reason."""
+"""Runs the conformance tests against the clients in ``clients/``.
+
+A client that cannot be built on this machine is skipped, and the reason is reported.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from zetcd import __version__
 CLIENTS = clients_here()
 
 
-# Packages may have to be downloaded, and compilers share the processors with other tests.
+# The build may have to download packages, and the compilers compete with other tests for CPU time.
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("command", CLIENTS.values(), ids=CLIENTS)
 def test_a_client_does_what_the_dialogues_say(command: Sequence[str]) -> None:
@@ -40,7 +43,8 @@ def test_the_c_example_is_the_one_that_is_compiled() -> None:
     assert example in (matrix.CLIENTS / "c/README.md").read_text()
 
 
-#: File → what stands before the client's version. A Go module has none in its files.
+#: Maps each file to the pattern that precedes the client version in it. Go modules do not record their version in a
+#: file.
 _BEFORE_VERSION = {
     "c/CMakeLists.txt": r"project\(zetcd VERSION ",
     "java/pom.xml": r"zetcd[\w-]*</artifactId>\s*<version>",

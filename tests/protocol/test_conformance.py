@@ -1,4 +1,4 @@
-"""zetcd's Python client keeps the rules for clients in every dialogue, and a client that does not is found."""
+"""Tests that the Python client passes every conformance dialogue and that faulty clients are detected."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from protocol.conformance.driver import Driver
 from protocol.conformance.matrix import run_all
 from protocol.conformance.play import DIALOGUES, play
 
-#: Does what it is told, and says that it did something else.
+#: A fake client driver that reports made-up results.
 _LIAR: Final = """
 import json, sys
 for line in sys.stdin:

@@ -1,4 +1,4 @@
-"""What a client says of a cluster whose members die is compared with the history."""
+"""Tests the comparison between the history and the results that a client reports during failover."""
 
 from __future__ import annotations
 

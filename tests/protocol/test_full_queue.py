@@ -1,4 +1,7 @@
-"""The Python client's receive queue has a bound, and libzmq does not abort when it is full (docs/protocol.md, 2.3)."""
+"""Tests that the Python client's receive queue is bounded and that libzmq does not abort when it fills up.
+
+See docs/protocol.md, section 2.3.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ import pytest
 from protocol.conformance.gateway import Gateways
 from zetcd.client.transport import CONNECTION_FRAMES_MAX, LIMIT_STEP, queue_limit
 
-#: Reads nothing until its input ends. Then it reads what has come, and prints how many frames.
+#: A script that waits until stdin is closed, then receives all queued frames and prints the frame count.
 _SLEEPER: Final = """
 import sys
 from zetcd.client import ClientOptions

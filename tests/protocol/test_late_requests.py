@@ -1,4 +1,7 @@
-"""Every client that can be built here keeps writes and locks right while members are paused and killed."""
+"""Tests that writes and locks remain correct while members are paused and killed.
+
+The tests cover every client that can be built on this machine.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``make robustness``: rounds, progress, and a table of what they have shown."""
+"""Implements ``make robustness``, which runs test rounds, reports progress and prints a summary table."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _STYLES = {
 
 
 def table_of(reports: Sequence[Report]) -> Table:
-    """Return the summary, one line per round."""
+    """Return a summary table with one row per round."""
     table = Table(title="robustness")
     for column in ("row", "fault", "seed", "verdict"):
         table.add_column(column, overflow="fold")
@@ -58,13 +58,16 @@ def table_of(reports: Sequence[Report]) -> Table:
 
 
 def totals_of(reports: Sequence[Report]) -> str:
-    """Return how many rounds had which verdict."""
+    """Format the number of rounds for each verdict."""
     counts = Counter(report.verdict for report in reports)
     return ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict)
 
 
 def _chosen(row: int | None, match: str, draw: int, seed: int) -> list[FaultFactory]:
-    """Return the faults that fit, or ``draw`` of them: one of each row in turn, as rows differ in size."""
+    """Return all matching faults, or a random sample of ``draw`` of them.
+
+    Sampling cycles through the rows of the fault table, because some rows have more faults than others.
+    """
     found = [
         make for make in all_faults() if (row is None or make().row == row) and match in make().name
     ]
@@ -107,7 +110,7 @@ def main(
     is_json: bool,
     is_list: bool,
 ) -> None:
-    """Hurt real clusters under load, and check that every promise holds."""
+    """Inject faults into loaded clusters and check all guarantees."""
     chosen = _chosen(row, match, draw, seed)
     if is_list:
         for make in chosen:
@@ -115,7 +118,7 @@ def main(
         return
     console = Console(stderr=True)
     reports: list[Report] = []
-    # However it ends, no node is left behind, and the table shows what there is.
+    # Even if the run is interrupted, stop all nodes and print the results collected so far.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with contextlib.suppress(KeyboardInterrupt):
         for number in range(len(chosen) * rounds):
@@ -142,7 +145,7 @@ def _run(
     *,
     keep: bool,
 ) -> Report:
-    """Run one round in a directory of its own, and say what came of it."""
+    """Run one round in its own directory and print the result."""
     directory = Path(tempfile.mkdtemp(prefix="zetcd-robustness-"))
     console.print(
         f"row {fault.row} {fault.name}, seed {seed}", *([str(site.surroundings)] if site else [])

@@ -1,4 +1,4 @@
-"""A cluster that can be hurt: nodes behind proxies, on mounts, with other clocks."""
+"""A cluster for fault injection, whose nodes can run behind proxies, on special mounts or with fake clocks."""
 
 from __future__ import annotations
 
@@ -26,35 +26,36 @@ from zetcd.errors import ZetcdError
 
 @dataclass(slots=True)
 class ArenaSetting:
-    """What a fault needs of the cluster that it is to hurt."""
+    """The cluster setup that a fault requires."""
 
     size: int = 3
-    #: Lines of every configuration; sections come last in them.
+    #: Lines added to every member's configuration. Any sections must come last.
     extra: str = ""
-    #: Lines before those, of single members by number.
+    #: Per-member configuration lines, keyed by member number and inserted before ``extra``.
     extra_of: Mapping[int, str] = field(default_factory=dict)
-    #: Checkpoints every second or so, so that faults meet them, and restarts begin with them.
+    #: Whether to write a checkpoint about once a second, so that faults overlap with checkpoints and members restart
+    #: from them.
     has_many_checkpoints: bool = True
-    #: Members talk to each other through proxies.
+    #: Whether peer traffic passes through proxies.
     is_proxied: bool = False
-    #: Members fetch snapshots from each other through proxies.
+    #: Whether snapshot transfers between members pass through proxies.
     has_snapshot_proxies: bool = False
-    #: Lines of the section ``[snapshot]``.
+    #: Configuration lines for the ``[snapshot]`` section.
     snapshot: str = ""
-    #: Directory of a member's data, by number, where it is not the usual one.
+    #: Data directory overrides, keyed by member number.
     data_dirs: Mapping[int, Path] = field(default_factory=dict)
-    #: The same for its log output.
+    #: Log file path overrides, keyed by member number.
     log_paths: Mapping[int, Path] = field(default_factory=dict)
-    #: Environment of the nodes, beside that of this process.
+    #: Environment variables for the nodes, in addition to those inherited from this process.
     environment: Mapping[str, str] = field(default_factory=dict)
-    #: Directory with the ``zetcd`` of another build; None = this one.
+    #: The directory containing the ``zetcd`` executable of another build, or None to use the current build.
     programs: Path | None = None
-    #: The machines of the members; None means loopback.
+    #: The machines that the members run on, or None to use the loopback interface.
     site: Site | None = None
 
 
 class ArenaNode(SiteNode):
-    """A node with its own environment, and perhaps behind a proxy."""
+    """A node that has its own environment and optionally runs behind a proxy."""
 
     def __init__(
         self, name: str, directory: Path, ports: Sequence[int], setting: ArenaSetting
@@ -66,7 +67,7 @@ class ArenaNode(SiteNode):
             setting.site.place(self)
             self.peer_scheme = "https" if setting.site.surroundings.tls else "tcp"
         self.data_dir_path = directory / "data"
-        #: Started again with this value in front of the command, for example ``strace``.
+        #: A command prefix, such as ``strace``, to use when the node is restarted.
         self.prefix: list[str] = []
 
     @property
@@ -107,11 +108,11 @@ class ArenaNode(SiteNode):
 
     @property
     def has_ended(self) -> bool:
-        """Whether its supervisor has ended by itself, or was never started."""
+        """Whether the node's supervisor has exited on its own or was never started."""
         return self.process is None or self.process.poll() is not None
 
     def footprints(self) -> dict[str, Footprint]:
-        """Return what each actor occupies now."""
+        """Return the current resource usage of each actor."""
         found: dict[str, Footprint] = {}
         status = self.status()
         assert status is not None, f"{self.name} does not answer"
@@ -126,7 +127,7 @@ class ArenaNode(SiteNode):
 
 
 class Arena(Cluster):
-    """Several nodes, and the network between them if the fault wants one."""
+    """A group of nodes, plus a proxied network between them if the fault requires one."""
 
     def __init__(self, directory: Path, setting: ArenaSetting, seed: int) -> None:
         ports = free_ports(5 * setting.size)
@@ -196,7 +197,10 @@ class Arena(Cluster):
         return max(found, default=0)
 
     def other_leader(self, than: Node, seconds: float) -> str:
-        """Return who leads according to any other member than ``than``; "" if nobody in time."""
+        """Wait until another member reports that the node ``than`` is no longer the leader.
+
+        Return the new leader's name, or "" if no new leader is reported in time.
+        """
         deadline = time.monotonic() + seconds
         ids = {node.config.member_id(): node.name for node in self.nodes}
         while time.monotonic() < deadline:
@@ -208,7 +212,7 @@ class Arena(Cluster):
         return ""
 
     def hashes(self, revision: int) -> dict[str, int | None]:
-        """Return each member's hash at ``revision``; None: it did not answer."""
+        """Return each member's hash at ``revision``, or None for a member that did not respond."""
 
         def hash_of(node: Node) -> int | None:
             try:

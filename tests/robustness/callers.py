@@ -1,4 +1,4 @@
-"""Callers of both protocols with one interface, and how a call is recorded."""
+"""Provides a common interface for native and gRPC calls, and records their results."""
 
 from __future__ import annotations
 
@@ -56,14 +56,14 @@ _PATHS: Final = {
     calls.Observe: "/v3electionpb.Election/Observe",
     SnapshotReadRequest: SNAPSHOT,
 }
-#: Fields of etcd's WatchRequest.
+#: Field numbers in etcd's WatchRequest.
 _CREATE, _CANCEL, _PROGRESS = 1, 2, 3
-#: Seconds that the creation or the cancellation of a watch may take.
+#: Timeout in seconds for creating or canceling a watch.
 _WATCH_SECONDS_MAX: Final = 2.0
 
 
 def methods_of(kind: type[Message]) -> tuple[str, ...]:
-    """Return the methods of the etcd API that take a kind of request."""
+    """Return the etcd API methods that accept the given request type."""
     if kind is calls.Claim:
         return (_LOCK, _CAMPAIGN)
     own = (_PATHS[kind],) if kind in _PATHS else METHODS.get(kind, ())[:1]
@@ -71,7 +71,7 @@ def methods_of(kind: type[Message]) -> tuple[str, ...]:
 
 
 async def record(operation: Operation, call: Awaitable[Message]) -> Message | None:
-    """Note what becomes of a call; return its response, None without one."""
+    """Record the outcome of a call and return its response, or None if the call failed."""
     try:
         operation.response = await call
         operation.outcome = Outcome.OK
@@ -84,12 +84,13 @@ async def record(operation: Operation, call: Awaitable[Message]) -> Message | No
 
 
 def _saved(content: bytes) -> calls.Saved:
-    """Return what a snapshot file holds."""
+    """Parse the contents of a snapshot file."""
     reader = BoltReader(lambda size, offset: content[offset : offset + size], len(content))
     revision, events = 1, []
     for key, value in reader.bucket(buckets.KEY):
         revision, _, is_tombstone = buckets.decode_revision(key)
-        # The key is the first field; most records of a large store are not the load's.
+        # In a large store, most records were not written by the workload. The key is the first field, so they can be
+        # skipped without decoding.
         if value.startswith(PREFIX, 2):
             kv = KeyValue(*decode_key_value(value))
             gone = Event(EventType.DELETE, KeyValue(kv.key, 0, revision))
@@ -98,7 +99,7 @@ def _saved(content: bytes) -> calls.Saved:
 
 
 class NativeCaller:
-    """The Python client, with its retries and its fence."""
+    """Makes calls through the Python client, including its retry and fencing logic."""
 
     is_native = True
 
@@ -110,7 +111,7 @@ class NativeCaller:
 
     @property
     def endpoint(self) -> str:
-        """Where the last answer came from."""
+        """The endpoint that sent the latest response."""
         endpoints = self._client.options.endpoints
         return endpoints[0] if len(endpoints) == 1 else self._client.endpoint
 
@@ -131,7 +132,10 @@ class NativeCaller:
             raise
 
     async def watch(self, history: WatchHistory, seconds: float) -> None:
-        """Follow ``history.request`` for a while; it stays without ``created`` if that failed."""
+        """Run the watch ``history.request`` for a while.
+
+        If the watch cannot be created, ``created`` remains unset.
+        """
         try:
             async with await self._client.open_watch(history.request, _WATCH_SECONDS_MAX) as watch:
                 history.created = time.monotonic()
@@ -149,7 +153,7 @@ class NativeCaller:
 
 
 class _Channel(asyncio.Protocol):
-    """One connection to the etcd API. It repeats nothing, and shows every message of a stream."""
+    """A connection to the etcd API that never retries and exposes every message of a stream."""
 
     def __init__(self) -> None:
         self.connection = Connection(authority="zetcd", scheme="http", agent="robustness")
@@ -201,7 +205,7 @@ class _Stream:
         self._channel.flush()
 
     async def next(self) -> bytes | None:
-        """Return the next message; None: the call has ended well."""
+        """Return the next message, or None if the call has completed successfully."""
         found = await self._queue.get()
         if isinstance(found, ZetcdError):
             raise found
@@ -215,7 +219,10 @@ class _Stream:
 
 
 class GrpcCaller:
-    """A client of one member's etcd API. It gives a call up as a client of gRPC does: by a reset."""
+    """A client for one member's etcd API.
+
+    Like other gRPC clients, it cancels a call by resetting the stream.
+    """
 
     is_native = False
 
@@ -246,7 +253,7 @@ class GrpcCaller:
 
     @contextlib.asynccontextmanager
     async def _open(self, path: str, message: bytes, seconds: float) -> AsyncIterator[_Stream]:
-        """Begin a call, and reset it after ``seconds`` or at the end of the block."""
+        """Start a call, and reset its stream after ``seconds`` or when the block exits."""
         channel = await self._channel()
         stream_id = channel.connection.call(path, message, {}, ends=path != WATCH)
         stream = _Stream(channel, stream_id)
@@ -283,7 +290,7 @@ class GrpcCaller:
         return _decoded(request, path, messages)
 
     async def watch(self, history: WatchHistory, seconds: float) -> None:
-        """Follow ``history.request`` for a while, ask for progress, and cancel it."""
+        """Run the watch ``history.request`` for a while, request a progress notification, and then cancel."""
         create = bytes_field(_CREATE, encode(history.request))
         loop = asyncio.get_running_loop()
         try:
@@ -300,7 +307,10 @@ class GrpcCaller:
 
 
 def _note(history: WatchHistory, response: WatchResponse) -> None:
-    """Add a response of etcd's Watch; beside events its header may be ahead of what was sent."""
+    """Record an etcd watch response.
+
+    If the response contains events, its header revision may be ahead of the events sent so far.
+    """
     now, revision = time.monotonic(), response.header.revision
     if not response.compact_revision:
         history.headers.append(revision)
@@ -320,7 +330,7 @@ def _note(history: WatchHistory, response: WatchResponse) -> None:
 def _encoded(request: Message) -> bytes:
     found: Proto
     if isinstance(request, calls.Claim):
-        # LockRequest has the first two fields of this one.
+        # This also encodes a LockRequest, whose fields are the first two fields of CampaignRequest.
         found = v3election_pb2.CampaignRequest(
             name=request.name, lease=request.lease, value=request.value
         )

@@ -1,4 +1,4 @@
-"""Requests and responses for the calls of the etcd API that the native protocol has no struct for."""
+"""Request and response types for etcd API calls that have no struct in the native protocol."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ from zetcd.messages.kv import Event, KeyValue, ResponseHeader
 
 
 class Claim(Message, frozen=True):
-    """Lock, or with a value Campaign. Without a lease the server grants one."""
+    """A Lock request, or a Campaign request if a value is set.
+
+    If no lease is specified, the server grants one.
+    """
 
     name: bytes
     lease: LeaseID
@@ -16,11 +19,11 @@ class Claim(Message, frozen=True):
 
 
 class Claimed(Message, frozen=True):
-    """Answers `Claim`."""
+    """The response to `Claim`."""
 
     header: ResponseHeader
     key: bytes
-    #: The key's create revision; only Campaign says it.
+    #: The key's create revision. Only Campaign returns it.
     revision: Revision = 0
 
 
@@ -45,14 +48,17 @@ class Leader(Message, frozen=True):
 
 
 class Observe(Message, frozen=True):
-    """Follows an election for a while."""
+    """A request to observe an election for a limited time."""
 
     name: bytes
     seconds: float
 
 
 class Leaders(Message, frozen=True):
-    """Answers `Leader` and `Observe`: who led at which revision. The header is that of the first."""
+    """The response to `Leader` and `Observe`, listing each leader with the revision at which it was seen.
+
+    The header is taken from the first message.
+    """
 
     header: ResponseHeader
     leaders: tuple[tuple[Revision, KeyValue], ...]
@@ -65,13 +71,13 @@ class Done(Message, frozen=True):
 
 
 class Saved(Message, frozen=True):
-    """A whole snapshot. The header has the revision of its newest record."""
+    """A complete snapshot. The header contains the revision of the latest record."""
 
     header: ResponseHeader
-    #: Its records below the prefix of the load, ascending.
+    #: The records under the workload's prefix, in ascending order.
     events: tuple[Event, ...]
 
 
 def queue_of(name: bytes) -> tuple[bytes, bytes]:
-    """Return the range of the keys that wait for a lock or an election."""
+    """Return the key range of the wait queue for a lock or election."""
     return name + b"/", name + b"0"

@@ -1,4 +1,4 @@
-"""The list of all faults, by row of the fault table."""
+"""Lists all faults, grouped by their row in the fault table."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.robustness.faults.processes import KillActor, KillMember, StopActor, 
 from tests.robustness.faults.snapshots import Blackhole, HurtStream
 from tests.robustness.faults.stores import EmptyDisk, LongReplay, RebuiltStore, ReturningDisk
 
-#: Makes a fault for one round.
+#: Creates a fault for one round.
 FaultFactory = Callable[[], Fault]
 
 ACTORS: Final = ("gateway-0", "watch-0", "apply-0", "wal-0", "raft-0", "snapshot-0")
@@ -133,12 +133,12 @@ def _stores() -> list[FaultFactory]:
 
 
 def all_faults() -> list[FaultFactory]:
-    """Return a factory of each fault, in the order of rows."""
+    """Return a factory for each fault, sorted by fault table row."""
     found = _processes() + _networks() + _clocks() + _disks() + _files_and_crowds() + _stores()
     return sorted(found + _devices(), key=lambda make: make().row)
 
 
-#: A short selection: every row once, except row 21, whose rounds are long.
+#: A short selection with one fault from each row. Row 21 is omitted because its rounds are slow.
 SHORT: Final[tuple[FaultFactory, ...]] = (
     lambda: KillActor("apply-0", "leader"),
     lambda: KillMember("leader"),

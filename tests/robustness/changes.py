@@ -1,4 +1,4 @@
-"""The history of the store itself: what each revision changed, the state there, and when that was."""
+"""Models the store's history, including the changes, resulting state and timing of each revision."""
 
 from __future__ import annotations
 
@@ -12,15 +12,16 @@ from tests.robustness.history import Operation, Outcome, WatchHistory
 from zetcd.common.scalars import Revision
 from zetcd.messages.kv import CompactionRequest, Event, EventType, KeyValue
 
-#: What each revision changed, ascending.
+#: The events of each revision, in ascending revision order.
 Changes = dict[Revision, tuple[Event, ...]]
 State = dict[bytes, KeyValue]
-#: Well below an election timeout: a member that confirms two calls within it has not missed its leader.
+#: This is well below the election timeout, so a member that completes two calls within this time cannot have lost
+#: contact with its leader.
 _QUORUM_SECONDS_MAX: Final = 0.4
 
 
 def changes_of(watch: WatchHistory) -> Changes:
-    """Return what a watch of everything, from revision 1 on, has told."""
+    """Group by revision the events from a watch on all keys that started at revision 1."""
     changes: dict[Revision, tuple[Event, ...]] = {}
     for record in watch.records:
         for event in record.events:
@@ -30,7 +31,7 @@ def changes_of(watch: WatchHistory) -> Changes:
 
 
 def advance(state: State, events: Iterable[Event]) -> None:
-    """Change ``state`` by the events of one revision."""
+    """Apply the events of one revision to ``state``."""
     for event in events:
         if event.type is EventType.PUT:
             state[event.kv.key] = event.kv
@@ -39,7 +40,7 @@ def advance(state: State, events: Iterable[Event]) -> None:
 
 
 class Timeline:
-    """The store at each revision, and what the clients' clock says about revisions."""
+    """Provides the store's state at each revision, and relates revisions to times on the clients' clock."""
 
     def __init__(self, operations: Sequence[Operation], changes: Changes) -> None:
         self.operations = operations
@@ -53,7 +54,8 @@ class Timeline:
         ordered.sort(key=lambda each: each.returned)
         self._returned = [each.returned for each in ordered]
         self._floors = [0, *itertools.accumulate((each.revision for each in ordered), max)]
-        # A stale answer is reported as such; as a bound it would make right answers look wrong.
+        # Exclude stale responses, which are reported separately. Using them as bounds would make correct responses look
+        # wrong.
         ordered = [each for each in ordered if each.revision >= self.floor(each.invoked)]
         ordered.sort(key=lambda each: each.invoked)
         self._invoked = [each.invoked for each in ordered]
@@ -67,15 +69,15 @@ class Timeline:
         ]
 
     def state_at(self, revision: Revision) -> State:
-        """Return the keys at a revision; the caller does not change them."""
+        """Return the keys at a revision. The caller must not modify the result."""
         return self._states[bisect_right(self._revisions, revision) - 1]
 
     def floor(self, moment: float) -> Revision:
-        """Return the highest revision that had been answered by ``moment``."""
+        """Return the highest revision that any client had received by ``moment``."""
         return self._floors[bisect_right(self._returned, moment)]
 
     def ceiling(self, moment: float) -> Revision:
-        """Return a revision that the store had not passed at ``moment``."""
+        """Return an upper bound on the store's revision at ``moment``."""
         return self._ceilings[bisect_left(self._invoked, moment)]
 
     def window(self, operation: Operation) -> list[Revision]:
@@ -86,7 +88,7 @@ class Timeline:
         return [low, *revisions[bisect_right(revisions, low) : bisect_right(revisions, high)]]
 
     def had_quorum(self, member: str, begin: float, end: float) -> bool:
-        """Say whether a member confirmed one call after the other, in one term, from before to after."""
+        """Return whether a member steadily completed calls in a single term throughout the given interval."""
         last: Operation | None = None
         for each in self._ordered[bisect_left(self._invoked, begin - _QUORUM_SECONDS_MAX) :]:
             if each.member != member:
@@ -106,7 +108,7 @@ class Timeline:
         return False
 
     def surely_compacted(self, operation: Operation) -> Revision:
-        """Return the highest compaction that an operation must have seen."""
+        """Return the highest compaction revision that an operation is guaranteed to have observed."""
         if operation.is_serializable:
             return 0
         began = operation.invoked
@@ -114,5 +116,5 @@ class Timeline:
         return max(done, default=0)
 
     def maybe_compacted(self, moment: float = math.inf) -> Revision:
-        """Return the highest compaction that can have happened by ``moment``."""
+        """Return the highest revision that may have been compacted by ``moment``."""
         return max((to for each, to in self._compactions if each.invoked <= moment), default=0)

@@ -1,7 +1,10 @@
-"""`make cutovers`: moves from an etcd of three members, with TLS and users, under load and with random kills.
+"""Implements `make cutovers`, which migrates from etcd under load while killing processes at random.
 
-A round: load → up to three cutovers that meet a fault → cutovers until one is decided → more load → the checkers.
-After each fault, clients must be served again without a further command.
+The source is a three-member etcd cluster with TLS and authentication.
+
+Each round starts the workload and injects a fault into up to three cutover attempts. It then retries the cutover until
+an attempt is decided, runs more load, and finally runs the checkers. After each fault, service to clients must resume
+without manual intervention.
 """
 
 from __future__ import annotations
@@ -42,7 +45,8 @@ from zetcd.messages.standby import Phase, SwitchRequest
 from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.standby.source import Source
 
-#: Killed, but for the last: it stops the command until the replicators have abandoned its attempt.
+#: Each fault specifies what to kill, except for the last one, which suspends the command until the replicators have
+#: abandoned its attempt.
 FAULTS = (
     "command",
     "replicator",
@@ -53,17 +57,19 @@ FAULTS = (
     "two members",
     "late command",
 )
-#: A busy machine may miss the 2 s several times.
+#: A busy machine may miss the 2 s cutover deadline several times.
 _TRIES = 20
 _LOCK_TTL_SECONDS = 5
-#: A command that continues late may still raise its alarm. etcd then refuses writes until a replicator disarms it.
+#: A suspended command may still raise its alarm after it resumes. etcd then rejects writes until a replicator disarms
+#: the alarm.
 _REFUSED_BY_THE_ALARM = "nothing explains it: etcdserver: corrupt cluster"
-#: After each call. Thirty processes share the machine, and a cutover has only 2 s.
+#: The pause after each call. It keeps the load low, because thirty processes share the machine and a cutover must
+#: finish within 2 s.
 _REST_SECONDS = 0.15
 
 
 class LockingLoad(Load):
-    """The steady clients at a slow pace, and contenders for one lock."""
+    """A slowed-down version of the steady workload, plus clients that contend for a single lock."""
 
     def _contenders(self):
         """Return a caller for each contender."""
@@ -98,7 +104,7 @@ class LockingLoad(Load):
             await asyncio.sleep(0.05)
             if not (lease := await ask(LeaseGrantRequest(_LOCK_TTL_SECONDS))):
                 continue
-            # With this key, the end of the lease differs from any deletion.
+            # This extra key makes the end of the lease distinguishable from an ordinary delete.
             await ask(PutRequest(PREFIX + b"alive/%x" % lease.id, b"%x" % lease.id, lease.id))
             if claimed := await ask(calls.Claim(PREFIX + b"lock", lease.id)):
                 for _ in range(rng.randrange(4)):
@@ -110,7 +116,7 @@ class LockingLoad(Load):
 
 
 class SecureLoad(LockingLoad):
-    """A load with certificates and a password, and a contender at each member."""
+    """A workload that uses certificates and a password, with one lock contender per member."""
 
     def __init__(self, etcd, seed):
         super().__init__({each.name: each.url for each in etcd.members}, seed)
@@ -126,7 +132,7 @@ class SecureLoad(LockingLoad):
 
 
 class Round:
-    """One move; `run` fails if a promise is broken."""
+    """A single migration. `run` fails if any guarantee is violated."""
 
     def __init__(self, seed, directory, say=lambda _: None):
         self._seed, self._rng, self._directory, self._say = (
@@ -137,12 +143,16 @@ class Round:
         )
 
     def run(self, faults=None):
-        """``faults``: pairs of a fault and the step after which it strikes; by default they are drawn."""
+        """Run the migration.
+
+        ``faults`` is a list of (fault, step) pairs, where each fault is injected after its step. By default, the pairs
+        are chosen at random.
+        """
         rng = self._rng
         if faults is None:
             faults = [(rng.choice(FAULTS), rng.choice((2, 3, 3, 4, 4, 5, 6))) for _ in range(3)]
         with Etcd(self._directory / "etcd", 3, is_secure=True) as self._etcd:
-            # Contenders have only the certificate.
+            # The lock contenders authenticate by certificate only.
             self._etcd.client.user_add("anybody", no_password=True)
             self._etcd.client.user_grant_role("anybody", "root")
             self._standby = Standby(self._directory / "zetcd", self._etcd, 3)
@@ -201,7 +211,7 @@ class Round:
         return subprocess.Popen(line, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def _hurt(self, fault, step):
-        """Strike soon after a command has shown ``step``, and start again what was killed."""
+        """Inject a fault shortly after the cutover command reports ``step``, then restart any killed processes."""
         rng, standby = self._rng, self._standby
         where, victim, delay = (
             rng.randrange(3),
@@ -287,7 +297,7 @@ class Round:
 
 
 def changes_at(client, first=1):
-    """Return the history of the load's keys from revision ``first`` on, at a primary or a standby."""
+    """Read the history of the workload's keys from a primary or standby, starting at revision ``first``."""
     everything = WatchHistory("watch of everything", PREFIX, first)
     last, _ = present_of(client)
     with client.watch_prefix(b"", start_revision=first) as watch:
@@ -302,7 +312,7 @@ def changes_at(client, first=1):
 @click.option("--seed", default=1, help="The first seed.")
 @click.option("--count", default=1, type=click.IntRange(1), help="How many seeds.")
 def main(seed, count):
-    """Run rounds, and keep the files of those that fail."""
+    """Run test rounds, keeping the files of failed rounds."""
     failed = [each for each in range(seed, seed + count) if not _passes(each)]
     click.echo(f"{count - len(failed)} of {count} seeds passed")
     if failed:

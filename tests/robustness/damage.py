@@ -1,4 +1,7 @@
-"""``make damage``: rounds of seeded damage at up to all members (`faults.bit_rot`), many on one cluster."""
+"""Implements ``make damage``, which corrupts files on some or all members (see `faults.bit_rot`).
+
+Each round has its own seed, and many rounds run on the same cluster.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from tests.robustness.round import Report, run_round
 from tests.robustness.series import series_command
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 
-#: Seeds 1 to 20 share a cluster, 21 to 40 an encrypted one with its stores on disk, and so on.
+#: Seeds 1 to 20 share one cluster, seeds 21 to 40 share an encrypted cluster with on-disk stores, and so on.
 _SEEDS_PER_CLUSTER: Final = 20
 
 
@@ -24,10 +27,10 @@ def run_seeds(
     *,
     begins_with_index: bool = False,
 ) -> Report:
-    """Run the rounds of one cluster, and check what its clients have seen."""
+    """Run several rounds on one cluster, then check the history that its clients recorded."""
     key_file = directory / "disk.keys" if _cluster_of(seeds[0]) % 2 else None
     fault = BitRot(seeds, key_file, say, begins_with_index=begins_with_index)
-    # The check of the stopped members needs the key.
+    # The encryption key is needed to check the members' files after they have stopped.
     with patch.dict(os.environ, {KEY_FILE_VARIABLE: str(key_file)} if key_file else {}):
         return run_round(fault, seeds[0], directory)
 

@@ -1,6 +1,9 @@
-"""Executes the same writes on an intact store and on damaged copies; each must answer alike or report damage.
+"""Runs the same writes against an intact store and against damaged copies of it.
 
-This needs no cluster, so it tries fifty damages a second. Each has a process of its own, because LMDB may crash.
+Each copy must either return the same results as the intact store or report the damage.
+
+No cluster is required, so about fifty trials run per second. Each trial runs in a separate process because LMDB may
+crash.
 """
 
 from __future__ import annotations
@@ -38,12 +41,16 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 
 _DAMAGES_PER_STORE = 100
 _CPU_SECONDS_MAX = 10
-#: "forgotten" stands for keys that were written long ago. Only there may an answer be wrong (decision 0155).
+#: The "forgotten" state simulates keys that were written long ago. It is the only state in which a wrong result is
+#: tolerated (decision 0155).
 _STATES = ("running", "stopped", "forgotten")
 
 
 class Result(IntEnum):
-    """The exit code of a trial. A member rebuilds its store after a crash, too."""
+    """The exit code of a trial.
+
+    A crash is acceptable because it also causes a member to rebuild its store.
+    """
 
     RIGHT = 0
     FOUND = 1
@@ -74,7 +81,7 @@ def _requests(rng: Random) -> Iterator[object]:
 
 
 class _Store:
-    """A store with old copies of its pages, and what the next writes do on it."""
+    """A store that contains old copies of its pages, along with the expected results of the next writes."""
 
     def __init__(self, directory: Path, rng: Random) -> None:
         self._file = directory / "data.mdb"
@@ -135,7 +142,7 @@ class _Store:
 @click.command()
 @click.option("--stores", default=30, help=f"Each gets {_DAMAGES_PER_STORE} damages in each state.")
 def main(stores: int) -> None:
-    """Print how the trials end, by the state of the writer."""
+    """Print the trial results, grouped by writer state."""
     counts: Counter[tuple[str, Result]] = Counter()
     with click.progressbar(range(stores)) as seeds:
         for seed in seeds:

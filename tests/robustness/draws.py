@@ -1,4 +1,4 @@
-"""Draws requests of every kind, with every option, from a seed. All of them are valid."""
+"""Generates valid random requests from a seed, covering every request type and option."""
 
 from __future__ import annotations
 
@@ -15,25 +15,25 @@ from zetcd.messages.base import Message
 from zetcd.messages.fence import FenceRequest
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 
-#: The last keys of the store, so that a range without an end has no others.
+#: These keys sort last in the store, so an open-ended range does not match any other keys.
 KEYS: Final = tuple(PREFIX + b"x/%d" % number for number in range(8))
-#: The server's minimum for elections of one second.
+#: The minimum TTL that the server allows with an election timeout of one second.
 _TTL_SECONDS: Final = 2
-#: No store comes to this revision.
+#: A revision that no store will ever reach.
 _FAR: Final = 1 << 40
 _DEPTH_MAX: Final = 2
-#: Of a fence's secret: random bytes, then a revision at which the session began.
+#: The number of random bytes in a fence secret. They are followed by the revision at which the session started.
 _SECRET_BYTES: Final = 16
 
 
 class Draws:
-    """The choices of one client."""
+    """Generates random requests for one client."""
 
     def __init__(self, rng: random.Random, client: int) -> None:
         self.rng = rng
         self._client = client
         self._count = 0
-        #: The newest revision that the client has seen, and its newest leases. The client keeps them.
+        #: The latest revision that the client has seen, and its most recent leases. The client keeps both up to date.
         self.revision: Revision = 1
         self.leases: list[LeaseID] = []
         self._kinds: dict[Callable[[], Message], float] = {
@@ -51,11 +51,11 @@ class Draws:
         }
 
     def request(self) -> Message:
-        """Return any request that needs no dialogue."""
+        """Return a random request that does not require a multi-message exchange."""
         return self.rng.choices(list(self._kinds), list(self._kinds.values()))[0]()
 
     def value(self) -> bytes:
-        """Return a value that nobody else writes."""
+        """Return a value that is unique across all clients."""
         self._count += 1
         return b"%s/%d/%d" % (SECRET.encode(), self._client, self._count)
 
@@ -69,7 +69,7 @@ class Draws:
         return number if self.chance(share) else 0
 
     def _own_range(self) -> tuple[bytes, bytes]:
-        """Return a key, some keys, or all from one on."""
+        """Return a single key, a bounded range or an open-ended range."""
         low, high = sorted(self.rng.sample(KEYS, 2))
         return low, self.rng.choice((b"", b"", high, b"\0"))
 
@@ -77,7 +77,7 @@ class Draws:
         return (PREFIX, prefix_end(PREFIX)) if self.chance(0.2) else self._own_range()
 
     def _lease(self) -> LeaseID:
-        """Return one of the client's leases, which may have ended."""
+        """Return one of the client's leases, which may no longer exist."""
         return self.rng.choice(self.leases) if self.leases else 1
 
     def _new_lease(self) -> LeaseID:
@@ -103,7 +103,7 @@ class Draws:
         )
 
     def _old_revision(self) -> Revision:
-        """Return a revision that is recent, perhaps compacted, about to come, or far ahead."""
+        """Return a random revision: a recent one, a possibly compacted one, or one in the near or far future."""
         early = self.rng.randint(1, self.revision)
         return self.rng.choices((self._recent(), early, self.revision + 3, _FAR), (12, 3, 2, 1))[0]
 
@@ -135,12 +135,12 @@ class Draws:
         return kv.Compare(self.rng.choice(list(kv.CompareResult)), target, key, operand, end)
 
     def _read_only_txn(self) -> kv.TxnRequest:
-        """Return one with no range, or with ranges of which none, some or all are serializable."""
+        """Return a read-only transaction with zero or more ranges, any of which may be serializable."""
         branches = [tuple(self.range() for _ in range(self.rng.choice((0, 0, 1, 2)))) for _ in "sf"]
         return kv.TxnRequest(self._compares(), *branches)
 
     def _txn(self, keys: list[bytes], depth: int) -> kv.TxnRequest:
-        """Return one that writes only ``keys``, and none of them twice in one branch."""
+        """Return a transaction that writes only to ``keys``, and to each key at most once per branch."""
         return kv.TxnRequest(self._compares(), self._branch(keys, depth), self._branch(keys, depth))
 
     def _branch(self, keys: list[bytes], depth: int) -> tuple[kv.RequestOp, ...]:
@@ -188,7 +188,10 @@ class Draws:
         return self.rng.choices(list(choices), list(choices.values()))[0]
 
     def _page(self) -> Message:
-        """Return a request of the console; ``tests/property/test_browse.py`` draws its other options."""
+        """Return a random console request.
+
+        The remaining options are covered by ``tests/property/test_browse.py``.
+        """
         limit, is_local = self.rng.randrange(4), self.chance(0.3)
         revision = self._sometimes(0.3, self._recent())
         return self.rng.choice(
@@ -207,11 +210,11 @@ class Draws:
                 cluster.StatusRequest(),
                 cluster.MemberListRequest(self.chance(0.5)),
                 cluster.AlarmRequest(),
-                # Round numbers, so that clients ask different members for the same one.
+                # Round the revision down so that clients request the same hash from different members.
                 cluster.HashKVRequest(self._sometimes(0.8, self.revision // 100 * 100)),
             )
         )
 
     def _fence(self) -> FenceRequest:
-        """Return the fence of a session that never wrote, so that every member is asked for fences."""
+        """Return a fence request for a session that never wrote, to exercise fencing on every member."""
         return FenceRequest(self.rng.randbytes(_SECRET_BYTES) + self.revision.to_bytes(8), 1)

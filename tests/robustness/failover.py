@@ -1,7 +1,9 @@
-"""`make failovers`: random exchanges and disasters between two regions, behind HAProxy and under load.
+"""Implements `make failovers`, which tests random role swaps and disasters between two regions.
 
-A seed sets the regions up once, and runs several failovers there. After each one, every client must be served by the
-new primary without being restarted. The checkers then read the history of the whole seed.
+The regions run behind HAProxy and are under load.
+
+For each seed, the regions are set up once and then go through several failovers. After each failover, the new primary
+must serve all clients without any of them being restarted. Finally, the checkers verify the history of the entire run.
 """
 
 from __future__ import annotations
@@ -32,15 +34,15 @@ from zetcd.messages.standby import Outcome as Answered
 from zetcd.messages.standby import SwitchRequest
 from zetcd.runtime.standby_socket import MemberSocket
 
-#: Each run of this many failovers has these kinds, in a drawn order.
+#: Failovers run in groups, each of which is a random permutation of this list.
 _KINDS = ("exchange", "cut", "cut", "disaster", "disaster in a cutover")
-#: A busy machine may miss a cutover's 1.6 s several times.
+#: A busy machine may miss the 1.6 s cutover deadline several times.
 _TRIES = 20
 _APISERVER_PORT = 6443
 
 
 class Failovers:
-    """The failovers of one seed; `run` fails if a promise is broken."""
+    """Runs the failovers for one seed. `run` fails if any guarantee is violated."""
 
     def __init__(self, seed, regions, say):
         self._rng, self._say = random.Random(seed), say
@@ -50,7 +52,7 @@ class Failovers:
 
     def run(self, count, program):
         apiserver = Apiserver(program, self._balancer, _APISERVER_PORT)
-        # The checkers need the whole history.
+        # Disable compaction, because the checkers need the complete history.
         running = apiserver.running(
             "--etcd-compaction-interval=0", until="/api/v1/namespaces/default"
         )
@@ -118,10 +120,13 @@ class Failovers:
         time.sleep(seconds)
         self._network.heal()
 
-    # --- exchanges ----------------------------------------------------------------------------------
+    # --- role swaps ---------------------------------------------------------------------------------
 
     def _cut_over(self, step=0, strike=None):
-        """Run the command once, and call ``strike`` when it shows ``step``; return its exit code and output."""
+        """Run the cutover command once, and return its exit code and output.
+
+        ``strike`` is called when the command reports ``step``.
+        """
         said = ""
         with self._standby.run("cutover", number=self._number) as command:
             for line in command.stdout:
@@ -169,7 +174,7 @@ class Failovers:
             time.sleep(rng.uniform(0, 2))
             strike()
         if not _record_of(new).is_standby:
-            # The cutover was decided, so nothing is lost. The replicators must finish it.
+            # The cutover had already been decided, so no data is lost. The replicators must complete the cutover.
             self._wait_writes()
             self._network.heal()
             old.start()
@@ -199,7 +204,10 @@ class Failovers:
         self._maps.wait_consistent(self._disasters)
 
     def _return(self, disaster, rng):
-        """Let the lost region come back without an administrator. It must stop, whichever side reaches the other."""
+        """Bring the lost region back without any action by an administrator.
+
+        The old primary must stop serving, regardless of which region contacts the other.
+        """
         old, new, returned_at = self._primary, self._standby, time.monotonic()
         old.start()
         for each in rng.choice(([], old.replicators, new.replicators)):
@@ -225,11 +233,11 @@ class Failovers:
         late = sum(each.returned > returned_at for each in lost)
         self._say(f"    {len(lost)} acknowledged writes were lost, {late} of them after the return")
         if self._holder.has_ended():
-            # The returning primary has told it that its lease is unknown.
+            # The lock holder exited because the old primary came back and reported that the lease was not found.
             self._holder.log.unlink()
             self._start_holder()
 
-    # --- the checkers -------------------------------------------------------------------------------
+    # --- checkers -----------------------------------------------------------------------------------
 
     def _changes(self, region, earlier):
         with region.client() as client:
@@ -255,7 +263,7 @@ def _wait(condition, what):
 
 
 def _record_of(region):
-    """Return the region's role by a linearizable read."""
+    """Fetch the region's role using a linearizable read."""
     with closing(MemberSocket(region.configs[0])) as member:
         _wait(
             lambda: member.ask(SwitchRequest(), PATIENCE_SECONDS).outcome is Answered.DONE,
@@ -271,7 +279,7 @@ def _record_of(region):
 @click.option("--members", default=3, type=click.IntRange(1, 5), help="Members in each region.")
 @click.option("--apiserver", required=True, type=click.Path(exists=True, path_type=Path))
 def main(seed, count, **options):
-    """Run seeds, and keep the files of those that fail."""
+    """Test each seed, keeping the files of failed runs."""
     if reason := regions_missing():
         raise SystemExit(reason)
     failed = [each for each in range(seed, seed + count) if not _passes(each, **options)]

@@ -1,4 +1,4 @@
-"""The clients of `make failovers`, all behind the balancer, and the check of what they were told."""
+"""The clients that `make failovers` runs through the load balancer, and the checks on their results."""
 
 from __future__ import annotations
 
@@ -31,18 +31,20 @@ from zetcd.errors import IsStandby, ZetcdError
 
 URL = f"http://127.0.0.1:{BALANCER_PORT}"
 _CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
-#: The holder's TTL must outlast the longest cut, during which a held primary renews nothing.
+#: The lock holder's TTL must exceed the longest network partition, because the primary does not renew leases while it
+#: is on hold.
 _HOLDER_TTL_SECONDS = 20
 
 
 @dataclass
 class Disaster:
-    """A forced promotion, and what it may lose."""
+    """Describes a forced promotion and the data that it is allowed to lose."""
 
-    #: When the region was lost, and when it was seen to have stopped after its return.
+    #: The time at which the region was lost, and the time at which it was confirmed to have stopped serving after it
+    #: came back.
     began: float
     ended: float = math.inf
-    #: The last revision that the standby had.
+    #: The latest revision that the standby had replicated.
     revision: int = 0
     #: The lost primary's history since the previous disaster, including the revisions that were lost.
     changes: Changes = field(default_factory=dict)
@@ -55,14 +57,17 @@ class Disaster:
         return self.revision < revision < self.raised
 
     def voids(self, operation):
-        """Say whether an answer came from the lost primary, and is not part of the surviving history."""
+        """Return whether a response came from the lost primary and is not part of the surviving history."""
         is_late = operation.returned > self.began and operation.revision == self.revision
         is_allowed = operation.invoked < self.ended or not operation.is_ordered
         return is_allowed and (is_late or self.loses(operation.revision))
 
 
 class BalancedLoad(LockingLoad):
-    """The steady clients and two contenders for a lock. A watcher that is compacted starts again, as a cache would."""
+    """The steady workload, plus two clients that contend for a lock.
+
+    A watcher whose revision has been compacted starts over, as a cache would.
+    """
 
     def __init__(self, seed):
         super().__init__({"the balancer": URL}, seed, slowdown=10)
@@ -98,7 +103,10 @@ class BalancedLoad(LockingLoad):
 
 
 def violations_of(history, disasters, last_changes):
-    """Run the checkers on the surviving history; ``last_changes`` is the part after the last disaster."""
+    """Run the checkers on the surviving history.
+
+    ``last_changes`` contains the changes made since the last disaster.
+    """
     changes = {
         revision: events
         for disaster in disasters
@@ -110,7 +118,7 @@ def violations_of(history, disasters, last_changes):
         if any(disaster.voids(each) for disaster in disasters)
         else each
         for each in history.operations
-        # A standby's refusal has no effect, except that a waiter may already have queued for its lock.
+        # A request that a standby rejected has no effect, except that a lock request may already have joined the queue.
         if not isinstance(each.error, IsStandby) or isinstance(each.request, calls.Claim)
     ]
     timeline = Timeline(operations, changes)
@@ -118,7 +126,7 @@ def violations_of(history, disasters, last_changes):
     yield from check_linearizability(timeline)
     yield from origins.violations
     yield from check_ownership(timeline, origins)
-    # A disaster ends leases, so they are checked between disasters.
+    # Leases do not survive a disaster, so each period between disasters is checked separately.
     starts, ends = [0, *(e.ended for e in disasters)], [*(e.began for e in disasters), math.inf]
     for start, end in zip(starts, ends, strict=True):
         between = [each for each in operations if start < each.invoked and each.returned < end]
@@ -131,7 +139,7 @@ def violations_of(history, disasters, last_changes):
 
 
 class LockHolder(Member):
-    """``etcdctl lock``: a real clientv3 that holds one lock until it loses its lease."""
+    """Runs ``etcdctl lock``, a real clientv3 program that holds a lock until it loses its lease."""
 
     def __init__(self, number, directory):
         flags = ("--endpoints", URL, "--dial-timeout=60s", f"--ttl={_HOLDER_TTL_SECONDS}")
@@ -139,7 +147,7 @@ class LockHolder(Member):
         super().__init__(MemberPlan(f"holder{number}", command, ""), directory)
 
     def lease(self):
-        """Return the lease with which it has got the lock; 0 while it waits."""
+        """Return the id of the lease used to acquire the lock, or 0 if the lock has not been acquired yet."""
         keys = [each for each in self.log.read_text().split("\n")[:-1] if each.startswith("job/")]
         return int(keys[0].removeprefix("job/"), 16) if keys else 0
 
@@ -148,7 +156,7 @@ class LockHolder(Member):
         assert not self.has_ended(), self.log_tail()
 
     def wait_renewing(self, client):
-        """Return once a renewal has reached the cluster of ``client``."""
+        """Wait until a lease renewal reaches the cluster that ``client`` is connected to."""
         left = [client.time_to_live(self.lease()).ttl]
 
         def is_renewed():
@@ -187,7 +195,7 @@ class ConfigMaps(threading.Thread):
         self.join(PATIENCE_SECONDS)
 
     def wait_consistent(self, disasters):
-        """Return once the apiserver writes, and its cache has every surviving ConfigMap and no lost one."""
+        """Wait until the apiserver accepts writes and has cached all surviving ConfigMaps and no lost ones."""
         goal = len(self.created) + 2
         wait_until(lambda: len(self.created) >= goal, "the apiserver writes", PATIENCE_SECONDS)
         created = self.created.copy()

@@ -1,6 +1,6 @@
-"""What clients did and saw in one round: the input of every checker.
+"""Records the clients' requests and responses during a round, as input for the checkers.
 
-Times are monotonic seconds of the one process that runs the load, so they can be compared.
+All times are in seconds on the monotonic clock. They are comparable because the entire workload runs in one process.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ from zetcd.messages.kv import (
 from zetcd.messages.lease import LeaseGrantRequest, LeaseLeasesRequest, LeaseRevokeRequest
 from zetcd.messages.watch import WatchCreateRequest
 
-#: Everything the load writes begins with it.
+#: The prefix of every key that the workload writes.
 PREFIX: Final = b"r/"
 
 _WRITES: Final = PutRequest | PutTTLRequest | DeleteRangeRequest | TxnRequest
-#: Linearizable whatever their options are.
+#: Request types that are linearizable regardless of their options.
 _ALWAYS_ORDERED: Final = (
     *(CompactionRequest, FenceRequest, LeaseGrantRequest, LeaseRevokeRequest),
     *(Claim, Unlock, Resign, Proclaim, Leader),
@@ -40,34 +40,36 @@ _ALWAYS_ORDERED: Final = (
 
 
 class Outcome(Enum):
-    """How an operation ended for its client."""
+    """The outcome of an operation from the client's point of view."""
 
     PENDING = "pending"
     OK = "ok"
-    #: Not done, and it never will be.
+    #: The operation was not applied and never will be.
     REFUSED = "refused"
-    #: It may have happened, may happen later, or never.
+    #: The operation may already have been applied, may be applied later, or may never be applied.
     UNKNOWN = "unknown"
 
 
 @dataclass(slots=True, eq=False)
 class Operation:
-    """One request of one client."""
+    """A single client request and its result."""
 
     client: int
     request: Message
     invoked: float
-    #: Name of the member that answered, or that alone was asked; "" if any may have been.
+    #: The name of the member that responded or was the only one contacted, or "" if it could have been any member.
     member: str = ""
     returned: float = 0.0
     outcome: Outcome = Outcome.PENDING
     response: Message | None = None
     error: ZetcdError | None = None
-    #: The method of the etcd API; "" = the native protocol.
+    #: The etcd API method, or "" for the native protocol.
     method: str = ""
-    #: Of a steady client, by which faults measure the service. The others give calls up, and are refused.
+    #: Whether a steady client sent the request. Faults measure availability with steady clients only, because the other
+    #: clients cancel calls and provoke errors.
     is_steady: bool = True
-    #: Its client gave it up and promised that it precedes the client's later calls, or never happens.
+    #: Whether the client abandoned the request with the guarantee that it is applied either before the client's later
+    #: calls or not at all.
     is_fenced: bool = False
 
     def __str__(self) -> str:
@@ -84,19 +86,19 @@ class Operation:
 
     @property
     def revision(self) -> Revision:
-        """The revision of the answer; 0 without one."""
+        """The revision in the response, or 0 if there is no response."""
         header = getattr(self.response, "header", None)
         return 0 if header is None else int(header.revision)
 
     @property
     def term(self) -> int:
-        """The term of the answer; 0 without one."""
+        """The Raft term in the response, or 0 if there is no response."""
         header = getattr(self.response, "header", None)
         return 0 if header is None else int(header.raft_term)
 
     @property
     def is_read(self) -> bool:
-        """Whether it is a range, or a transaction that has nothing but ranges."""
+        """Whether this is a range request, or a transaction that contains only range requests."""
         request = self.request
         if isinstance(request, TxnRequest):
             return all(isinstance(each, RangeRequest) for each in request.success + request.failure)
@@ -104,30 +106,33 @@ class Operation:
 
     @property
     def is_mutation(self) -> bool:
-        """Whether it is a put, a deletion or a transaction that goes through the log."""
+        """Whether this is a put, a delete, or a transaction that is replicated through the log."""
         return isinstance(self.request, _WRITES) and not self.is_read
 
     @property
     def is_serializable(self) -> bool:
-        """Whether it asks for less than the newest state. A transaction needs a range to say so."""
+        """Whether the request accepts stale data.
+
+        A transaction can only be serializable if it contains at least one range request.
+        """
         request = self.request
         if isinstance(request, TxnRequest):
             parts = request.success + request.failure
             return bool(parts) and all(getattr(each, "serializable", False) for each in parts)
         if isinstance(request, LeaseLeasesRequest):
-            # As in etcd.
+            # Listing leases through the etcd API is serializable, as it is in etcd.
             return bool(self.method)
         return bool(getattr(request, "serializable", False))
 
     @property
     def is_ordered(self) -> bool:
-        """Whether it takes effect between its beginning and its end, at the revision of its answer."""
+        """Whether the operation takes effect between its call and return, at the revision in its response."""
         if isinstance(self.request, _WRITES | RangeRequest | PageRequest | LeaseLeasesRequest):
             return not self.is_serializable
         return isinstance(self.request, _ALWAYS_ORDERED)
 
     def puts(self) -> list[PutRequest]:
-        """Return the puts that it may make, in any branch."""
+        """Return the put requests from all branches of the operation."""
         return [each for each in parts_of(self.request) if isinstance(each, PutRequest)]
 
 
@@ -140,57 +145,58 @@ def parts_of(request: Message) -> list[Message]:
 
 @dataclass(frozen=True, slots=True)
 class WatchRecord:
-    """One response of a watch."""
+    """A single watch response."""
 
     received: float
-    #: Where the watcher is complete, as the server says.
+    #: The revision up to which the server claims to have sent all events.
     revision: Revision
     events: tuple[Event, ...]
 
 
 @dataclass(slots=True)
 class WatchHistory:
-    """Everything one watcher was given, across all its connections."""
+    """All responses that one watcher received, across all of its connections."""
 
     name: str
     prefix: bytes
     start_revision: Revision
     records: list[WatchRecord] = field(default_factory=list)
-    #: Why the server ended it; "" = it did not.
+    #: The reason why the server canceled the watch, or "" if it was not canceled.
     ended: str = ""
-    #: Its range and options; None = all of the prefix, without options.
+    #: The watch's range and options, or None to watch the whole prefix with default options.
     request: WatchCreateRequest | None = None
     member: str = ""
-    #: When it was asked for, and when the server said that it was created.
+    #: The times at which the watch was requested and at which the server confirmed its creation.
     invoked: float = 0.0
     created: float = math.inf
-    #: Not 0: it was ended because the history before this revision is gone.
+    #: If nonzero, the watch was canceled because the history before this revision has been compacted.
     compact_revision: Revision = 0
-    #: The revision in the header of each response, if it had one stream and showed them all.
+    #: The header revision of each response. This is recorded only for watches that use a single stream and expose every
+    #: response.
     headers: list[Revision] = field(default_factory=list)
 
     @property
     def revision(self) -> Revision:
-        """Up to where the watcher is complete."""
+        """The revision up to which the watcher has received all events."""
         before = self.start_revision - 1
         return max([before, *(record.revision for record in self.records[-1:])])
 
 
 @dataclass(slots=True)
 class History:
-    """Every operation in the order of invocation, and every watch."""
+    """All operations in invocation order, and all watches."""
 
     operations: list[Operation] = field(default_factory=list)
-    #: Watchers of everything, from the first revision to the last.
+    #: Watchers that cover all keys from the first revision to the last.
     watches: list[WatchHistory] = field(default_factory=list)
-    #: Watchers with drawn options, each for a short time.
+    #: Short-lived watchers with random options.
     short_watches: list[WatchHistory] = field(default_factory=list)
 
     def count(self, outcome: Outcome) -> int:
         return sum(each.outcome is outcome for each in self.operations)
 
     def first_seen(self) -> dict[Revision, float]:
-        """Return when any watcher was the first to be given each revision."""
+        """Return the earliest time at which any watcher received each revision."""
         seen: dict[Revision, float] = {}
         for watch in self.watches:
             for record in watch.records:

@@ -1,7 +1,8 @@
-"""The steady clients of a round: a mixed load over all members, every answer recorded.
+"""The steady clients, which run a mixed workload against all members and record every response.
 
-Some clients use one member only, some fail over. Values are unique, keys are few, so that clients
-meet. All clients live in one event loop; whoever steers the round looks at the counters.
+Some clients are pinned to one member, while others fail over. Every value is unique, and the key set is small so that
+clients conflict. All clients run in one event loop, and the code that controls the round monitors them through
+counters.
 """
 
 from __future__ import annotations
@@ -43,41 +44,41 @@ from zetcd.messages.lease import (
 from zetcd.messages.watch import WatchResponse
 
 _KEYS: Final = 12
-#: Seconds one operation may take; longer than an election, so that it sees both sides of one.
+#: The operation timeout in seconds. It is longer than an election, so that an operation can span a leader change.
 OPERATION_SECONDS_MAX: Final = 2.5
-#: The same for clients that only read: short, so that they are not all waiting when it matters.
+#: The timeout for read-only clients. It is short so that they are not all blocked at the critical moment.
 _READ_SECONDS_MAX: Final = 0.4
-#: Pause of a client between two operations; keeps two cores from being the bottleneck.
+#: The maximum pause between a client's operations. Pausing keeps a two-core machine from becoming CPU-bound.
 _PAUSE_SECONDS_MAX: Final = 0.02
-#: TTL of the leases of the load; the server's minimum for elections of one second.
+#: The TTL of the workload's leases, which is the server's minimum with an election timeout of one second.
 _LEASE_TTL_SECONDS: Final = 2
-#: Seconds that watchers have, after the last write, to come to its revision.
+#: How long watchers may take to catch up after the last write, in seconds.
 _WATCH_SECONDS_MAX: Final = 30.0
-#: Time after which the roaming watcher goes on elsewhere.
+#: How often the roaming watcher switches to another member.
 _ROAM_SECONDS: Final = 0.7
-#: Clients of one member each, per member; and clients of all of them.
+#: The number of clients pinned to each member, and the number of clients that use all members.
 _PINNED_PER_MEMBER: Final = 2
 _ROAMING: Final = 3
 
 
 @dataclass(slots=True)
 class Counters:
-    """How the load goes; written in the loop, read anywhere."""
+    """Workload progress counters, which are updated in the event loop and can be read from any thread."""
 
     successes: int = 0
     #: Acknowledged mutations, by member.
     writes: dict[str, int] = field(default_factory=dict)
-    #: Monotonic seconds of acknowledged mutations.
+    #: The monotonic timestamp of each acknowledged mutation, in seconds.
     write_times: list[float] = field(default_factory=list)
-    #: Watches that the server ended, and that were begun anew.
+    #: The number of watches that were canceled by the server and then reopened.
     watches_ended: int = 0
 
 
 class Load:
-    """The clients of one round."""
+    """Runs the clients for one round."""
 
     def __init__(self, members: dict[str, str], seed: int, slowdown: int = 1) -> None:
-        """Prepare; ``members`` maps names to endpoints, and ``slowdown`` multiplies the pauses."""
+        """Set up the workload. ``members`` maps names to endpoints, and ``slowdown`` scales the pauses."""
         self._pause_seconds_max = slowdown * _PAUSE_SECONDS_MAX
         self.members = members
         self.history = History()
@@ -88,43 +89,43 @@ class Load:
         self._workers: list[asyncio.Task[None]] = []
         self._watchers: list[asyncio.Task[None]] = []
         self._is_ending = False
-        #: Watchers go on until they have this revision, or until this time.
+        #: Watchers keep running until they reach this revision or the deadline below.
         self._last_revision: Revision = 1 << 62
         self._watches_until = float("inf")
         self._grants_leases = True
         self._next_client = 0
         self._varied: VariedClients | None = None
 
-    # --- steering -------------------------------------------------------------------------------
+    # --- control --------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Begin; returns at once."""
+        """Start the workload in the background."""
         self._thread.do(self._start)
 
     def start_varied(self, clients: VariedClients) -> None:
-        """Let varied clients run beside the steady ones."""
+        """Start the varied clients alongside the steady ones."""
         self._varied = clients
         self._thread.do(clients.start)
 
     def focus(self, member: str, *, is_pressing: bool = False) -> None:
-        """Let the varied clients prefer one member; "" = none."""
+        """Make the varied clients prefer one member. Pass "" to clear the preference."""
         if self._varied is not None:
             self._thread.do(lambda: self._varied.turn_to(member, is_pressing=is_pressing))
 
     def stop_varied(self) -> None:
-        """End the varied clients."""
+        """Stop the varied clients."""
         if self._varied is not None:
             self._thread.call(self._varied.finish())
 
     def end_leases(self) -> None:
-        """Grant no lease any more, and renew none: those there are run out."""
+        """Stop granting and renewing leases, so that the existing ones expire."""
         self._grants_leases = False
         if self._varied is not None:
-            # None may be under way when the hashes of the members are compared.
+            # No compaction may be in progress when the members' hashes are compared.
             self._varied.spared.add(CompactionRequest)
 
     def compact(self) -> None:
-        """Compact what all watchers have seen."""
+        """Compact up to the latest revision that every watcher has seen."""
 
         async def ask(revision: Revision) -> None:
             async with self._client(list(self.members.values())) as client:
@@ -134,7 +135,7 @@ class Load:
             self._thread.call(ask(revision))
 
     def stop(self) -> None:
-        """End the load; every operation has its outcome when this returns."""
+        """Stop the workload and wait until every operation has an outcome."""
         self._is_ending = True
         self._thread.call(self._finish())
         revisions = [each.revision for each in self.history.operations if each.is_mutation]
@@ -143,13 +144,13 @@ class Load:
         self._thread.call(self._finish_watches())
 
     def close(self) -> None:
-        """End the thread."""
+        """Stop the event loop thread."""
         if self._varied is not None:
             self._thread.do(self._varied.close)
         self._thread.close()
 
     def assert_well(self) -> None:
-        """Raise what ended a client that should go on."""
+        """Raise an error if any client has crashed."""
         for task in self._workers + self._watchers + (self._varied.tasks if self._varied else []):
             if task.done() and not task.cancelled() and task.exception() is not None:
                 raise AssertionError("a client of the load failed") from task.exception()
@@ -168,7 +169,7 @@ class Load:
         since = time.monotonic() - seconds
         return sum(each >= since for each in list(self.counters.write_times)) / seconds
 
-    # --- in the loop ------------------------------------------------------------------------------
+    # --- code that runs in the event loop ---------------------------------------------------------
 
     def _start(self) -> None:
         endpoints = list(self.members.values())
@@ -212,7 +213,7 @@ class Load:
     async def perform(
         self, client: AsyncClient, number: int, request: UnaryRequest
     ) -> UnaryResponse | None:
-        """Send one request and record what became of it; None without an answer."""
+        """Send a request and record its outcome. Return the response, or None if the request failed."""
         operation = Operation(number, request, time.monotonic(), self._only_member(client))
         self.history.operations.append(operation)
         response = await record(operation, client.call_any(request))
@@ -222,7 +223,7 @@ class Load:
         return response
 
     def _only_member(self, client: AsyncClient) -> str:
-        """Return the member that a client is bound to; "" if it may use any."""
+        """Return the member that a client is pinned to, or "" if the client can use any member."""
         endpoints = client.options.endpoints
         return self._names.get(endpoints[0], "") if len(endpoints) == 1 else ""
 
@@ -233,7 +234,7 @@ class Load:
             counters.writes[operation.member] = counters.writes.get(operation.member, 0) + 1
             counters.write_times.append(operation.returned)
 
-    # --- what clients do --------------------------------------------------------------------------
+    # --- client behavior --------------------------------------------------------------------------
 
     async def _work(self, endpoints: Sequence[str], rng: random.Random) -> None:
         number, count = self._new_client_number(), 0
@@ -246,12 +247,12 @@ class Load:
                 response = await self.perform(client, number, request)
                 if isinstance(response, RangeResponse):
                     seen.update((kv.key, kv.mod_revision) for kv in response.kvs)
-                # A refusal comes at once, and is not to be asked for as fast as possible.
+                # Rejected requests return immediately, so back off to avoid a busy loop.
                 pause = rng.uniform(0, self._pause_seconds_max)
                 await asyncio.sleep(pause if response is not None else max(pause, 0.05))
 
     async def _read(self, endpoint: str) -> None:
-        """Read from one member only, without ever waiting for a write: a stale answer shows at once."""
+        """Send only reads to one member, so that a blocked write never delays the detection of stale reads."""
         number = self._new_client_number()
         rng = random.Random(number)
         async with self._client([endpoint], _READ_SECONDS_MAX) as client:
@@ -261,7 +262,7 @@ class Load:
                 await asyncio.sleep(rng.uniform(0, 2 * self._pause_seconds_max))
 
     async def _lease(self, endpoints: Sequence[str]) -> None:
-        """Take leases with keys, renew them for a while, then give them up or revoke them."""
+        """Grant leases with attached keys, renew them for a while, and then revoke them or let them expire."""
         number, count = self._new_client_number(), 0
         rng = random.Random(number)
         async with self._client(endpoints) as client:
@@ -281,7 +282,7 @@ class Load:
                     await self.perform(client, number, LeaseRevokeRequest(granted.id))
 
     async def _renew(self, client: AsyncClient, number: int, lease_id: LeaseID, times: int) -> bool:
-        """Renew a lease some times; say whether it is still there."""
+        """Renew a lease several times, and return whether it still exists."""
         for _ in range(times):
             await asyncio.sleep(_LEASE_TTL_SECONDS / 4)
             if self._is_ending or not self._grants_leases:
@@ -299,11 +300,11 @@ class Load:
         return watch
 
     def _wants_more(self, history: WatchHistory) -> bool:
-        """Say whether a watcher is to go on: to the end of the load, and then to its last revision."""
+        """Return whether a watcher should keep running because it has not reached the final revision yet."""
         return time.monotonic() < self._watches_until and history.revision < self._last_revision
 
     async def _watch(self, name: str, endpoint: str) -> None:
-        """Follow everything through one member, asking how far it is now and then."""
+        """Watch all keys on one member, periodically requesting a progress notification."""
         history = self._new_watch(name)
         async with self._client([endpoint]) as client:
             while self._wants_more(history):
@@ -316,7 +317,7 @@ class Load:
                 watch.close()
 
     async def _roam(self, endpoints: Sequence[str]) -> None:
-        """Follow everything, going on at another member every now and then."""
+        """Watch all keys, periodically switching to another member."""
         history = self._new_watch("roaming watch")
         turn = 0
         while self._wants_more(history):
@@ -331,7 +332,7 @@ class Load:
                 watch.close()
 
     async def _open(self, client: AsyncClient, history: WatchHistory) -> AsyncWatch | None:
-        """Begin or go on after what ``history`` has; None if nobody answered in time."""
+        """Start or resume a watch after the latest revision in ``history``. Return None on timeout."""
         try:
             watch = await client.watch_prefix(
                 PREFIX, start_revision=history.revision + 1, timeout=OPERATION_SECONDS_MAX
@@ -342,7 +343,7 @@ class Load:
         return watch
 
     async def _take(self, watch: AsyncWatch, history: WatchHistory, seconds: float) -> None:
-        """Record what arrives within ``seconds``."""
+        """Record the watch responses that arrive within ``seconds``."""
         until = time.monotonic() + seconds
         while (left := until - time.monotonic()) > 0:
             try:
@@ -360,7 +361,7 @@ def _record_of(response: WatchResponse) -> WatchRecord:
 
 
 def _draw(rng: random.Random, value: bytes, seen: dict[bytes, Revision]) -> UnaryRequest:
-    """Choose the next request of a client."""
+    """Generate a client's next random request."""
     key = PREFIX + b"key/%02d" % rng.randrange(_KEYS)
     kind = rng.random()
     if kind < 0.35:
@@ -368,7 +369,7 @@ def _draw(rng: random.Random, value: bytes, seen: dict[bytes, Revision]) -> Unar
     if kind < 0.50:
         other = PREFIX + b"pair/%02d" % rng.randrange(_KEYS)
         conditions = Conditions((mod_revision(key) == seen.get(key, 0),))
-        # Two keys at once: a watch must tell of both together.
+        # Write two keys in one transaction to check that watchers receive both events together.
         return (
             conditions.then(put(key, value), put(other, value + b"'")).otherwise(get(key)).request()
         )

@@ -1,4 +1,4 @@
-"""One event loop in a thread of its own, for what runs beside a round."""
+"""Runs an event loop in a separate thread for a round's background tasks."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ import uvloop
 
 R = TypeVar("R")
 
-#: Seconds within which a call into the loop must be answered.
+#: Timeout in seconds for calls into the event loop.
 _CALL_SECONDS_MAX = 60.0
 
 
 class LoopThread:
-    """An event loop that runs until `close`; the test's thread asks it to do things."""
+    """An event loop that runs work submitted by the test thread until `close` is called."""
 
     def __init__(self, name: str) -> None:
         self.loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
@@ -24,11 +24,11 @@ class LoopThread:
         self._thread.start()
 
     def call(self, work: Coroutine[None, None, R], seconds: float = _CALL_SECONDS_MAX) -> R:
-        """Run ``work`` in the loop and return what it returns."""
+        """Run ``work`` in the event loop and return its result."""
         return asyncio.run_coroutine_threadsafe(work, self.loop).result(seconds)
 
     def do(self, work: Callable[[], R]) -> R:
-        """Run a function in the loop's thread and return what it returns."""
+        """Run a function in the event loop's thread and return its result."""
 
         async def run() -> R:
             return work()
@@ -36,7 +36,7 @@ class LoopThread:
         return self.call(run())
 
     def close(self) -> None:
-        """Cancel what is left and end the thread."""
+        """Cancel all remaining tasks and stop the thread."""
         self.call(_cancel_all())
         self.loop.call_soon_threadsafe(self.loop.stop)
         self._thread.join(_CALL_SECONDS_MAX)

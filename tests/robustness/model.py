@@ -1,7 +1,7 @@
-"""The reference model: what a request that reads or writes keys does at a given revision.
+"""The reference model, which computes the effect of a key-value request at a given revision.
 
-The rules are those of the store's model in ``tests/property``, which shares no code with zetcd. Whether a
-lease exists depends on time and not on revisions, so that is left to `checkers.lease_guarantees`.
+The rules come from the store model in ``tests/property``, which shares no code with zetcd. Lease existence depends on
+time rather than on revisions, so it is checked by `checkers.lease_guarantees` instead.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from zetcd.messages.kv import (
 )
 from zetcd.messages.lease import LeaseRevokeRequest
 
-#: The requests that `execute` takes.
+#: The request types that `execute` supports.
 KEY_REQUESTS: Final = (
     *(RangeRequest, PutRequest, PutTTLRequest, DeleteRangeRequest, TxnRequest),
     *(LeaseRevokeRequest, Unlock, Resign, Proclaim),
@@ -42,16 +42,16 @@ KEY_REQUESTS: Final = (
 
 
 class Effect(NamedTuple):
-    """What a request does."""
+    """The effect of executing a request."""
 
-    #: In the form of `result_of`; None if the response has only a header.
+    #: The result in the format that `result_of` returns, or None for a header-only response.
     result: object = None
     events: tuple[Event, ...] = ()
     refusal: type[ZetcdError] | None = None
 
 
 class _Store(StoreModel):
-    """The store at one revision of a timeline; ``changes`` has only what one request adds."""
+    """The store at one revision of a timeline. ``changes`` contains only the current request's changes."""
 
     def __init__(self, timeline: Timeline, revision: Revision, compacted: Revision) -> None:
         super().__init__(current=revision, compacted=compacted)
@@ -65,13 +65,13 @@ class _Store(StoreModel):
         return state
 
     def resolve(self, request: TxnRequest) -> list[object]:
-        """Evaluate equal compares once: bursts have a hundred."""
+        """Evaluate duplicate comparisons only once, since a burst transaction contains a hundred of them."""
         return super().resolve(
             TxnRequest(tuple(set(request.compare)), request.success, request.failure)
         )
 
     def check_lease(self, request: PutRequest) -> None:
-        """Take every lease for granted."""
+        """Assume that every lease exists."""
 
     def events(self) -> tuple[Event, ...]:
         return tuple(
@@ -90,7 +90,10 @@ def execute(
     compacted: Revision = 0,
     lease: LeaseID = 0,
 ) -> Effect:
-    """Return what ``request`` does to the store at ``revision``; ``lease`` is one that the server chose."""
+    """Return the effect of ``request`` on the store at ``revision``.
+
+    ``lease`` is the lease id that the server assigned, if any.
+    """
     store = _Store(timeline, revision, compacted)
     if isinstance(request, LeaseRevokeRequest):
         store.leases[request.id] = 0
@@ -109,7 +112,7 @@ def execute(
 
 
 def _as_operation(request: Message, lease: LeaseID) -> Message:
-    """Return the operation of a transaction that does the same to keys."""
+    """Convert a request to a transaction operation that has the same effect on keys."""
     if isinstance(request, PutTTLRequest):
         lease = request.id or lease
         return PutRequest(request.key, request.value, lease, request.prev_kv, request.ignore_value)
@@ -124,7 +127,7 @@ def _as_operation(request: Message, lease: LeaseID) -> Message:
 
 
 def _shown(step: object, result: object) -> object:
-    """Return the part of a result that the request asks to see."""
+    """Return only the parts of a result that the request asked for."""
     if isinstance(step, list):
         return [step[0], *map(_shown, step[1:], result[1:])]
     if isinstance(step, PutRequest):
@@ -148,7 +151,7 @@ def result_of(response: Message | None) -> object:
 
 
 def says_changed(response: Message | None) -> bool:
-    """Say whether a response tells of a change, so that its request has made its revision."""
+    """Return whether a response reports a change, which means that the request created a new revision."""
     if isinstance(response, TxnResponse):
         return any(map(says_changed, response.responses))
     if isinstance(response, DeleteRangeResponse):
@@ -157,7 +160,7 @@ def says_changed(response: Message | None) -> bool:
 
 
 def makes(request: Message, timeline: Timeline, revision: Revision) -> Effect | None:
-    """Return the effect of ``request`` if it does exactly what ``revision`` did."""
+    """Return the effect of ``request`` if it produces exactly the events of ``revision``, or else None."""
     events = timeline.changes.get(revision)
     if not events:
         return None

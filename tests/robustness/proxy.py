@@ -1,9 +1,9 @@
-"""The network between members: a TCP proxy per member that knows frames of peers.
+"""Simulates the network between members, using one TCP proxy per member that parses peer frames.
 
-Every member advertises its proxy's address, so everything that members tell each other comes through
-here. A connection's sender is known from the header of its first message; from then on the link
-(sender → receiver) decides what becomes of each message. Whole messages are lost, delayed, doubled and
-overtaken, as a network would do it to datagrams; a cut link passes nothing at all.
+Each member advertises the address of its proxy, so all peer traffic passes through the proxies. The header of the first
+message on a connection identifies the sender. From then on, the settings of the link (sender → receiver) determine what
+happens to each message. Whole messages are dropped, delayed, duplicated or reordered, like datagrams. A cut link
+delivers nothing.
 """
 
 from __future__ import annotations
@@ -21,65 +21,65 @@ from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.raft import ForwardProposal, PeerMessage
 from zetcd.runtime.peers.links import KIND_RAFT
 
-#: Bytes that each side of a ZMTP 3 connection begins with.
+#: The size of the greeting that each side sends at the start of a ZMTP 3 connection.
 _GREETING_BYTES: Final = 64
 _LONG, _COMMAND = 2, 4
-#: Header of a message between members: magic, major, kind, reserved, cluster, sender, receiver.
+#: The peer message header: magic, major version, kind, reserved, cluster, sender, receiver.
 _PEER_HEADER: Final = struct.Struct(">BBBBQQQ")
 _DECODER: Final = UnionDecoder(PeerMessage)
 _CHUNK_BYTES: Final = 256 * 1024
-#: Seconds by which a re-ordered message comes later than its followers.
+#: How long a reordered message is held back so that later messages overtake it, in seconds.
 _OVERTAKEN_SECONDS: Final = 0.03
 
 
-#: Serves one connection.
+#: A handler for one connection.
 _Serve = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
 
 @dataclass(slots=True)
 class Link:
-    """What happens to messages of one member to another, and what has happened."""
+    """Fault settings and counters for the messages that one member sends to another."""
 
     is_cut: bool = False
-    #: Shares of messages, 0..1.
+    #: Per-message probabilities, from 0 to 1.
     drop: float = 0.0
     duplicate: float = 0.0
     reorder: float = 0.0
-    #: Share of messages after which the connection is closed.
+    #: The per-message probability that the connection is closed.
     close: float = 0.0
-    #: Seconds: delay is drawn from mean ± spread; order is kept.
+    #: Each message is delayed by a random time within mean ± spread, in seconds. Message order is preserved.
     delay: float = 0.0
     delay_spread: float = 0.0
-    #: What one connection carries at most; 0 = no limit.
+    #: The bandwidth limit per connection, or 0 for no limit.
     bytes_per_second: float = 0.0
-    #: How many messages passed, and how many were hurt.
+    #: The number of messages that were forwarded, and the number that were affected by a fault.
     passed: int = 0
     hurt: int = 0
 
     def heal(self) -> None:
-        """Pass everything at once from now on; the counts stay."""
+        """Clear all fault settings without resetting the counters."""
         self.is_cut = False
         self.drop = self.duplicate = self.reorder = self.close = 0.0
         self.delay = self.delay_spread = self.bytes_per_second = 0.0
 
 
 class Place(NamedTuple):
-    """One member on the network."""
+    """A member's identity and network addresses."""
 
     name: str
     member_id: NodeID
-    #: Where the others connect to.
+    #: The address that other members connect to.
     proxy_host: str
     proxy_port: int
-    #: Where the member listens.
+    #: The port on which the member itself listens.
     peer_port: int
 
 
 class Network:
-    """The proxies of all members, in a thread of their own."""
+    """Runs the proxies for all members in a separate thread."""
 
     def __init__(self, places: list[Place], seed: int) -> None:
-        """Listen for every member."""
+        """Start a proxy for each member."""
         self._places = places
         self._rng = random.Random(seed)
         self._names = {place.member_id: place.name for place in places}
@@ -106,32 +106,32 @@ class Network:
         self._thread.do(shut)
         self._thread.close()
 
-    # --- steering -------------------------------------------------------------------------------
+    # --- control --------------------------------------------------------------------------------
 
     def link(self, sender: str, receiver: str) -> Link:
-        """Return one direction between two members."""
+        """Return the one-way link from one member to another."""
         return self._links[sender, receiver]
 
     def links(self) -> Iterator[Link]:
-        """Yield every direction."""
+        """Yield all links."""
         yield from self._links.values()
 
     def both(self, one: str, other: str) -> tuple[Link, Link]:
-        """Return both directions between two members."""
+        """Return the links in both directions between two members."""
         return self._links[one, other], self._links[other, one]
 
     def around(self, name: str) -> Iterator[Link]:
-        """Yield every direction that begins or ends at a member."""
+        """Yield all links to and from a member."""
         yield from (link for ends, link in self._links.items() if name in ends)
 
     def heal(self) -> None:
-        """Mend every link."""
+        """Clear the faults on all links."""
         for link in self._links.values():
             link.heal()
 
     @property
     def hurt(self) -> int:
-        """How many messages were hurt so far."""
+        """The number of messages affected by faults so far."""
         return sum(link.hurt for link in self._links.values())
 
     # --- connections ----------------------------------------------------------------------------
@@ -159,7 +159,7 @@ class Network:
         return serve
 
     def link_of(self, message: bytes, receiver: str) -> Link | None:
-        """Return the link that a message between members is on; None if it is no such message."""
+        """Return the link that a peer message belongs to, or None if it is not a peer message."""
         if len(message) < _PEER_HEADER.size:
             return None
         sender = self._names.get(_PEER_HEADER.unpack_from(message)[5], "")
@@ -173,7 +173,7 @@ class Network:
 
 
 async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, pump: _Pump) -> None:
-    """Pass the answers of the receiver on: the handshake, and signs of life."""
+    """Forward the receiver's handshake and keepalive traffic back to the sender."""
     while chunk := await reader.read(_CHUNK_BYTES):
         if not pump.is_cut:
             writer.write(chunk)
@@ -181,13 +181,16 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, pump
 
 
 def _is_forwarded_proposal(message: bytes) -> bool:
-    """Say whether a message may not be doubled: nothing between members does it, TCP least of all."""
+    """Return whether a message is a forwarded proposal, which must not be duplicated.
+
+    In a real cluster, neither TCP nor any other layer between members duplicates these messages.
+    """
     kind, body = _PEER_HEADER.unpack_from(message)[2], message[_PEER_HEADER.size :]
     return kind == KIND_RAFT and type(_DECODER.decode(body)) is ForwardProposal
 
 
 class _Pump:
-    """The direction of one connection that carries messages."""
+    """Forwards the sender-to-receiver half of a connection."""
 
     def __init__(
         self,
@@ -201,7 +204,7 @@ class _Pump:
         self._reader = reader
         self._writer = writer
         self._link: Link | None = None
-        #: When the message before is due: delays keep the order.
+        #: The delivery time of the previous message, used to keep delayed messages in order.
         self._due = 0.0
 
     @property
@@ -209,7 +212,7 @@ class _Pump:
         return self._link is not None and self._link.is_cut
 
     async def run(self) -> None:
-        """Forward until a side closes, or until the link says so."""
+        """Forward frames until either side disconnects or a link fault closes the connection."""
         try:
             left = _GREETING_BYTES
             while left:
@@ -224,7 +227,7 @@ class _Pump:
             return
 
     async def _forward(self) -> bool:
-        """Forward one frame; False: the connection is to be closed."""
+        """Forward one frame. Return False if the connection should be closed."""
         flags = (await self._reader.readexactly(1))[0]
         size = await self._reader.readexactly(8 if flags & _LONG else 1)
         body = await self._reader.readexactly(int.from_bytes(size, "big"))
@@ -238,13 +241,13 @@ class _Pump:
             self._writer.write(frame)
             return True
         if link.bytes_per_second:
-            # The sender waits, as for a narrow line; nothing piles up here.
+            # Apply backpressure to the sender, as a slow link would, instead of buffering in the proxy.
             link.hurt += 1
             await asyncio.sleep(len(frame) / link.bytes_per_second)
         return self._pass(frame, body, link)
 
     def _pass(self, frame: bytes, message: bytes, link: Link) -> bool:
-        """Do to a message what its link says; False: the connection is to be closed."""
+        """Apply the link's faults to a message. Return False if the connection should be closed."""
         chance = self._network.chance
         if chance(link.close):
             link.hurt += 1
@@ -261,7 +264,7 @@ class _Pump:
     def _send(self, frame: bytes, link: Link) -> None:
         now = asyncio.get_running_loop().time()
         if self._network.chance(link.reorder):
-            # Its followers do not wait for it.
+            # Let later messages overtake this one.
             self._later(frame, now + _OVERTAKEN_SECONDS, link)
             return
         due = max(self._due, now + self._network.delay_of(link))

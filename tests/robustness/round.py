@@ -1,7 +1,10 @@
-"""One round: load, fault, mending, recovery, end of load, stop, checks, verdict.
+"""Runs one round of the robustness test.
 
-A round passes only if clients were served before the fault, the fault struck, and no check has
-anything to say. Without traffic or without a fault it is void, which is not passed.
+A round starts the workload, injects and heals a fault, and waits for recovery. It then stops the workload and the
+cluster, runs the checks, and produces a verdict.
+
+A round passes only if clients were served before the fault, the fault took effect, and no check found a violation. If
+there was no traffic or the fault had no effect, the round is void and does not count as passed.
 """
 
 from __future__ import annotations
@@ -39,40 +42,42 @@ from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import ZetcdError
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
-#: Seconds of load before the fault; a slow machine has longer for this many answers.
+#: How long the workload runs before the fault, in seconds. A slow machine gets extra time to reach the minimum number
+#: of responses.
 TRAFFIC_SECONDS: Final = 1.5
 _TRAFFIC_ANSWERS_MIN: Final = 75
-#: Acknowledged writes at each member that show that it serves again.
+#: The number of writes that each member must acknowledge to count as recovered.
 _WRITES_AFTER: Final = 5
-#: Seconds in which a cluster should serve again; longer is noted.
+#: The expected recovery time in seconds. A slower recovery is noted in the report.
 _RECOVERY_SECONDS: Final = 10.0
-#: Seconds of load after recovery.
+#: How long the workload continues after recovery, in seconds.
 _AFTER_SECONDS: Final = 0.7
-#: Seconds in which an unrenewed lease must go: its TTL, two elections, and one to notice.
+#: The time within which an unrenewed lease should expire: its TTL, plus two elections, plus one second for detection.
 _LEASE_SECONDS_MAX: Final = 2 + 2 * 1.0 + 1.0
-#: Beyond that it is late because the machine is busy, which alone is no fault.
+#: Extra time allowed for lease expiry, because a delay caused by a busy machine is not a bug.
 _LEASE_PATIENCE_SECONDS: Final = 15.0
-#: TTL of the lease that the server grants for a Lock that brings none; no round waits for it.
+#: The TTL of the lease that the server grants when a Lock request does not specify one. Rounds do not wait for these
+#: leases to expire.
 _SERVER_TTL_SECONDS: Final = 60
 _FOOTPRINT_SECONDS_MAX: Final = 10.0
-#: Violations of one checker that a report spells out.
+#: The maximum number of violations that a report lists per checker.
 _SHOWN_MAX: Final = 4
 
 
 class Verdict(Enum):
-    """What a round has shown."""
+    """The overall result of a round."""
 
     PASSED = "passed"
     FAILED = "FAILED"
-    #: Nothing: there was no traffic, or the fault did not strike.
+    #: The round is inconclusive, because there was no traffic or the fault had no effect.
     VOID = "void"
-    #: This machine cannot do it.
+    #: The round cannot run on this machine.
     NOT_AVAILABLE = "not available"
 
 
 @dataclass(slots=True)
 class Report:
-    """What became of one round."""
+    """The results of one round."""
 
     row: int
     fault: str
@@ -83,10 +88,10 @@ class Report:
     strikes: int = 0
     operations: int = 0
     unknown: int = 0
-    #: From mending to service at every member.
+    #: The time from healing the fault until every member was serving again.
     recovery_seconds: float = 0.0
     notes: list[str] = field(default_factory=list)
-    #: What checkers found, each with the checker's name in front.
+    #: The violations found, each prefixed with the name of its checker.
     violations: list[str] = field(default_factory=list)
 
 
@@ -101,8 +106,8 @@ def run_round(
 ) -> Report:
     """Run one round in the empty ``directory``.
 
-    Varied clients take part if ``is_varied``, or if the fault needs them. ``programs`` is the directory
-    with the ``zetcd`` of another build.
+    The varied clients are used if ``is_varied`` is true or the fault requires them. To test another build, set
+    ``programs`` to the directory that contains its ``zetcd`` executable.
     """
     report = Report(fault.row, fault.name, seed)
     report.reason = fault.missing()
@@ -173,8 +178,8 @@ class _Round:
             self._report.verdict = Verdict.PASSED
 
     def _has_traffic(self, stage: Stage) -> bool:
-        """Say whether clients were served before the fault, and enough of them."""
-        # Not always at the same moment of the load.
+        """Return whether enough client requests succeeded before the fault."""
+        # Add jitter so that the fault is not always injected at the same point in the workload.
         time.sleep(TRAFFIC_SECONDS + stage.rng.uniform(0.0, 0.3))
         stage.load.assert_well()
         load, wanted = stage.load, _TRAFFIC_ANSWERS_MIN / self._fault.slowdown
@@ -189,7 +194,7 @@ class _Round:
         )
 
     def _vary(self, stage: Stage) -> None:
-        """Start the varied clients, and let them meet a healthy cluster first."""
+        """Start the varied clients, and let them run against the healthy cluster for a while."""
         arena = stage.arena
         ports = {node.name: node.client_port for node in arena.nodes}
         clients = VariedClients(stage.load.history, arena.members, ports, self._report.seed)
@@ -198,7 +203,7 @@ class _Round:
         stage.hold(TRAFFIC_SECONDS)
 
     def _hurt(self, stage: Stage) -> None:
-        """Inject, mend, and wait until every member serves."""
+        """Inject the fault, heal it, and wait until every member is serving again."""
         term, began = stage.arena.highest_term(), time.monotonic()
         healthy = stage.load.writes_per_second(1.0)
         try:
@@ -226,7 +231,7 @@ class _Round:
             stage.note(f"{stage.load.writes_per_second(1.0):.0f} writes/s, {healthy:.0f} before")
 
     def _look_back(self, stage: Stage) -> None:
-        """End the load and check everything there is to check."""
+        """Stop the workload and run all checks."""
         arena, load = stage.arena, stage.load
         report, history = self._report, load.history
         load.stop_varied()
@@ -288,7 +293,7 @@ class _Round:
             self._report.violations.append(f"{name}: and {len(found) - _SHOWN_MAX} more")
 
     def _settled_footprints(self, arena: Arena) -> Iterator[str]:
-        """Compare with the time before the fault; connections may take a moment to be given back."""
+        """Compare resource usage with the pre-fault baseline, allowing some time for connections to close."""
         deadline = time.monotonic() + _FOOTPRINT_SECONDS_MAX
         while True:
             after = _footprints(arena)
@@ -303,7 +308,7 @@ class _Round:
 
 
 def _disturb(stage: Stage, site: Site) -> None:
-    """Let the clock jump and a link fail in one direction, if the surroundings have that."""
+    """Inject a clock jump and a one-way link failure, if the test environment calls for them."""
     site.jump()
     if site.surroundings.oneway and len(stage.arena.nodes) >= 3:
         with site.one_way(stage.arena.nodes):
@@ -317,7 +322,7 @@ def _footprints(arena: Arena) -> dict[str, dict[str, Footprint]]:
 
 
 def _wait_leases_gone(stage: Stage) -> tuple[tuple[LeaseID, ...], float]:
-    """Wait until every lease of the load has run out; return those left, and the seconds."""
+    """Wait for the workload's leases to expire. Return any remaining leases and the seconds waited."""
     began = time.monotonic()
     left: tuple[LeaseID, ...] = ()
 
@@ -339,20 +344,23 @@ def _wait_leases_gone(stage: Stage) -> tuple[tuple[LeaseID, ...], float]:
 
 
 def _whole_history(arena: Arena, history: History) -> tuple[Changes, Revision]:
-    """Return what the store has done, and its revision. Of compacted revisions the watchers have the record."""
+    """Return the store's complete change history and its current revision.
+
+    Compacted revisions are taken from the events that the watchers recorded.
+    """
     compacted = Timeline(history.operations, {}).maybe_compacted()
     rest = _watch_everything(arena, compacted + 1)
     records = [
         {revision: events for revision, events in changes_of(each).items() if revision <= compacted}
         for each in history.watches
     ]
-    # The majority's, so that a violation names the member that was wrong.
+    # Use the history that most watchers agree on, so that a violation is attributed to the faulty member.
     earlier = max(records, key=lambda each: (len(each), records.count(each)))
     return earlier | changes_of(rest), rest.revision
 
 
 def _watch_everything(arena: Arena, start: Revision) -> WatchHistory:
-    """Return the history of the store, as a watch from ``start`` tells it."""
+    """Read the store's history by watching from revision ``start``."""
     history = WatchHistory("watch of everything", PREFIX, start)
     with Client(arena.endpoints, timeout=20.0) as client:
         last: Revision = client.get(b"health").header.revision
@@ -367,7 +375,7 @@ def _watch_everything(arena: Arena, start: Revision) -> WatchHistory:
 
 
 def _without(log: str, expected: tuple[str, ...]) -> str:
-    """Return the lines of a log that the fault does not explain."""
+    """Return the log without the lines that the fault is expected to cause."""
     return "\n".join(
         line for line in log.splitlines() if not any(text in line for text in expected)
     )

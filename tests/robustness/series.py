@@ -1,4 +1,7 @@
-"""The command line of faults whose seeds share clusters, which saves most of the time of a round."""
+"""The command-line interface for faults that reuse one cluster for several seeds.
+
+Reusing the cluster saves most of the time that a round would take.
+"""
 
 from __future__ import annotations
 
@@ -13,18 +16,18 @@ import click
 
 from tests.robustness.round import Report, Verdict
 
-#: Runs seeds on one cluster in a directory, and tells its progress.
+#: A function that runs several seeds on one cluster in the given directory and reports its progress.
 RunSeeds = Callable[[Sequence[int], Path, Callable[[str], object]], Report]
 
 
 def series_command(name: str, run: RunSeeds, cluster_of: Callable[[int], int]) -> click.Command:
-    """Return a command that runs seeds together if ``cluster_of`` gives them the same number."""
+    """Build a command in which seeds share a cluster if ``cluster_of`` maps them to the same number."""
 
     @click.command()
     @click.option("--seed", default=1, help="The first seed.")
     @click.option("--count", default=1, type=click.IntRange(1), help="How many seeds.")
     def main(seed: int, count: int) -> None:
-        """Run rounds, and keep the files of the clusters that fail."""
+        """Run test rounds, keeping the files of failed clusters."""
         signal.signal(signal.SIGTERM, signal.default_int_handler)
         groups = itertools.groupby(range(seed, seed + count), cluster_of)
         clusters = [list(seeds) for _, seeds in groups]

@@ -1,7 +1,7 @@
-"""The connections on which snapshots travel: a TCP proxy per member that hurts streams.
+"""Provides a TCP proxy per member that injects faults into snapshot transfers.
 
-A member tells the others the host that it advertises and the port of its snapshots. So a member that
-advertises another loopback address than it listens on is fetched from through here.
+Peers fetch a member's snapshots from its advertised host and its snapshot port. To route these transfers through the
+proxy, the member advertises a different loopback address from the one that it listens on.
 """
 
 from __future__ import annotations
@@ -12,30 +12,30 @@ from typing import Final
 
 from tests.robustness.loop_thread import LoopThread
 
-#: Where proxies listen; members themselves listen on 127.0.0.1.
+#: The address that the proxies listen on. The members listen on 127.0.0.1.
 PROXY_HOST: Final = "127.0.0.2"
 _CHUNK_BYTES: Final = 16 * 1024
-#: A stream is hurt before so many bytes of it have passed.
+#: Faults are injected within this many bytes of the start of a stream.
 _HURT_WITHIN_BYTES: Final = 96 * 1024
 
 
 class SnapshotProxy:
-    """What stands before one member's snapshots, in a thread of its own."""
+    """A proxy for one member's snapshot port, running in a separate thread."""
 
     def __init__(self, port: int, rng: random.Random) -> None:
-        """Pass everything to ``port`` of this machine, for now."""
+        """Start forwarding to the local ``port``, initially without faults."""
         self._port = port
         self._rng = rng
         self._flips = False
-        #: Streams still to be hurt.
+        #: The number of streams that remain to be damaged.
         self._left = 0
-        #: Streams that were hurt.
+        #: The number of streams damaged so far.
         self.hurt = 0
         self._thread = LoopThread(f"snapshots {port}")
         self._server = self._thread.call(asyncio.start_server(self._serve, PROXY_HOST, port))
 
     def hurt_streams(self, count: int, *, flips: bool) -> None:
-        """Flip a bit of each of the next ``count`` streams, or cut it, anywhere in its beginning."""
+        """Truncate or flip a bit in each of the next ``count`` streams, at a random offset near the start."""
 
         def begin() -> None:
             self._left, self._flips = count, flips
@@ -43,7 +43,7 @@ class SnapshotProxy:
         self._thread.do(begin)
 
     def heal(self) -> None:
-        """Hurt no more."""
+        """Stop damaging streams."""
         self._thread.do(lambda: setattr(self, "_left", 0))
 
     def close(self) -> None:
@@ -70,7 +70,7 @@ class SnapshotProxy:
             requests.close()
 
     async def _pass(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Pass a stream on, up to the byte at which it is hurt; then cut it, or go on."""
+        """Forward a stream. If a fault is pending, truncate the stream or flip a bit at a random offset."""
         hurt_at = self._rng.randrange(_HURT_WITHIN_BYTES)
         passed = 0
         while chunk := bytearray(await reader.read(_CHUNK_BYTES)):

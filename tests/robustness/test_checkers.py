@@ -1,4 +1,4 @@
-"""Every checker is silent about a good history, and speaks about each kind of bad one."""
+"""Tests that each checker accepts a valid history and reports every type of invalid history."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def refused(request: Message, error: type[Exception], at: float) -> Operation:
 
 
 def kv(key: bytes, value: bytes, revision: int, lease: int = 0) -> KeyValue:
-    """Return a new key; A, which each revision from 2 to 4 writes, is the exception."""
+    """Build a KeyValue for a newly created key, or for key A, which is written at revisions 2 to 4."""
     created = 2 if key == A else revision
     return KeyValue(key, created, revision, revision - created + 1, value, lease)
 
@@ -142,7 +142,7 @@ GOOD = [
     a_delete(7.0, 5, 1),
     a_delete(8.0, 5, 0),
     a_read(9.0, 5),
-    # Serializable: an old state, but one that there was.
+    # A serializable read may return an old state, as long as that state really existed.
     a_read(9.5, 3, kv(A, b"2", 3), serializable=True),
     lost(PutRequest(A, b"never"), 10.0),
     lost(PutRequest(A, b"refused"), 10.0, Outcome.REFUSED),
@@ -154,7 +154,7 @@ def found(texts: Iterable[str]) -> str:
 
 
 def changed(position: int, **fields: object) -> list[Operation]:
-    """Return the good history with one operation changed."""
+    """Return a copy of the valid history with one operation modified."""
     operations = list(GOOD)
     operations[position] = dataclasses.replace(GOOD[position], **fields)  # type: ignore[arg-type]
     return operations
@@ -201,7 +201,7 @@ def test_an_acknowledged_put_that_is_missing_is_not_linearizable() -> None:
 
 
 def compares(at: float, revision: int, *, holds: bool, ranges: tuple = ()) -> Operation:
-    """Return a transaction that only reads, and asks whether A is that of revision 3."""
+    """Return a read-only transaction that tests whether the mod revision of A is 3."""
     request = TxnRequest((mod_revision(A) == 3,), failure=ranges)
     return done(request, TxnResponse(header(revision), holds), at)
 
@@ -373,7 +373,8 @@ def test_a_write_that_its_client_gave_up(is_fenced: bool, values: tuple, is_good
 # --- locks and elections ------------------------------------------------------------------------------
 
 LOCK, FIRST, SECOND = b"r/lock", b"r/lock/7", b"r/lock/8"
-#: Each lease has another key; both queue, and the first key of the queue is deleted alone.
+#: Two leases, each with an unrelated key attached, join the lock queue. Then only the first key in the queue is
+#: deleted.
 QUEUE: Changes = {
     2: (written(A, b"1", 2, lease=7),),
     3: (written(B, b"2", 3, lease=8),),
@@ -500,7 +501,10 @@ def test_a_watch_that_stopped_on_the_way_is_incomplete() -> None:
 def a_short_watch(
     *records: tuple, start: int = 0, first: int = 0, **options: object
 ) -> WatchHistory:
-    """Return a watch of A at node0 that was created at 20 s; ``first`` is where it starts from now."""
+    """Return a watch on key A that was created on node0 at 20 s.
+
+    ``first`` is the effective start revision if the request does not specify one.
+    """
     watch = a_watch(*records, start=start or first)
     watch.request = WatchCreateRequest(0, A, start_revision=start, **options)
     watch.member, watch.invoked, watch.created = "node0", 20.0, 20.01

@@ -1,4 +1,7 @@
-"""Every call of both protocols has a model, and the varied clients draw each call with each option."""
+"""Tests that every call in both protocols has a model.
+
+The varied clients must also generate every call with each of its options.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ from zetcd.messages.standby import (
 from zetcd.messages.top import TopRequest
 from zetcd.messages.watch import WatchCreateRequest
 
-#: The answer to a fence or a defragmentation has only a revision; other checks show a wrong effect.
+#: Fence and defragment responses contain only a revision. Other checks detect any incorrect effects of these calls.
 MODELLED = {
     *ANSWERS,
     *LEASE_REQUESTS,
@@ -38,7 +41,7 @@ MODELLED = {
     FenceRequest,
     cluster.DefragmentRequest,
 }
-#: Requests and methods whose model is in another suite.
+#: Requests and methods that are modeled in other test suites.
 ELSEWHERE = {
     "tests/integration/etcd_api/test_auth.py": (
         *get_args(auth.AuthChange),

@@ -1,4 +1,4 @@
-"""One round of `make cutovers`."""
+"""Runs a single round of `make cutovers`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A few rounds of damage on one encrypted cluster; `make damage` runs many."""
+"""Runs a few damage rounds on one encrypted cluster. Use `make damage` for a longer run."""
 
 from __future__ import annotations
 

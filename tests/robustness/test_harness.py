@@ -1,4 +1,4 @@
-"""The rounds themselves can fail, and can show nothing."""
+"""Tests that the harness can report a round as failed or inconclusive."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.robustness, pytest.mark.integration, pytest.mark.timeo
 
 
 class _Nothing(Fault):
-    """Hurts nobody."""
+    """A fault that has no effect."""
 
     name = "nothing"
 
@@ -25,14 +25,14 @@ class _Nothing(Fault):
 
 
 class _Missing(_Nothing):
-    """Cannot be done anywhere."""
+    """A fault that is not available on any machine."""
 
     def missing(self) -> str:
         return "a time machine"
 
 
 class _PowerLossWithoutSync(PowerLoss):
-    """A cluster that acknowledges what is on no disk."""
+    """A power loss in a cluster that acknowledges writes without syncing them to disk."""
 
     def setting(self, directory: Path) -> ArenaSetting:
         setting = super().setting(directory)

@@ -1,4 +1,4 @@
-"""A short, stratified selection of the fault tests: each class of faults at least once."""
+"""A short selection of the fault tests that covers each class of fault at least once."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ _ROWS = set(range(1, 23))
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("make", SHORT, ids=lambda make: make().name)
 def test_every_promise_holds_when(make: FaultFactory, tmp_path: Path) -> None:
-    """A round that shows nothing (no traffic, no fault) is not a passed one."""
+    """Run one round, which counts as passed only if there was traffic and the fault took effect."""
     report = run_round(make(), seed=1, directory=tmp_path / "first")
     if report.verdict is Verdict.VOID:
-        # A machine may be too busy once; a round that shows nothing twice is a finding.
+        # Retry once in case the machine was busy. Two void rounds in a row indicate a real problem.
         report = run_round(make(), seed=2, directory=tmp_path / "second")
     if report.verdict is Verdict.NOT_AVAILABLE:
         pytest.skip(f"not available: {report.reason}")

@@ -1,4 +1,4 @@
-"""Command line of the exhaustive search over the raft core.
+"""Command-line interface for the exhaustive state search of the Raft core.
 
 python -m tests.search                              every story, with its long bounds
 python -m tests.search removal --short              one story, as in CI
@@ -28,7 +28,7 @@ def _bound(text: str) -> tuple[str, int]:
 
 
 def main() -> int:
-    """Search the stories; return 1 at the first broken promise."""
+    """Search the selected scenarios, and return 1 as soon as an invariant is violated."""
     parser = argparse.ArgumentParser(prog="python -m tests.search", description=__doc__)
     parser.add_argument("story", nargs="?", choices=list(STORIES), help="default: all")
     parser.add_argument("--short", action="store_true", help="with the bounds of CI")

@@ -1,10 +1,10 @@
-"""Tries every order of events of cutovers, on the real cores of the command and of the member.
+"""Explores every ordering of events in a cutover, using the real command and member cores.
 
 python -m tests.search.cutover      with the long bounds
 
-Commands begin at any moment, and replicators settle by what they have read at any earlier one. A request may time out
-and arrive later, or never. Members learn of their record late. A death is a process that takes no further step, so
-every state is also tried with all of them dead.
+A command can start at any time, and replicators can act on arbitrarily stale reads. A request that times out may arrive
+later or not at all. Members may be slow to see changes to their cluster's role record. A crashed process is modeled as
+one that takes no more steps, so every state is also checked with all processes crashed.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ class Bounds(NamedTuple):
     commands: int = 2
     members: int = 1
     writes: int = 1
-    #: Requests that time out and stay on their way.
+    #: The maximum number of requests that time out but remain in flight.
     late: int = 1
 
 
-#: For CI: one command among writes and late requests, and two commands.
+#: The bounds used in CI: either one command with writes and delayed requests, or two commands without them.
 SHORT = [
     bounds
     for from_etcd in (True, False)
@@ -46,11 +46,11 @@ LONG = [
 
 
 class Cluster(NamedTuple):
-    """Its id is its position in `World.clusters`."""
+    """The state of one cluster, whose id is its index in `World.clusters`."""
 
-    #: None: an etcd.
+    #: The role record, or None for an etcd cluster.
     record: StandbyRecord | None
-    #: The record as each member knows it.
+    #: Each member's view of the role record.
     known: tuple[StandbyRecord, ...] = ()
     revision: int = 1
     alarms: frozenset[int] = frozenset()
@@ -66,13 +66,14 @@ class Cluster(NamedTuple):
 
 class World(NamedTuple):
     clusters: tuple[Cluster, Cluster]
-    #: What is left of the bounds.
+    #: The remaining budget for each bounded event.
     left: Bounds
-    #: Each with the cluster at which it runs.
+    #: The running commands, each paired with the cluster that it runs on.
     commands: frozenset[tuple[int, cutover.Attempt]] = frozenset()
-    #: Where a replicator or an ended command settles, and what it still wants to do.
+    #: The cluster on which a replicator or a finished command is resolving an attempt, and the remaining actions.
     settling: tuple[int, tuple] = (0, ())
-    #: Requests with the cluster to which they go. A number raises the fence of that attempt.
+    #: Delayed requests, each paired with its destination cluster. An integer stands for a request to set the fence for
+    #: that attempt.
     late: frozenset[tuple[int, object]] = frozenset()
 
     def having(self, at, cluster):
@@ -94,12 +95,12 @@ def first_world(bounds):
     return World((source, Cluster(standby, (standby,) * bounds.members)), bounds)
 
 
-# --- what clusters do ---------------------------------------------------------------------------------
+# --- cluster behavior ---------------------------------------------------------------------------------
 
 
 @cache
 def execute(cluster, at, request):
-    """Return the cluster after a request, and why it was refused."""
+    """Apply a request, and return the new cluster state and the rejection reason, if any."""
     if cluster.record is None:
         if isinstance(request, Lift):
             return cluster._replace(alarms=cluster.alarms - {request.attempt}), ""
@@ -137,13 +138,13 @@ def deliver(world, to, request):
 
 
 def learn(world, at, member):
-    """The member applies its log to the end; if that holds, it confirms."""
+    """Let a member apply the rest of its log and, if the cluster is on hold, confirm the hold."""
     cluster = world.clusters[at]
     record = cluster.record
     if record.phase is Phase.HELD:
         confirm = SwitchRequest(Action.CONFIRM, record.attempt, record.peer, 0, member)
         cluster = execute(cluster, at, confirm)[0]
-    # What else a record has does not change what a member does with clients.
+    # Drop the record's other fields, which do not affect how a member handles clients.
     seen = StandbyRecord(record.is_standby, 0, 0, record.phase, revision=min(record.revision, 1))
     known = (*cluster.known[:member], seen, *cluster.known[member + 1 :])
     return world.having(at, cluster._replace(known=known))
@@ -156,11 +157,11 @@ def replay(world, at):
     return world
 
 
-# --- what commands and replicators do -----------------------------------------------------------------
+# --- command and replicator behavior ------------------------------------------------------------------
 
 
 def request_of(at, attempt):
-    """Return the request by which a step changes a cluster, with that cluster; None = it only asks."""
+    """Return the target cluster and the request for the current step, or None if the step is read-only."""
     if attempt.step in (Step.HOLD, Step.PROMOTE):
         return at, attempt.switch()
     return (1 - at, attempt.number) if attempt.step is Step.FENCE else None
@@ -177,7 +178,7 @@ def take_step(world, at, attempt):
 
 
 def begin(world, at):
-    """Return the attempt of a command whose checks pass now."""
+    """Return the attempt that a command would start if its preliminary checks ran now."""
     return cutover.begin(world.clusters[at].record, source_state(world.clusters[1 - at]))
 
 
@@ -186,16 +187,16 @@ def addressed(at, action):
 
 
 class Search:
-    """Visits every state within the bounds; `run` fails with the events that break a promise."""
+    """Visits every state within the bounds. On a violation, `run` fails with the events that led to it."""
 
     def __init__(self, bounds, settle=cutover.settle):
         self._bounds, self._settle = bounds, settle
         self._finished = set()
-        #: The states in which cluster 0 or 1 has been promoted.
+        #: The number of states in which cluster 0 and cluster 1, respectively, have been promoted.
         self.promoted = [0, 0]
 
     def run(self):
-        """Return the number of states."""
+        """Run the search and return the number of states visited."""
         first = first_world(self._bounds)
         parents, waiting = {first: None}, deque([first])
         while waiting:
@@ -239,7 +240,7 @@ class Search:
             commands = world.commands | {(at, attempt)}
             yield ("command", at), world._replace(commands=commands).using("commands")
         if not world.settling[1]:
-            # The fences may be of any age, so they are any that there can have been.
+            # A replicator's view of the fences can be arbitrarily stale, so try every fence that may ever have existed.
             record = world.clusters[at].record
             for fence in range(self._bounds.commands - world.left.commands + 1):
                 if actions := self._settle(record, (fence,) if fence else (), record.attempt):
@@ -260,7 +261,7 @@ class Search:
         if world.left.late:
             yield ("time-out", sent), world._replace(late=world.late | {sent}).using("late")
 
-    # --- promises -------------------------------------------------------------------------------------
+    # --- invariants -----------------------------------------------------------------------------------
 
     def _check(self, world):
         self._check_safety(world)
@@ -288,7 +289,7 @@ class Search:
         assert all(each.revision == newest for each in serving), "an acknowledged write is lost"
 
     def _check_the_end(self, world):
-        """The replicators alone leave one cluster serving, and a new command then succeeds."""
+        """Check that the replicators alone leave exactly one cluster serving, and that a new cutover succeeds."""
         world = self._settled(world)
         for sent in sorted(world.late, key=repr):
             world = self._settled(deliver(world, *sent))

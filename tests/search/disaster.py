@@ -1,6 +1,7 @@
-"""Adds forced promotions to the search of cutovers: a disaster or a rehearsal may strike in any state.
+"""Extends the cutover search with forced promotions, so that a disaster or rehearsal can occur in any state.
 
-A replicator's request to step down may arrive at any later time, also after the other cluster's own promotion.
+A replicator's step-down request can be delayed indefinitely, even until after the receiving cluster has itself been
+promoted.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ def sides_of(world):
 
 
 def forced(world, at, *, is_rehearsal):
-    """Return the world after ``zetcd standby promote`` at a standby, or at a held primary."""
+    """Return the state after running ``zetcd standby promote`` on a standby or on a primary that is on hold."""
     record, revision = world.clusters[at].record, world.clusters[at].revision
     for action in (Action.DEMOTE, Action.FORCE):
         world = deliver(world, at, SwitchRequest(action, record.attempt, record.peer, revision))
@@ -27,16 +28,16 @@ def forced(world, at, *, is_rehearsal):
 
 
 class DisasterSearch(Search):
-    """From each state of a cutover, promotes either cluster and visits every state that can follow."""
+    """Promotes either cluster in every cutover state, and explores all states that are reachable from there."""
 
     def __init__(self, step_down=two_primaries.step_down):
         super().__init__(Bounds(from_etcd=False, commands=1))
         self._step_down, self._seen = step_down, set()
-        #: The states in which a replaced primary has become a standby.
+        #: The number of states in which a replaced primary has become a standby.
         self.stopped = 0
 
     def _check(self, world):
-        # What members have learnt plays no part here.
+        # The members' views of the role record are irrelevant to this search.
         clusters = tuple(each._replace(known=(None,)) for each in world.clusters)
         world = type(world)(clusters, self._bounds, late=world.late)
         for at, cluster in enumerate(clusters):

@@ -1,6 +1,6 @@
-"""One member for the search: the real raft core, a disk, and an apply that takes no time.
+"""Models a member for the search, using the real Raft core, a simulated disk and instantaneous apply.
 
-A member's states are numbered, and what each event makes of each state is computed once.
+Member states are numbered, and the result of each (state, event) pair is computed only once.
 """
 
 from __future__ import annotations
@@ -31,17 +31,17 @@ from zetcd.messages.raft import (
 from zetcd.messages.storage import StorageAppend, TermRun
 
 NO_SNAPSHOT = SnapshotMetadata(0, 0, ConfState())
-#: The lineage of a log that has founded a history with an empty store.
+#: The lineage label for a log that bootstrapped a new history from an empty store.
 FOUNDED = "founded"
 _TIMEOUTS = FixedTimeouts(0)
 
 
 class Broken(AssertionError):
-    """A promise was broken."""
+    """Raised when an invariant is violated."""
 
 
 class Disk(NamedTuple):
-    """What survives a loss of power."""
+    """The durable state that survives a power loss."""
 
     life: Life
     history: HistoryState = HistoryState()
@@ -50,7 +50,7 @@ class Disk(NamedTuple):
     entries: tuple[LogEntry, ...] = ()
 
     def after(self, append: StorageAppend) -> Disk:
-        """Return the disk once ``append`` is durable."""
+        """Return the disk state after ``append`` has been persisted."""
         snapshot, entries = self.snapshot, self.entries
         if append.snapshot is not None:
             snapshot, entries = append.snapshot, ()
@@ -65,7 +65,7 @@ class Disk(NamedTuple):
         )
 
     def start(self) -> RaftStart:
-        """Return what recovery finds."""
+        """Return the Raft state that would be recovered from this disk."""
         runs = {each.term: each.index for each in reversed(self.entries)}
         return RaftStart(
             hard_state=self.hard_state,
@@ -79,7 +79,7 @@ class Disk(NamedTuple):
 
 
 def empty_disk(log_id: int, founders: int = 0) -> Disk:
-    """Return a new log that lists the first ``founders`` members; 0 = it joins."""
+    """Return a new log that lists the first ``founders`` members. Pass 0 for a joining member."""
     entries = bootstrap_entries([Listed(each) for each in range(1, founders + 1)])
     return Disk(
         Life(log_id, True), hard_state=HardState(min(1, founders), 0, founders), entries=entries
@@ -87,7 +87,7 @@ def empty_disk(log_id: int, founders: int = 0) -> Disk:
 
 
 def restored_disk(log_id: int, founders: int, digest: bytes) -> Disk:
-    """Return a log that was restored from the backup with ``digest``; all backups have the same revision."""
+    """Return a log restored from the backup identified by ``digest``. All backups have the same revision."""
     snapshot = SnapshotMetadata(founders + 1, 1, ConfState(tuple(range(1, founders + 1))))
     history = HistoryState(History(origin=HistoryOrigin.RESTORED, digest=digest))
     return Disk(
@@ -96,15 +96,19 @@ def restored_disk(log_id: int, founders: int, digest: bytes) -> Disk:
 
 
 class Member:
-    """One state of one member."""
+    """A member in a particular state."""
 
     __slots__ = ("core", "disk", "lineage", "node_id", "read", "unsynced")
 
     def __init__(
         self, node_id: int, disk: Disk, lineage: str, start: int, *, is_old: bool = False
     ) -> None:
-        """Start from ``disk``. ``lineage`` says whose data it has, as no member can know; empty = nobody's."""
-        #: Leader, term and index of the last read that was confirmed.
+        """Start a member from ``disk``.
+
+        ``lineage`` identifies the true origin of its data, which a real member cannot know. It is empty if the member
+        has no data yet.
+        """
+        #: The leader, term and index of the most recently confirmed read.
         self.read = (0, 0, 0)
         self.node_id, self.disk, self.lineage = node_id, disk, lineage
         self.unsynced: tuple[StorageAppend, ...] = ()
@@ -120,7 +124,7 @@ class Member:
         self.core = RawNode(options, disk.start(), _TIMEOUTS)
 
     def happen(self, event: tuple) -> list:
-        """Let one event happen; return the messages that leave."""
+        """Process one event and return the outgoing messages."""
         kind, *what = event
         sent: list = []
         raft = self.core._raft
@@ -193,7 +197,7 @@ class Member:
         return sent
 
     def _forget_counters(self) -> None:
-        """Make states equal that differ only in how they came about."""
+        """Normalize counters so that equivalent states compare equal regardless of how they were reached."""
         raft = self.core._raft
         raft.histories.next_greeting = {}
         raft.election_elapsed = raft.deference = raft.fitness.next_try = 0
@@ -206,7 +210,7 @@ class Member:
         disk.confirmed_count = 0
 
     def _trace_lineage(self, message, theirs: str, before: tuple) -> None:
-        """Check that a message of another lineage has changed neither log nor vote."""
+        """Check that a message from a different lineage did not change the log or the vote."""
         raft = self.core._raft
         has_taken = before[:2] != (self.log(), raft.log.committed)
         has_voted = raft.vote == message.sender and before[2] != raft.vote
@@ -222,16 +226,16 @@ class Member:
         self.lineage = theirs
 
     def log(self) -> tuple[LogEntry, ...]:
-        """Return the entries in memory: all behind the snapshot."""
+        """Return all entries after the snapshot, which are always in memory."""
         log = self.core._raft.log
         return tuple(log.tail.slice(log.first_index, log.last_index + 1))
 
 
 class Seen(NamedTuple):
-    """What the search looks at in a member's state."""
+    """The parts of a member's state that the search inspects."""
 
     lineage: str
-    #: The term that it leads; 0 = none.
+    #: The term in which the member is leader, or 0 if it is not the leader.
     leads: int
     term: int
     committed: int
@@ -242,14 +246,15 @@ class Seen(NamedTuple):
     history: HistoryState
 
 
-#: From member, to member, and whether it carries entries. From a member to itself: its disk.
+#: A tuple of sender, receiver, and whether the lane carries entries. A lane from a member to itself represents its
+#: disk.
 Lane = tuple[int, int, bool]
-#: What is to happen, in order: pairs of lane and number of an event.
+#: An ordered sequence of pending events, as (lane, event number) pairs.
 Caused = tuple[tuple[Lane, int], ...]
 
 
 class States:
-    """Numbers events and the states of members, and remembers what the former do to the latter."""
+    """Assigns numbers to events and member states, and caches the state transitions."""
 
     def __init__(self) -> None:
         self._numbers: dict[object, int] = {}
@@ -260,18 +265,18 @@ class States:
         self._results: dict[tuple[int, int], tuple[int, Caused]] = {}
 
     def event(self, *event: object) -> int:
-        """Return the number of an event."""
+        """Return the number assigned to an event."""
         number = self._event_numbers.setdefault(event, len(self.events))
         if number == len(self.events):
             self.events.append(event)
         return number
 
     def started(self, member: Member) -> tuple[int, Caused]:
-        """Return the state of a member that was just built, and what its start causes."""
+        """Start a newly created member, and return its state and the resulting events."""
         return self._after(member, ("start",))
 
     def after(self, state: int, event: int) -> tuple[int, Caused]:
-        """Return the state that ``event`` leads to, and what it causes."""
+        """Return the state after ``event``, and any follow-up events."""
         result = self._results.get((state, event))
         if result is None:
             member = _copied(self._members[state])
@@ -313,7 +318,7 @@ class States:
 
 
 class _Mutable(dict):
-    """Says of each type whether its values can change."""
+    """A cache of whether each type is mutable."""
 
     def __missing__(self, kind: type) -> bool:
         has_state = kind.__hash__ is object.__hash__ and hasattr(kind, "__slots__")
@@ -330,7 +335,7 @@ def _fields_of(kind: type) -> attrgetter:
 
 
 def _frozen(value: object) -> object:
-    """Return a hashable value that is equal for equal states. Only dictionaries and objects nest."""
+    """Convert a state to a hashable value for comparison, recursing only into dictionaries and objects."""
     kind = type(value)
     if kind is list or kind is deque:
         return tuple(value)
@@ -341,7 +346,7 @@ def _frozen(value: object) -> object:
 
 
 def _copied(value):
-    """Return a copy that shares only what cannot change; `copy.deepcopy` takes ten times as long."""
+    """Return a copy that shares only immutable values. This is ten times faster than `copy.deepcopy`."""
     kind = type(value)
     if kind is dict:
         return {

@@ -1,16 +1,17 @@
-"""Searches every order of events of a story, breadth first, and checks the promises after each step.
+"""Explores every event ordering of a scenario breadth-first, checking the invariants after each step.
 
-Messages and syncs happen in the order in which they were caused, until nothing is left: then the cluster is *quiet*.
-At any step a *lane* may stall: the disk of a member, or one of the two connections from one member to another.
-What is sent on a stalled connection waits. Whenever the cluster is quiet, any of these may happen next:
+Messages and syncs are processed in the order in which they were generated. When none are left, the cluster is *quiet*.
+A *lane* is either a member's disk or one of the two connections from one member to another, and any lane may stall at
+any step. Messages sent on a stalled connection are queued. Whenever the cluster is quiet, one of the following can
+happen:
 
-* a stalled disk syncs; a waiting message arrives, and those before it are lost; a lane works again;
+* a stalled disk syncs, a queued message is delivered and all earlier ones are dropped, or a stalled lane resumes;
 * a member times out, or a leader sends heartbeats;
-* a member loses its power, gets another disk, or exchanges its disk with the one that was put aside;
-* a member is asked for a read;
-* a leader is asked for one of the story's proposals.
+* a member loses power, gets a new disk, or swaps its disk for the one that was set aside;
+* a member receives a read request;
+* a leader receives one of the scenario's proposals.
 
-A `Story` bounds how often each may happen.
+A `Story` limits how often each of these events can occur.
 """
 
 from __future__ import annotations
@@ -23,71 +24,72 @@ from typing import NamedTuple
 from tests.search.member import FOUNDED, Broken, Caused, Disk, Member, Seen, States
 from zetcd.messages.raft import EntryType
 
-#: Steps after which a cluster must be quiet.
+#: The maximum number of steps that a cluster may take to become quiet.
 _STEPS_MAX = 400
 
 
 class NewDisk(NamedTuple):
-    """A disk that a member may get in the place of its own, once."""
+    """A replacement disk for a member, which can be used at most once."""
 
     member: int
     disk: Disk
     lineage: str = ""
-    #: Tells starts from one log apart.
+    #: Distinguishes between multiple starts from the same log.
     start: int = 0
 
 
 class Story(NamedTuple):
-    """Where a search begins, and its bounds."""
+    """A search scenario, consisting of an initial state and the search bounds."""
 
-    #: Of members 1, 2, and so on.
+    #: The initial disks of members 1, 2, and so on.
     disks: tuple[Disk, ...]
-    #: What happens first, without faults: pairs of member and event. "aside" puts its disk aside, and starts it
-    #: from the disk that follows, if one does.
+    #: Setup steps that run without faults, as (member, event) pairs. An "aside" event sets the member's disk aside and,
+    #: if the event includes a replacement disk, restarts the member from that disk.
     prologue: tuple = ()
     proposals: tuple[tuple[EntryType, bytes], ...] = ()
     new_disks: tuple[NewDisk, ...] = ()
-    #: How many of those may be used.
+    #: The maximum number of replacement disks that may be used.
     lost_disks: int = 0
     stalls: int = 0
     timeouts: int = 0
     heartbeats: int = 0
     power_losses: int = 0
-    #: With these, a disk that is replaced is put aside.
+    #: The maximum number of remounts. If nonzero, a replaced disk is set aside for later use.
     remounts: int = 0
     reads: int = 0
     #: Members whose lanes may stall, and members that may time out.
     stalls_of: tuple[int, ...] = (1, 2, 3)
     timeouts_of: tuple[int, ...] = (1, 2, 3)
-    #: Members that neither stamp nor name a history, like versions 0.1.0 and 0.2.0.
+    #: Members that neither record nor announce a history id, like versions 0.1.0 and 0.2.0.
     old_members: tuple[int, ...] = ()
-    #: Nobody knows that the copy is old, so writes may be lost. Only reads are checked.
+    #: Whether writes may be lost because no member can tell that a disk copy is outdated. If so, only reads are
+    #: checked.
     may_lose_writes: bool = False
 
 
 class State(NamedTuple):
-    """A quiet cluster."""
+    """The state of a cluster after all deliverable events have been processed."""
 
     members: tuple[int, ...]
-    #: Pairs of lane and the events that wait there, sorted.
+    #: The stalled lanes, as sorted (lane, queued events) pairs.
     stalled: tuple
-    #: Number of the `Past`.
+    #: The number that identifies this state's `Past`.
     past: int
     left: Left
 
 
 class Past(NamedTuple):
-    """What has ever been true."""
+    """Facts accumulated from all earlier states."""
 
-    #: Lineage, term of the member that first knew it, and entry: all that was committed.
+    #: Every entry ever committed, as (lineage, term, entry). The term is that of the first member to see the commit.
     committed: frozenset = frozenset()
-    #: Lineage, term and member: everybody who has led.
+    #: Every leader so far, as (lineage, term, member).
     leaders: frozenset = frozenset()
     aside: NewDisk | None = None
 
 
 class Left(NamedTuple):
-    """What is left of a story's bounds."""
+    """The remaining budget for each of a scenario's bounded events."""
 
     proposals: frozenset
     new_disks: frozenset
@@ -101,7 +103,7 @@ class Left(NamedTuple):
 
 
 class Result(NamedTuple):
-    """The size of a finished search."""
+    """Statistics for a completed search."""
 
     quiet_states: int
     steps: int
@@ -109,7 +111,7 @@ class Result(NamedTuple):
 
 
 class Search:
-    """One search."""
+    """An exhaustive search of one scenario."""
 
     def __init__(self, story: Story) -> None:
         self._story = story
@@ -126,7 +128,7 @@ class Search:
         """Visit every state.
 
         Raises:
-            Broken: a promise does not hold; a note lists the events that lead there.
+            Broken: an invariant was violated. An exception note lists the events that led to the violation.
         """
         parents: dict[State, tuple[State, tuple] | None] = dict.fromkeys(self._after_prologue())
         frontier = deque(parents)
@@ -144,7 +146,7 @@ class Search:
         return Result(len(parents), self._steps, len(self._seen))
 
     def _is_new(self, state: State) -> bool:
-        """Return whether the same cluster was not reached before with at least as much left."""
+        """Return True unless this cluster state was already reached with at least the same remaining budget."""
         reached = self._reached.setdefault(state[:3], [])
         if any(all(map(operator.ge, each, state.left)) for each in reached):
             return False
@@ -177,7 +179,7 @@ class Search:
         return self._settle(state._replace(left=left), queue)
 
     def _relabelled(self, state: State) -> State:
-        """Return ``state`` with the prologue's history called "first": a later founding begins another."""
+        """Rename the prologue's lineage in ``state`` to "first", to distinguish it from later bootstraps."""
         rename = self._states.event("rename", FOUNDED, "first")
         members = tuple(self._states.after(each, rename)[0] for each in state.members)
         past = self._numbered(Past(aside=self._pasts[state.past].aside))
@@ -188,7 +190,7 @@ class Search:
         aside = NewDisk(node_id, seen.disk, lineage or _lineage_on_disk(seen), start=1)
         return state._replace(past=self._numbered(self._pasts[state.past]._replace(aside=aside)))
 
-    # --- what may happen ------------------------------------------------------------------------
+    # --- possible actions -----------------------------------------------------------------------
 
     def _actions(self, state: State) -> Iterator[tuple]:
         left = state.left
@@ -251,7 +253,7 @@ class Search:
         lane = action[1]
         waiting = lanes.pop(lane)
         if action[0] == "resume":
-            # A disk loses nothing.
+            # Unlike queued messages, pending disk syncs are never dropped.
             queue = tuple((lane, each) for each in waiting if lane[0] == lane[1])
             return self._settle(state._replace(stalled=tuple(sorted(lanes.items()))), queue)
         lanes[lane] = waiting[action[2] + 1 :]
@@ -259,7 +261,7 @@ class Search:
         return self._happen(state, lane[1], waiting[action[2]])
 
     def _restart(self, state: State, new: NewDisk) -> list[State]:
-        """Start a member from a disk. What it had sent may still arrive."""
+        """Restart a member from the given disk. Messages that it sent earlier may still be delivered."""
         number, caused = self._start(new)
         members = (*state.members[: new.member - 1], number, *state.members[new.member :])
         stalled = tuple(
@@ -275,7 +277,7 @@ class Search:
             self._starts[new] = self._states.started(Member(*new, is_old=is_old))
         return self._starts[new]
 
-    # --- until the cluster is quiet -------------------------------------------------------------
+    # --- running until the cluster is quiet -----------------------------------------------------
 
     def _happen(self, state: State, node_id: int, event: int) -> list[State]:
         number, caused = self._states.after(state.members[node_id - 1], event)
@@ -284,7 +286,7 @@ class Search:
         return self._settle(State(members, state.stalled, past, state.left), caused)
 
     def _settle(self, state: State, caused: Caused) -> list[State]:
-        """Return the quiet states that follow, with and without further stalls."""
+        """Return all reachable quiet states, with and without additional stalls."""
         quiet: list[State] = []
         members, past, left = state.members, state.past, state.left
         lanes, queue, after = dict(state.stalled), list(caused), self._states.after
@@ -309,7 +311,7 @@ class Search:
         return [*quiet, State(members, tuple(sorted(lanes.items())), past, left)]
 
     def _check(self, members: tuple[int, ...], past: int) -> int:
-        """Check the promises; return the past that includes this moment."""
+        """Check the invariants, and return the number of a `Past` that includes the current state."""
         number = self._checked.get((members, past))
         if number is None:
             seen, now = [self._seen[each] for each in members], self._pasts[past]
@@ -326,7 +328,7 @@ class Search:
         return number
 
     def _path(self, parents: dict, state: State, action: tuple) -> str:
-        """Return the actions that lead to a state, each with what waited on stalled lanes before it."""
+        """Format the actions that led to a state, showing the events queued on stalled lanes before each one."""
         lines = []
         step: tuple[State, tuple] | None = (state, action)
         while step is not None:
@@ -347,7 +349,7 @@ def _lineage_on_disk(seen: Seen) -> str:
 
 
 def _check_reads(members: list[Seen]) -> None:
-    """Check that a member that may answer a read has the entries of the leader that confirmed it."""
+    """Check that a member that is ready to serve a read has the same entries as the confirming leader."""
     for node_id, member in enumerate(members, 1):
         leader_id, term, index = member.read
         leader = members[leader_id - 1]
@@ -357,7 +359,7 @@ def _check_reads(members: list[Seen]) -> None:
 
 
 def _checked(members: list[Seen], past: Past) -> Past:
-    """Check the promises; return what was ever committed and who has ever led."""
+    """Check the invariants, and return the updated sets of committed entries and past leaders."""
     known = {(lineage, entry.index): (term, entry) for lineage, term, entry in past.committed}
     led = {(lineage, term): node_id for lineage, term, node_id in past.leaders}
     logs: dict[tuple, object] = {}

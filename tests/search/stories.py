@@ -1,4 +1,4 @@
-"""The stories that are searched, each with short bounds for CI and long ones for ``make search``."""
+"""The search scenarios, each with small bounds for CI and larger bounds for ``make search``."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def _founders(count: int) -> tuple:
 
 
 def _grown(founders: int, kind: ConfChangeType = ConfChangeType.ADD_NODE) -> Story:
-    """Return a cluster to which one member was added, and admitted."""
+    """Return a scenario in which one member has been added to the cluster and admitted."""
     added = (1, ("propose", _change(kind, founders + 1)))
     return Story((*_founders(founders), empty_disk(19)), (*ELECT, added, *[BEAT] * 5))
 
@@ -54,13 +54,13 @@ _RESTORE = _grown(2)._replace(
 _UPGRADE = _RESTORE._replace(old_members=(3,))
 _REMOUNT = _THREE._replace(proposals=(PUT,), new_disks=_lost(3), lost_disks=1, remounts=1)
 _REMOUNT_OF_TWO = _REMOUNT._replace(disks=_founders(2), new_disks=_lost(2))
-#: Member 3 has been admitted with a new log already.
+#: Member 3 has already been admitted with a new log.
 _SUPERSEDED = Story(
     _founders(3), (*ELECT, (3, ("aside", *_lost(3))), *[BEAT] * 4), proposals=(PUT,), remounts=1
 )
 _FIVE = _SUPERSEDED._replace(disks=_founders(5), stalls_of=(1,))
 _COPY = (3, ("aside",))
-#: The leader has told the others that member 3 has acknowledged more than the copy has.
+#: The leader has informed the other members that member 3 acknowledged entries that its disk copy does not contain.
 _KNOWN_COPY = _THREE._replace(
     prologue=(*ELECT, _COPY, (1, ("propose", (EntryType.NORMAL, b"a"))), (1, ("period",)), BEAT),
     proposals=(PUT,),
@@ -70,7 +70,7 @@ _UNKNOWN_COPY = _THREE._replace(
     prologue=(*ELECT, BEAT, _COPY), proposals=(PUT,), remounts=1, reads=1, may_lose_writes=True
 )
 
-#: Name: short form, long form.
+#: Maps each scenario name to its short and long variants.
 STORIES = {
     "removal": (
         _REMOVAL._replace(

@@ -1,4 +1,4 @@
-"""Within small bounds, no order of events breaks a promise of the cutover; wrong rules are found."""
+"""Tests that a bounded search finds no cutover violations, and that it does detect deliberate bugs."""
 
 from __future__ import annotations
 

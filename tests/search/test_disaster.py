@@ -1,4 +1,7 @@
-"""A replaced primary is stopped, and no other cluster ever is; a wrong rule is found."""
+"""Tests that a replaced primary is stopped, and that no other cluster ever is.
+
+The search must also detect a deliberately incorrect rule.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Within small bounds, no order of events breaks a promise of the raft core."""
+"""Tests that no event ordering within small bounds violates the Raft core's invariants."""
 
 from __future__ import annotations
 

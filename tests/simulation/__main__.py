@@ -1,4 +1,4 @@
-"""Command line of the simulator: run seeds, print what failed and how to see it again.
+"""Command-line interface for the simulator, which runs seeds and shows how to reproduce any failures.
 
 python -m tests.simulation --seed 7 --count 100      seeds 7 to 106
 python -m tests.simulation --seed 42 --trace         one seed, event by event
@@ -19,7 +19,7 @@ from tests.simulation.meetings import STORIES, run_meeting
 from tests.simulation.quiet import quiet_log
 from tests.simulation.repair.accident import run_accident
 
-#: In a long run, a line is printed after so many seeds.
+#: The number of seeds between progress reports in a long run.
 _PROGRESS_SEEDS = 250
 
 

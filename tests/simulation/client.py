@@ -1,4 +1,4 @@
-"""What all clients share: a connection to some member, calls with a time limit, and their record."""
+"""Common code for simulated clients, covering connections, call timeouts and call recording."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ from tests.simulation.world import World
 from zetcd.common.scalars import LeaseID
 from zetcd.errors import Timeout
 
-#: A connection that its client has left stays open for so long: what is in it may still be executed.
+#: How long a connection stays open after its client has moved on. Requests in flight on it may still be executed.
 _LINGER_SECONDS: Final = 1.5
-#: Share of the moves that lead to the member whose store was opened last.
+#: The probability that a client switches to the member that opened its store most recently.
 _NEWEST_SHARE: Final = 0.3
 
 
 class Scene:
-    """The cluster as its clients know it, and what they have done."""
+    """The clients' shared view of the cluster, and the calls that they have made."""
 
     def __init__(
         self,
@@ -42,36 +42,39 @@ class Scene:
         self.invariants = invariants
         self.reference = reference
         self.is_over = False
-        #: Multiplies the pauses of the clients.
+        #: A multiplier for the clients' pauses between requests.
         self.leisure = 1.0
         self.calls: list[Call] = []
         self._lease_id = 0
 
     @property
     def is_mixed(self) -> bool:
-        """Whether a machine runs the released version, or will again: then clients use only what that has."""
+        """Whether any node is running the released version or will roll back to it.
+
+        If so, clients use only the features of that version.
+        """
         return any(node.needs_old_rules for node in self.nodes)
 
     def next_lease_id(self) -> LeaseID:
-        """Return an id that nobody has used."""
+        """Return an unused lease id."""
         self._lease_id += 1
         return self._lease_id
 
     def counts(self) -> dict[str, int]:
-        """Return how many calls had which outcome."""
+        """Count the calls by outcome."""
         outcomes = [call.outcome for call in self.calls]
         return {each.value: outcomes.count(each) for each in Outcome}
 
 
 def name_of(request: Request, *, is_native: bool) -> str:
-    """Return how a call is named in the trace."""
+    """Return the name to show for a call in the trace."""
     if type(request) is EtcdRequest:
         return request.path
     return f"{'native' if is_native else 'gRPC'} {type(request).__name__}"
 
 
 class Client:
-    """Speaks one protocol, to one member at a time."""
+    """A simulated client that uses one protocol and connects to one member at a time."""
 
     def __init__(self, name: str, scene: Scene, *, is_native: bool) -> None:
         self.name = name
@@ -83,14 +86,14 @@ class Client:
 
     @property
     def connection(self) -> Connection:
-        """The connection in use; one that has ended is replaced."""
+        """The current connection, which is replaced automatically if it has closed."""
         if self._connection is None or not self._connection.is_open:
             self.move()
         assert self._connection is not None
         return self._connection
 
     def move(self, node: SimulatedNode | None = None) -> None:
-        """Continue at a member; by default at any, and often at one that may be behind."""
+        """Switch to the given member, or to a random one with a bias toward a member that may be lagging."""
         if node is None:
             nodes = [each for each in self.scene.nodes if each.is_wanted]
             node = self.rng.choice(nodes)
@@ -104,7 +107,7 @@ class Client:
         self._connection = (NativeConnection if self.is_native else GrpcConnection)(node)
 
     def begin(self, request: Request, node: SimulatedNode) -> Call:
-        """Return the record of a call that is sent now."""
+        """Create the record for a call that is about to be sent."""
         reference = self.scene.reference
         lacked_index = reference.lacked.get(node.node_id, 0)
         return Call(
@@ -125,7 +128,7 @@ class Client:
         patience: float = 0.0,
         node: SimulatedNode | None = None,
     ) -> int:
-        """Make a call, and abandon it after ``patience`` seconds; return its id in the connection."""
+        """Make a call that times out after ``patience`` seconds, and return its per-connection id."""
         if node is not None:
             self.move(node)
         connection = self.connection if node is None else self._connection
@@ -156,6 +159,6 @@ class Client:
         return call_id
 
     def later(self, action: Callable[[], None], low: float = 0.03, high: float = 0.2) -> None:
-        """Do something after a pause, unless the run is over by then."""
+        """Schedule an action after a random delay. It is skipped if the run has ended by then."""
         seconds = self.rng.uniform(low, high) * self.scene.leisure
         self.world.after(seconds, lambda: self.scene.is_over or action())

@@ -1,7 +1,7 @@
-"""One run: a cluster from a seed, a phase with faults, a phase without, and the checks.
+"""Builds a simulated cluster from a seed, runs it with faults and then without, and checks the results.
 
-Safety is checked all the time. After the faults have ended the cluster must become whole again
-within `LIVENESS_SECONDS`: every member serves a write and a read, and all stores are equal.
+Safety is checked continuously. Once the faults stop, the cluster must fully recover within `LIVENESS_SECONDS`, which
+means that every member serves a write and a read and that all stores are identical.
 """
 
 from __future__ import annotations
@@ -59,32 +59,33 @@ from zetcd.messages.base import Message
 from zetcd.messages.kv import PutRequest, RangeRequest
 from zetcd.messages.raft import PeerMessage
 
-#: Simulated seconds with faults, and the most that may pass until all is well again.
+#: The duration of the fault phase and the time limit for recovery, in simulated seconds.
 FAULTS_SECONDS: Final = 6.0
 LIVENESS_SECONDS: Final = 20.0
-#: Directories are lost and put back no longer after the faults; some clusters cannot bear it at all.
+#: How long directory faults may continue after the other faults have stopped. A limit is needed because some clusters
+#: can never tolerate them.
 DIRECTORIES_SECONDS: Final = 4.0
-#: The most that it may take to upgrade all machines.
+#: The time limit for upgrading all nodes.
 UPGRADES_SECONDS: Final = 60.0
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What a run was like; a run that broke a promise has none."""
+    """A summary of a successful run. A run that violates an invariant produces no result."""
 
     digest: str
-    #: Operations by outcome.
+    #: Operation counts by outcome.
     operations: dict[str, int]
-    #: Events by kind.
+    #: Event counts by type.
     counts: dict[str, int]
     leaders: int
     committed: int
-    #: Simulated seconds from the end of the faults until all was well.
+    #: The time from the end of the faults to full recovery, in simulated seconds.
     recovery_seconds: float
 
 
 class Cluster:
-    """Nodes, network, clients, faults and invariants of one seed."""
+    """The nodes, network, clients, faults and invariants for one seed."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -151,7 +152,7 @@ class Cluster:
         self.fencer = FencingClient(scene)
         self.watchers = [Watcher(number, scene) for number in range(2)]
         self.clients = [*(RandomClient(number, scene) for number in range(3)), *self.watchers]
-        # Not all at once: a run with fewer clients takes less time.
+        # Enable only a random subset of the other clients, because runs with fewer clients are faster.
         rng = self.world.rng("clients")
         if rng.random() < 0.5:
             self.clients += [Locker(number, scene) for number in range(2)]
@@ -161,7 +162,7 @@ class Cluster:
             self.clients.append(self.fencer)
 
     def _introduce(self) -> None:
-        """Tell the machines of each other."""
+        """Make the nodes aware of each other."""
         known_peers = {each.node_id: each.config.listen_peer_urls for each in self.nodes}
         for node in self.nodes:
             node.machines = self.nodes
@@ -174,7 +175,7 @@ class Cluster:
         self.invariants.sent(self._node_of[sender], message)
 
     def run(self) -> Result:
-        """Run both phases; raises what breaks."""
+        """Run the fault phase and the recovery phase, raising an exception on any failure."""
         self._found()
         self.membership.start()
         for client in self.clients:
@@ -188,8 +189,8 @@ class Cluster:
         self.membership.is_over = True
         self.faults.heal()
         healed_at = self.world.now
-        # Some load goes on, so that what the faults have left is worked on; and what is still on its
-        # way through the network, perhaps a change of the membership, arrives.
+        # Keep a light load running to exercise the state that the faults left behind. This also gives in-flight
+        # messages, which may include a membership change, time to arrive.
         self.scene.leisure = 2.0
         self.world.run_until(healed_at + 2.0)
         self.scene.leisure = 10.0
@@ -221,7 +222,7 @@ class Cluster:
         )
 
     def _found(self) -> None:
-        """Start the founders, in some runs one after the other."""
+        """Start the initial members, at staggered times in some runs."""
         rng = self.world.rng("founding")
         spread = rng.choice((0.0, 0.0, 0.1, 1.5))
         for node in self.nodes:
@@ -229,7 +230,10 @@ class Cluster:
                 self.world.after(rng.uniform(0, spread), lambda node=node: self.faults.boot(node))  # type: ignore[misc]
 
     def _await_service(self, deadline: float, first: int = 0) -> None:
-        """Wait until every member has served a write and a read, of clients numbered from ``first`` on."""
+        """Wait until every member has served a write and a read.
+
+        The probing clients are numbered starting at ``first``.
+        """
         members = self.membership.members
         for number, node in enumerate(members, first):
             client = Client(f"probe {number}", self.scene, is_native=number % 2 == 0)
@@ -240,14 +244,14 @@ class Cluster:
             self._until_ok(client, node, lambda: RangeRequest(b"\0", b"\0"), deadline)
 
     def _await_calm(self, deadline: float) -> None:
-        """Wait until all members have applied the same, and watchers have seen it."""
+        """Wait until all members have the same applied index and all watchers have caught up."""
         is_calm = self.world.run_until(deadline, self._is_calm)
         applied = [node.applied_index() for node in self.membership.members]
         seen = [watcher.next_revision for watcher in self.watchers]
         require(is_calm, "liveness", f"members have applied {applied}, watchers expect {seen}")
 
     def _is_calm(self) -> bool:
-        """Say whether all members have applied the same and all watchers have seen it."""
+        """Return whether all members have the same applied index and all watchers have caught up."""
         members = self.membership.members
         applied = {node.applied_index() for node in members}
         if len(applied) > 1 or any(node.is_compacting() for node in members):
@@ -273,7 +277,7 @@ class Cluster:
         def is_ok() -> bool:
             if calls and calls[-1].outcome is Outcome.OK:
                 return True
-            # A change of the membership may be in the log still, and be committed only now.
+            # A membership change that was still pending in the log may have just been committed.
             conf = self.reference.conf_states[1]
             if node.node_id in conf.learners:
                 return bool(calls) and isinstance(calls[-1].answer, NotSupportedForLearner)
@@ -285,14 +289,15 @@ class Cluster:
 
 
 def _has_former_log(world: World) -> bool:
-    """Say whether the log begins as that of a cluster of 0.2.0 (`former_log`)."""
+    """Return whether the log starts out as if version 0.2.0 had written it (see `former_log`)."""
     return not world.is_mild and not world.is_upgraded and world.rng("former log").random() < 0.2
 
 
 def _clock_rates(world: World, *, is_pre_vote: bool) -> list[float]:
-    """Return how fast the clock of each machine runs.
+    """Return the clock rate of each node.
 
-    Without pre-vote, a candidate that cannot win ends the campaigns of one whose clock runs at half its speed.
+    Without pre-vote, a candidate that cannot win would keep disrupting the campaigns of a member whose clock runs half
+    as fast. The rates are therefore closer together if pre-vote is disabled.
     """
     rates = [0.7, 0.9, 0.99, 0.9999, 1.0001, 1.01, 1.1, 1.4]
     if world.is_mild:
@@ -303,7 +308,7 @@ def _clock_rates(world: World, *, is_pre_vote: bool) -> list[float]:
 
 
 def config_of(number: int, size: int, world: World) -> Config:
-    """Return the configuration of a node: small limits, so that short runs meet them."""
+    """Return a node configuration with limits that are small enough to be reached in a short run."""
     founders = [f"tcp://10.0.0.{each + 1}:2380" for each in range(size)]
     url = f"tcp://10.0.0.{number + 1}:2380"
     rng = world.rng("config")
@@ -333,7 +338,7 @@ def config_of(number: int, size: int, world: World) -> Config:
             lease_checkpoint_interval=rng.choice((0.5, 300.0)),
             lease_expiry_interval=0.2,
         ),
-        # Without checkpoints, a replay passes through the upgrade.
+        # Avoid checkpoints when the log starts in the old format, so that log replay crosses the upgrade.
         snapshot_count=rng.choice((3, 10, 40)) * (100 if _has_former_log(world) else 1),
         snapshot_catchup_entries=rng.choice((0, 0, 3, 30)),
         corrupt_check_time=rng.choice((0.0, 1.0)),
@@ -358,12 +363,12 @@ def run_seed(
     is_mild: bool = False,
     is_upgraded: bool = False,
 ) -> Result:
-    """Run the cluster of a seed; see `World` for what else there is to choose.
+    """Run the simulation for one seed. See `World` for the other options.
 
     Raises:
         Violation: an invariant does not hold.
     """
-    # A run lets go of little before its end: looking for that again and again is a tenth of its time.
+    # A run produces little garbage until it ends, and repeated collections would take a tenth of the run time.
     gc.disable()
     try:
         world = World(seed, is_traced=is_traced, is_mild=is_mild, is_upgraded=is_upgraded)

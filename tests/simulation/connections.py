@@ -1,4 +1,4 @@
-"""The clients' ends of connections: calls become frames of the native protocol, or bytes of gRPC."""
+"""The client side of simulated connections, which encodes calls as native frames or gRPC bytes."""
 
 from __future__ import annotations
 
@@ -41,23 +41,24 @@ from zetcd.messages.watch import (
 from zetcd.runtime.mailbox import Address
 
 _BODIES: Final = UnionDecoder(UnaryResponse | ErrorBody | Welcome | WatchResponse)
-#: Fields of etcd's WatchRequest.
+#: Field numbers in etcd's WatchRequest.
 _CREATE, _CANCEL, _PROGRESS = 1, 2, 3
 
 
 class EtcdRequest(NamedTuple):
-    """A call that only the etcd API has; its answer is the list of its messages."""
+    """A call that exists only in the etcd API. Its result is the list of response messages."""
 
     path: str
     message: ProtoMessage
     response: type[ProtoMessage]
-    #: The server never ends it: the first message is the answer.
+    #: Whether the server keeps the stream open indefinitely. If so, the first message is used as the result.
     is_endless: bool = False
 
 
 Request = Message | EtcdRequest
 Answer = Message | list[ProtoMessage] | ZetcdError
-#: Takes the answer to a call, or each response of a watch and then the error that ends it.
+#: A callback that receives the result of a call. For a watch, it receives each response, followed by the error that
+#: terminates the watch.
 Listener = Callable[[Answer], None]
 
 
@@ -66,7 +67,7 @@ def _error(body: ErrorBody) -> ZetcdError:
 
 
 class Connection:
-    """One connection to a gateway; a subclass knows its protocol."""
+    """Base class for connections to a gateway. Subclasses implement the protocol."""
 
     gateway: Address
 
@@ -92,16 +93,16 @@ class Connection:
         return call_id
 
     def abandon(self, call_id: int) -> None:
-        """Tell the gateway that nobody waits for a call any more."""
+        """Cancel a call and notify the gateway."""
         if self._listeners.pop(call_id, None) is not None:
             self._cancel(call_id)
 
     def stall(self, seconds: float) -> None:
-        """Let the network hold back what the client sends from now on."""
+        """Hold back the client's outgoing data for the given time."""
         self._stalled_until = max(self._stalled_until, self._world.now + seconds)
 
     def close(self) -> None:
-        """End the connection, and with it all calls."""
+        """Close the connection and fail all pending calls."""
         self._write(None)
         self._to_port = None
         listeners, self._listeners = self._listeners, {}
@@ -139,12 +140,12 @@ class Connection:
         raise NotImplementedError
 
     def tell_watch(self, request: WatchCancelRequest | WatchProgressRequest | WatchCredit) -> None:
-        """Send a further message of the watch whose call has the id ``request.stream_id``."""
+        """Send a control message on the watch stream identified by ``request.stream_id``."""
         raise NotImplementedError
 
 
 class NativeConnection(Connection):
-    """A session of the native protocol."""
+    """A native protocol session."""
 
     gateway = GATEWAY
 
@@ -196,7 +197,7 @@ class GrpcConnection(Connection):
     def __init__(self, node: SimulatedNode) -> None:
         super().__init__(node)
         self._http = grpc.Connection(authority=node.name, scheme="http", agent="simulation")
-        #: The request of each call, and the messages that it got.
+        #: Each call's request and the response messages received so far.
         self._calls: dict[int, tuple[Request, list[bytes]]] = {}
         self._is_leaving = False
 
@@ -249,7 +250,8 @@ class GrpcConnection(Connection):
         messages.append(message)
         if type(request) is WatchCreateRequest:
             response = protobuf.decode(WatchResponse, message)
-            # Beside events, etcd's header is the store's revision, and promises nothing.
+            # In an etcd response with events, the header contains the store's revision, which does not indicate the
+            # watcher's progress.
             last = response.events[-1].kv.mod_revision if response.events else 0
             header = ResponseHeader(last or response.header.revision, 0)
             self._tell(call_id, replace(response, sequence=len(messages), header=header))

@@ -1,4 +1,7 @@
-"""The two states in which a repair leaves a member to raft, amid all other faults. `repair` runs the repair itself."""
+"""Simulates the two post-repair states that Raft must recover from, alongside all other faults.
+
+The repair procedure itself is exercised by `repair`.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ from zetcd.runtime.lmdb import trust
 
 
 def damage_store_and_checkpoints(node: SimulatedNode) -> None:
-    """Leave a running member nothing but its log."""
+    """Invalidate a running member's store and delete its checkpoints, leaving only its log."""
     node.world.note("damaged store", node.name)
     node.disk.before_call = None
     node.owes = durable_log(node).last_index
@@ -33,7 +36,10 @@ def damage_store_and_checkpoints(node: SimulatedNode) -> None:
 
 
 def damage_log(node: SimulatedNode, rng: random.Random) -> None:
-    """Kill a member, flip a bit in a synced batch or zero the log from there on, and replace the log."""
+    """Kill a member, corrupt its log, and then replace the log.
+
+    The corruption either flips a bit in a synced batch or zeroes the log from that point on.
+    """
     node.crash(is_power_loss=False)
     disk = node.disk
     disk.before_call = None

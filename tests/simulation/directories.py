@@ -1,8 +1,9 @@
-"""What happens to the directories of members: one of two is lost, an old copy comes back, a disk is not mounted.
+"""Simulates directory faults: a lost data directory, a restored old copy, and an unmounted disk.
 
-An old copy that nobody knows to be old can do harm, so it is put back only if the cluster does not need what it has
-forgotten. What must hold is what such a member is promised: it gets everything back, or it stops and says so. Then
-its operator starts it again with nothing. A disk that was not mounted comes back also when it lacks the most.
+An old copy can cause harm if no member can tell that it is outdated, so it is restored only if the cluster does not
+depend on the missing data. The affected member must either recover all of its data or stop with an error. If it stops,
+the simulated administrator restarts it with an empty disk. An unmounted disk, by contrast, is brought back even in the
+worst case, when it is missing the most data.
 """
 
 from __future__ import annotations
@@ -20,14 +21,17 @@ from tests.simulation.world import World
 from zetcd.actors.actor import SNAPSHOT
 
 _LOOK_SECONDS: Final = 0.2
-#: A member stays down no longer, whether the others get ahead of it or not.
+#: The maximum time that a member is kept down, whether or not the others have overtaken it.
 _DOWN_SECONDS_MAX: Final = 2.0
-#: Share of the runs in which a member starts once without its disk.
+#: The fraction of runs in which a member is started once without its disk.
 _UNMOUNTED_CHANCE: Final = 0.3
 
 
 class Directories:
-    """Does each of these things once in a run, as soon as it may: perhaps only after the other faults."""
+    """Injects each directory fault once per run, as soon as it is safe to do so.
+
+    This may not be until the other faults have stopped.
+    """
 
     def __init__(
         self,
@@ -36,7 +40,7 @@ class Directories:
         reference: Reference,
         boot_later: Callable[[SimulatedNode], None],
     ) -> None:
-        """Trouble ``nodes``, which ``boot_later`` starts again."""
+        """Set up directory faults for ``nodes``, using ``boot_later`` to restart them."""
         self._world = world
         self._rng = world.rng("directories")
         self._mounts = world.rng("mounts")
@@ -44,14 +48,14 @@ class Directories:
         self._nodes = nodes
         self._reference = reference
         self._boot_later = boot_later
-        #: Things that have yet to be done.
+        #: The number of faults that have not been injected yet.
         self.left = 0
         self.is_over = True
         for node in nodes:
             node.gave_up = self._start_with_nothing
 
     def start(self) -> None:
-        """Begin soon."""
+        """Schedule the faults."""
         self.left = 2
         self.is_over = False
         self._world.after(self._rng.uniform(0.5, 5.0), self._lose_data)
@@ -63,7 +67,7 @@ class Directories:
             self._world.after(self._damage.uniform(1.0, 5.0), self._damage_files)
 
     def _damage_files(self) -> None:
-        """Damage the log of a member, or all that it has beside the log."""
+        """Damage either a member's log or its store and checkpoints."""
         if self.is_over or not self.left:
             return
         node = self._damage.choice(self._nodes)
@@ -80,7 +84,7 @@ class Directories:
         self._boot_later(node)
 
     def _lose_data(self) -> None:
-        """Lose the data directory of a member whose log is elsewhere."""
+        """Delete the data directory of a member whose log is stored separately."""
         if self.is_over:
             return
         node = self._rng.choice(self._nodes)
@@ -92,9 +96,10 @@ class Directories:
             self._world.after(_LOOK_SECONDS, self._lose_data)
 
     def _may_trouble(self, node: SimulatedNode) -> bool:
-        """Say whether the cluster gets on without a member, which nothing else has happened to.
+        """Return whether a member is unaffected by other faults and the cluster can operate without it.
 
-        One with a new log owes what nobody can read from its disk.
+        A member that is recovering with a new log is excluded, because its disk does not show which entries it
+        acknowledged earlier.
         """
         is_free = node.is_wanted and not node.is_held
         if any(each.needs_old_rules for each in self._nodes):
@@ -102,7 +107,7 @@ class Directories:
         has_all = is_free and is_whole(node) and not durable_log(node).is_recovering
         return has_all and can_spare(node, self._nodes, self._reference)
 
-    # --- a disk that comes back --------------------------------------------------------------------
+    # --- remounted disks ---------------------------------------------------------------------------
 
     def _unmount(self) -> None:
         """Start a member without its disk."""
@@ -114,13 +119,14 @@ class Directories:
             return
         node.lose_disk()
         self._boot_later(node)
-        # Mostly once the new log counts; else at any step of its admission.
+        # Usually wait until the member has been admitted with its new log. Otherwise, interrupt the admission at a
+        # random point.
         is_patient = self._mounts.random() < 0.7
         seconds = self._mounts.uniform(0.1, 2.5)
         self._world.after(seconds, lambda: self._get_ahead(node, disk, is_patient=is_patient))
 
     def _get_ahead(self, node: SimulatedNode, disk: DiskCopy, *, is_patient: bool) -> None:
-        """Stop a minority for a while, so that the others commit what it and ``disk`` lack."""
+        """Stop a minority for a while, so that the rest commit entries that neither it nor ``disk`` has."""
         if self.is_over:
             return
         if is_patient and not self._may_trouble(node):
@@ -135,7 +141,7 @@ class Directories:
         self._world.after(seconds, lambda: self._mount(node, disk, others[len(away) :]))
 
     def _mount(self, node: SimulatedNode, disk: DiskCopy, ahead: list[SimulatedNode]) -> None:
-        """Start a member from its old disk, while those are down that are ahead."""
+        """Restart a member from its old disk while the members with newer entries are down."""
         if node.is_held or not can_spare(node, self._nodes, self._reference):
             self._world.after(_LOOK_SECONDS, lambda: self._get_ahead(node, disk, is_patient=True))
             return
@@ -163,7 +169,7 @@ class Directories:
     # --- old copies -------------------------------------------------------------------------------
 
     def _copy(self) -> None:
-        """Copy the disk of a member, whatever it is doing, as a snapshot of its volume does."""
+        """Copy a member's disk at an arbitrary moment, like a volume snapshot."""
         if self.is_over:
             return
         node = self._rng.choice([node for node in self._nodes if node.is_wanted])
@@ -175,9 +181,10 @@ class Directories:
             self._world.after(_LOOK_SECONDS, self._copy)
 
     def _knows_others(self, node: SimulatedNode, copy: DiskCopy) -> bool:
-        """Say whether a member that has nothing but ``copy`` needs the others.
+        """Return whether a member restored from ``copy`` would depend on other members for a quorum.
 
-        One that was alone then is a whole cluster, and goes its own way until it hears them.
+        If the member was the only voter when the copy was taken, it would act as a complete cluster and diverge until
+        the others contacted it.
         """
         log = durable_log(node, only_what_is_sure(copy.disk, LOG_DIRECTORY))
         commit = log.hard_state.commit
@@ -185,11 +192,11 @@ class Directories:
         return commit > 0 and all(len(conf.voters) != 1 for conf in confs)
 
     def _take_down(self, node: SimulatedNode, copy: DiskCopy) -> None:
-        """Stop a member to put the copy back, as soon as the others get on without it."""
+        """Stop a member to restore its old copy, as soon as the cluster can operate without that member."""
         if self.is_over:
             return
         if self._may_trouble(node):
-            # A volume can be exchanged without a reboot.
+            # A volume can be swapped without a reboot.
             node.crash(is_power_loss=self._world.rng("reboots").random() < 0.5)
             node.is_held = True
             self._put_back(node, copy, self._world.now + _DOWN_SECONDS_MAX)
@@ -197,7 +204,10 @@ class Directories:
             self._world.after(_LOOK_SECONDS, lambda: self._take_down(node, copy))
 
     def _put_back(self, node: SimulatedNode, copy: DiskCopy, until: float) -> None:
-        """Put the copy back once nobody needs what it lacks, or leave all as it was."""
+        """Restore the copy once the cluster does not depend on the missing data.
+
+        On timeout, leave the disk unchanged.
+        """
         is_harmless = can_spare(node, self._nodes, self._reference) and self._are_ahead(node)
         if not is_harmless and self._world.now < until and not self.is_over:
             self._world.after(_LOOK_SECONDS, lambda: self._put_back(node, copy, until))
@@ -212,7 +222,7 @@ class Directories:
             node.start()
 
     def _are_ahead(self, node: SimulatedNode) -> bool:
-        """Say whether every other voter has what ``node`` has, and can win no term that it voted in."""
+        """Return whether all other voters have every entry of ``node`` and cannot win a term that it voted in."""
         reference, log = self._reference, durable_log(node)
         ids = {each for conf in reference.conf_states for each in conf.voters}
         others = [each for each in self._nodes if each.node_id in ids and each is not node]

@@ -1,4 +1,4 @@
-"""What disks do to a node: slow, failing, dying in the middle of a call, losing pages."""
+"""Simulated disk faults, including slow I/O, errors, crashes in the middle of a call, and lost pages."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.doubles.files import MemoryFileSystem
 
 
 class Killed(BaseException):
-    """The process, or the machine, died inside a call; nobody may catch this but the simulator."""
+    """Raised when a process or machine dies during a call. Only the simulator may catch this exception."""
 
     def __init__(self, where: str, *, is_power_loss: bool = False) -> None:
         super().__init__(where)
@@ -18,14 +18,14 @@ class Killed(BaseException):
 
 
 def fail_at(disk: MemoryFileSystem, calls: int, error: int) -> None:
-    """Let the call number ``calls`` from now on and all later ones fail with ``error``."""
+    """Make disk call number ``calls``, counting from now, and all later calls fail with ``error``."""
     disk.fail_call(calls, error)
 
 
 def fail_sync(disk: MemoryFileSystem) -> None:
-    """Let the next fdatasync fail, and the kernel forget what it should have written.
+    """Make the next fdatasync fail, and make the kernel treat the unwritten pages as clean.
 
-    The next process would find it in the cache, and its own fdatasync would succeed.
+    A restarted process would still read the data from the page cache, and its own fdatasync would succeed.
     """
 
     def forget(kind: str) -> None:
@@ -38,7 +38,7 @@ def fail_sync(disk: MemoryFileSystem) -> None:
 
 
 def kill_at(disk: MemoryFileSystem, calls: int, *, is_power_loss: bool) -> None:
-    """Kill process or machine at the call number ``calls`` from now on, before it takes effect."""
+    """Kill the process or machine just before disk call number ``calls``, counting from now, takes effect."""
     left = calls
 
     def count_down(kind: str) -> None:
@@ -51,12 +51,15 @@ def kill_at(disk: MemoryFileSystem, calls: int, *, is_power_loss: bool) -> None:
 
 
 def after_power_loss(disk: MemoryFileSystem, rng: random.Random) -> MemoryFileSystem:
-    """Return what is left: of the unsynced pages any subset, of the names a prefix."""
+    """Return the disk as it might look after a power loss.
+
+    A random subset of the unsynced pages survives, along with a random prefix of the unsynced directory changes.
+    """
     share = rng.choice((0.0, 0.5, 0.5, 1.0))
     keeps: Callable[[str, int], bool] = lambda _path, _page: rng.random() < share  # noqa: E731
     return disk.crash(keeps, names_kept=rng.randint(0, disk.unsynced_names()))
 
 
 def only_what_is_sure(disk: MemoryFileSystem, directory: str) -> MemoryFileSystem:
-    """Return what the worst power loss leaves in one directory."""
+    """Return the contents of one directory after a worst-case power loss."""
     return disk.crash(lambda _path, _page: False, directory=directory)

@@ -1,4 +1,4 @@
-"""Requests on keys, drawn with every option and in every shape."""
+"""Generates random key-value requests that cover every option and transaction structure."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ from zetcd.messages.kv import (
 )
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 
-#: Few, so that requests meet.
+#: The key set is small so that requests often conflict.
 KEYS: Final = tuple(b"key-%d" % number for number in range(6))
-#: The only one whose value a put may keep.
+#: The only key for which a put may retain the existing value.
 KEPT_KEY: Final = KEYS[-1]
 _COMPARED: Final = {
     CompareTarget.VERSION: "version",
@@ -42,12 +42,16 @@ _BOUNDS: Final = (
 
 
 class Draws:
-    """The requests of one client. No value is written twice."""
+    """Generates random requests for one client, using a unique value for every write."""
 
     def __init__(
         self, name: str, rng: random.Random, reference: Reference, leases: Sequence[LeaseID] = ()
     ) -> None:
-        """Draw revisions and compares near the state of ``reference``; puts may take one of ``leases``."""
+        """Set up the request generator.
+
+        Revisions and comparison values are chosen close to the current state of ``reference``. Puts may attach one of
+        ``leases``.
+        """
         self._name = name.encode()
         self._rng = rng
         self._reference = reference
@@ -61,7 +65,7 @@ class Draws:
         return self._rng.choice(KEYS)
 
     def revision(self) -> Revision:
-        """Return a recent revision, an old one, or one that is yet to come."""
+        """Return a random recent, old or future revision."""
         return max(1, self._reference.revision - self._rng.choice((-9, -1, 0, 0, 1, 3, 30)))
 
     def value(self) -> bytes:
@@ -77,7 +81,7 @@ class Draws:
         keeps_value, keeps_lease = self.chance(0.3), self.chance(0.05)
         has_lease = self._leases and not keeps_lease and self.chance(0.15)
         key = key or self.key()
-        # Elsewhere a value that is written again shows that a put was executed twice.
+        # For all other keys, a repeated value is treated as evidence that a put was executed twice.
         keeps_value = keeps_value and key == KEPT_KEY
         return PutRequest(
             key,
@@ -93,7 +97,7 @@ class Draws:
         return DeleteRangeRequest(self.key(), range_end, self.chance(0.5))
 
     def range(self, serializable_share: float = 0.25, *, is_plain: bool = False) -> RangeRequest:
-        """Return a range; a plain one is in key order and has no bounds."""
+        """Return a random range request. A plain request has no sort options or revision filters."""
         rng, options = self._rng, {}
         if not is_plain and self.chance(0.3):
             options["sort_order"] = rng.choice(list(SortOrder))
@@ -122,18 +126,18 @@ class Draws:
         return tuple(self._compare() for _ in range(self._rng.choice((0, 1, 1, 2))))
 
     def reading_txn(self) -> TxnRequest:
-        """Return a transaction of compares and perhaps ranges, of which any may be serializable."""
+        """Return a read-only transaction with comparisons and optional ranges, any of which may be serializable."""
         success, failure = (
             tuple(self.range(0.6) for _ in range(self._rng.choice((0, 0, 1, 2)))) for _ in range(2)
         )
         return TxnRequest(self._compares(), success, failure)
 
     def txn(self, keys: Sequence[bytes] = KEYS) -> TxnRequest:
-        """Return a transaction of any shape that writes only to ``keys``."""
+        """Return a random transaction that writes only to ``keys``."""
         return TxnRequest(self._compares(), self._branch(keys), self._branch(keys))
 
     def _branch(self, keys: Sequence[bytes]) -> tuple[RequestOp, ...]:
-        # A branch may write each key once.
+        # A branch must not write the same key twice.
         chosen = self._rng.sample(keys, min(len(keys), self._rng.choice((0, 1, 1, 2, 3))))
         return tuple(self._operation(key) for key in chosen)
 
@@ -146,7 +150,7 @@ class Draws:
         return self.txn((key,)) if draw < 0.75 else self.range()
 
     def watch(self) -> WatchCreateRequest:
-        """Return a watch from now, or from a revision."""
+        """Return a random watch request that starts at either the current revision or a specific one."""
         key, range_end = self._span()
         return WatchCreateRequest(
             0,

@@ -1,4 +1,4 @@
-"""What goes wrong, when and where: drawn from the seed, a different mixture for each."""
+"""Chooses the type, time and target of each fault, with a different mix of faults for each seed."""
 
 from __future__ import annotations
 
@@ -29,15 +29,15 @@ from zetcd.messages.raft import (
 )
 from zetcd.runtime.mailbox import Address
 
-#: Share of the runs in which a disk hangs in the middle of an election.
+#: The fraction of runs in which a disk hangs during an election.
 _HUNG_VOTE_CHANCE: Final = 0.3
 
 
 class Faults:
-    """Injects faults at random moments until told to stop.
+    """Injects faults at random times until it is stopped.
 
-    Each seed uses some of the kinds only: a run in which everything happens at once commits nothing
-    and finds nothing.
+    Each seed enables only some of the fault types. With all of them active at once, the cluster would commit nothing
+    and the run would find no bugs.
     """
 
     def __init__(
@@ -86,7 +86,7 @@ class Faults:
         self._pause_mean = self._rng.choice((0.15, 0.4, 0.8))
 
     def start(self) -> None:
-        """Begin; the first fault comes after the first election."""
+        """Start injecting faults, leaving time for the first election to finish."""
         self._world.note("faults", ", ".join(kind.__name__.strip("_") for kind in self._kinds))
         self._world.after(1.0, self._next)
         for _ in range(self._rng.randint(1, 4)):
@@ -106,7 +106,7 @@ class Faults:
         self._world.after(self._rng.expovariate(1 / self._pause_mean), self._next)
 
     def heal(self) -> None:
-        """End every fault: everything runs, on good disks and a good network."""
+        """Remove all faults by healing the disks and the network, and restarting or resuming all processes."""
         self.is_over = True
         self._world.note("heal", "")
         self._network.heal()
@@ -151,7 +151,7 @@ class Faults:
             self.boot_later(node)
 
     def boot_later(self, node: SimulatedNode) -> None:
-        """Start a machine that has stopped, after a while; look what it has taken with it."""
+        """Restart a stopped node after a random delay, and sometimes check that no acknowledged data was lost."""
         if self._rng.random() < 0.5:
             look_after = self._rng.uniform(0.0005, 0.03)
             self._world.after(look_after, lambda: self._invariants.power_lost(self._nodes))
@@ -159,7 +159,7 @@ class Faults:
 
     @staticmethod
     def boot(node: SimulatedNode) -> None:
-        """Start a machine that is to run, unless it does."""
+        """Start a node if it should be running but is not."""
         if node.is_wanted and not node.is_up and not node.is_held:
             node.start()
 
@@ -194,7 +194,7 @@ class Faults:
         node = self._node()
         is_power_loss = self._rng.random() < 0.7
         self._world.note("kill", f"{node.name} at a call to the disk {is_power_loss}")
-        # The power fails between a write and its sync, or a process dies there.
+        # Simulate a power loss or a process crash between a write and its sync.
         kill_at(node.disk, self._rng.randint(1, 20), is_power_loss=is_power_loss)
 
     def _killed_while_applying(self) -> None:
@@ -203,9 +203,9 @@ class Faults:
         store.is_killed_within = self._rng.random() < 0.3
 
     def _lose_disk(self) -> None:
-        """Let a member lose its disk, if the others have all that it can have promised."""
+        """Wipe a member's disk, provided that the other members have everything that it may have acknowledged."""
         if self.is_over or any(node.needs_old_rules for node in self._nodes):
-            # A member of the released version would not notice, and count.
+            # A member running the released version would not detect the loss, and would still count toward the quorum.
             return
         may_lose = [
             node
@@ -217,10 +217,10 @@ class Faults:
             node.lose_disk()
             self.boot_later(node)
 
-    # --- at the worst moment ----------------------------------------------------------------------
+    # --- faults with worst-case timing ------------------------------------------------------------
 
     def _snare(self, act: Callable[[SimulatedNode], None]) -> None:
-        """Do ``act`` to whoever sends a message of some kind next, right after it."""
+        """Call ``act`` on a node right after it sends a message of a randomly chosen type."""
         kind = self._rng.choice(
             (VoteResp, VoteResp, Vote, AppendResp, Append, HeartbeatResp, ForwardReadIndex)
         )
@@ -256,12 +256,12 @@ class Faults:
         return [pair for pair in self._network.links if node.node_id in pair]
 
     def _isolate_leader(self) -> None:
-        """Cut the newest leader off from the others, though not from its clients."""
+        """Isolate the most recent leader from its peers, but not from its clients."""
         leader = max(self._nodes, key=lambda node: node.led_term)
         self._cut(self._links_of(leader), self._rng.uniform(1, 4))
 
     def _cut(self, pairs: list[tuple[int, int]], seconds: float) -> None:
-        """Cut some directions for a while."""
+        """Cut the given one-way links for a limited time."""
         if self.is_over:
             return
         self._world.note(

@@ -1,4 +1,4 @@
-"""A client that gives up on its puts early, and fences them at another member."""
+"""A client that abandons its puts after a short timeout and fences them through another member."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ from zetcd.messages.kv import PutRequest
 
 
 class FencingClient(Client):
-    """Puts, and fences each put that has no answer in time. Some puts are late on their way to the gateway."""
+    """Sends puts and fences any that time out. Some puts are delayed on their way to the gateway."""
 
     def __init__(self, scene: Scene) -> None:
         super().__init__("fencing client", scene, is_native=True)
         self._written = 0
-        #: Value of each fenced put, with the answer to its fence.
+        #: The value of each fenced put, paired with the fence response.
         self._fenced: list[tuple[bytes, FenceResponse]] = []
 
     def start(self) -> None:
-        """Begin after a pause."""
+        """Schedule the next put after a random delay."""
         self.later(self._put, 0.05, 0.3)
 
     def _put(self) -> None:
@@ -58,7 +58,7 @@ class FencingClient(Client):
         self.ask(fence, ended, 0.3)
 
     def check(self) -> None:
-        """Require that each put happened before its fence or never, and as the fence has said."""
+        """Check that no put was applied after its fence, and that each fence reported the correct outcome."""
         for value, answer in self._fenced:
             revision = max(self.scene.reference.written.get(value, [0]))
             said = f"{value!r} is written at {revision}, its fence says {answer}"

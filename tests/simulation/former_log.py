@@ -1,7 +1,7 @@
-"""The log of a cluster that was upgraded from 0.2.0: it begins with members that publish that version.
+"""Simulates the log of a cluster upgraded from 0.2.0, in which members initially publish that version.
 
-Whoever replays it passes through states in which the cluster has no fences. The members are today's all along;
-`released_node` runs the code of a release.
+A member that replays this log passes through states in which the cluster does not support fences. All members run the
+current code throughout. To run the code of an actual release, see `released_node`.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _BATCH: Final = decoder_of(ProposalBatch)
 
 
 def as_of_0_2(message: Propose) -> Propose:
-    """Return a proposal of apply in which a member publishes the log version of 0.2.0."""
+    """Rewrite a proposal from the apply actor so that it publishes the log version of release 0.2.0."""
     batch = _BATCH.decode(message.data)
     requests = tuple(
         replace(each, log_version=LOG_VERSION_LIMITS, is_asking=False)

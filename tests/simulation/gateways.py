@@ -1,4 +1,4 @@
-"""The gateways of a simulated member: the real actors and cores of both protocols, on ports in memory."""
+"""Runs the real gateway actors and cores of both protocols on in-memory ports for a simulated member."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from zetcd.messages.node import ApplyResults, Propose, ReadIndex, ReadIndexResul
 from zetcd.runtime.client_socket import ClientFrame, SendResult
 from zetcd.runtime.mailbox import Address, Received
 
-#: From a gateway to its client.
+#: The latency from a gateway to its clients.
 _LATENCY_SECONDS: Final = 0.0002
 _INBOXES: Final = {
     RAFT: raft_actor.INBOX,
@@ -35,24 +35,24 @@ _INBOXES: Final = {
     SNAPSHOT: snapshot_actor.INBOX,
 }
 
-#: Takes what arrives on a connection; None: the other side has closed it.
+#: A callback for data received on a connection. It is called with None when the other side disconnects.
 Receiver = Callable[[bytes | None], None]
 
 
 class Port:
-    """Where the clients of one gateway process connect. Each connection keeps its order."""
+    """The in-memory client port of one gateway process. Each connection delivers data in order."""
 
     def __init__(self, world: World, wake: Callable[[], None]) -> None:
-        """``wake`` gives the gateway a turn."""
+        """Create a port that calls ``wake`` to schedule the gateway when data arrives."""
         self._world = world
         self._wake = wake
         self._clients: dict[int, Receiver] = {}
         self._last_number = 0
-        #: What the gateway has not read yet, with the number of its connection.
+        #: Data that the gateway has not read yet, tagged with its connection number.
         self.unread: deque[tuple[int, bytes | None]] = deque()
 
     def connect(self, client: Receiver) -> Receiver:
-        """Open a connection; return what takes the bytes of its client."""
+        """Open a connection, and return the function that the client calls to send data."""
         self._last_number += 1
         self._clients[self._last_number] = client
         return partial(self._arrive, self._last_number)
@@ -65,21 +65,21 @@ class Port:
             self._wake()
 
     def send(self, number: int, content: bytes | None) -> bool:
-        """Send to a client; False: it has gone."""
+        """Send data to a client. Return False if the client has disconnected."""
         client = self._clients.get(number)
         if client is not None:
             self._world.after(_LATENCY_SECONDS, partial(client, content))
         return client is not None
 
     def close(self) -> None:
-        """End all connections, as the kernel does for a process that is gone."""
+        """Close all connections, as the kernel does when a process exits."""
         for number in self._clients:
             self.send(number, None)
         self._clients.clear()
 
 
 class GatewayMailbox(MemoryMailbox):
-    """Shows the invariants which batches are answered, and which read indexes are confirmed."""
+    """A mailbox that reports acknowledged batches and confirmed read indexes to the invariant checkers."""
 
     def __init__(
         self,
@@ -93,7 +93,7 @@ class GatewayMailbox(MemoryMailbox):
         self._world = world
         self._invariants = invariants
         self._batches: dict[int, bytes] = {}
-        #: The step at which each read index was asked for last.
+        #: The simulation step at which each read index request was last sent.
         self._asked: dict[int, int] = {}
 
     def send_encoded(self, to: Address, body: bytes) -> bool:
@@ -118,7 +118,7 @@ class GatewayMailbox(MemoryMailbox):
 
 
 class NativeSocket:
-    """A `ClientSocket` on a port."""
+    """A `ClientSocket` backed by an in-memory port."""
 
     def __init__(self, port: Port) -> None:
         self._port = port
@@ -147,7 +147,7 @@ class NativeSocket:
         return bool(self._closed)
 
     def close(self, linger_ms: int = 0) -> None:
-        """Do nothing: the port ends with the process."""
+        """Do nothing, because the port is closed when the process exits."""
 
 
 class _EtcdActor(GatewayActor[EtcdGateway]):
@@ -156,7 +156,7 @@ class _EtcdActor(GatewayActor[EtcdGateway]):
     def __init__(self, setting: ActorSetting, core: EtcdGateway, port: Port) -> None:
         super().__init__(setting, core, lambda _token: "")
         self._port = port
-        #: The transport's number for each connection of the port, and the other way round.
+        #: Mappings from the port's connection numbers to the transport's, and vice versa.
         self._inner: dict[int, int] = {}
         self._outer: dict[int, int] = {}
 
@@ -201,7 +201,10 @@ class _EtcdActor(GatewayActor[EtcdGateway]):
 
 
 def _options(setting: ActorSetting) -> GatewayOptions:
-    """Return the real options without clock and chance; an unexpected exception fails the run."""
+    """Return the production gateway options, with time and randomness made deterministic.
+
+    With these options, any unexpected exception fails the run.
+    """
     config, mailbox = setting.config, setting.mailbox
     return replace(
         gateway_options(config, mailbox.address, mailbox.incarnation),
@@ -212,20 +215,20 @@ def _options(setting: ActorSetting) -> GatewayOptions:
 
 
 def native_gateway(setting: ActorSetting, port: Port) -> NativeGatewayActor:
-    """Return a gateway of the native protocol."""
+    """Create a gateway for the native protocol."""
     core = NativeGateway(_options(setting), setting.clock.now())
     return NativeGatewayActor(setting, core, NativeSocket(port))
 
 
 def etcd_gateway(setting: ActorSetting, port: Port) -> GatewayActor[EtcdGateway]:
-    """Return a gateway of the etcd API."""
+    """Create a gateway for the etcd API."""
     return _EtcdActor(setting, EtcdGateway(_options(setting)), port)
 
 
 def without_lmdb(
     turn: Callable[[], None], module: ModuleType, open_store: Callable[..., object]
 ) -> Callable[[], None]:
-    """Return a turn in which ``module`` calls ``open_store`` where it would open LMDB."""
+    """Wrap an actor's loop function so that ``module`` calls ``open_store`` instead of opening LMDB."""
 
     def simulated_turn() -> None:
         real, module.LmdbBackend = module.LmdbBackend, open_store

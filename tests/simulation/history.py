@@ -1,4 +1,4 @@
-"""What a client asked for, when, and what came of it."""
+"""Records each client request along with its timing and outcome."""
 
 from __future__ import annotations
 
@@ -14,31 +14,33 @@ if TYPE_CHECKING:
 
 
 class Outcome(Enum):
-    """How a call ended for its client."""
+    """The outcome of a call from the client's point of view."""
 
     PENDING = "pending"
     OK = "ok"
-    #: Not done, and it never will be.
+    #: The request was not applied and never will be.
     REFUSED = "refused"
-    #: It may have happened, may happen later, or never.
+    #: The request may already have been applied, may be applied later, or may never be applied.
     UNKNOWN = "unknown"
 
 
 @dataclass(slots=True, eq=False)
 class Call:
-    """One request of a client."""
+    """A single client request and its result."""
 
     request: Request
     node: str
     node_id: NodeID
     is_native: bool
-    #: The member runs the released version, whose known faults cannot be fixed.
+    #: Whether the member is running the released version, which has known bugs that can no longer be fixed.
     is_released: bool
-    #: True time when it was sent.
+    #: The global simulation time at which the request was sent.
     began: float
-    #: The highest index that was committed then: a linearizable call takes effect there or later.
+    #: The highest committed index when the request was sent. A linearizable call must take effect at or after this
+    #: index.
     first_index: Index
-    #: The member has a new disk, and has not yet reached this index, which was committed before; 0 = it has.
+    #: If the member is still catching up on a new disk, the index that was committed when it lost the old one.
+    #: Otherwise 0.
     lacked_index: Index
     answer: Answer | None = None
 

@@ -1,7 +1,7 @@
-"""A disk that hangs at the worst moment of an election: after the pre-vote, before the vote is on it.
+"""Makes a candidate's disk hang at the worst time, between the pre-vote and persisting its vote.
 
-The candidate has entered the next term, and nobody knows. It hears the leader no more, which is well, and deposes
-it when the disk returns.
+The candidate has moved to the next term without any other member knowing. It now ignores the healthy leader, and
+deposes that leader once the disk recovers.
 """
 
 from __future__ import annotations
@@ -15,14 +15,15 @@ from zetcd.actors.actor import WAL
 from zetcd.common.scalars import NodeID
 from zetcd.messages.raft import PeerMessage, PreVoteResp
 
-#: Without a pre-vote for so long, the leader is heard again: nobody else can lead, or it is alone.
+#: Reconnect the leader if no pre-vote is granted within this time, which means that no other member exists or can
+#: become leader.
 _SILENCE_SECONDS_MAX: Final = 3.0
 
 
 def hang_after_pre_vote(
     world: World, nodes: list[SimulatedNode], network: Network, seconds: float
 ) -> None:
-    """Silence the leader until somebody is granted a pre-vote, and stop that member's disk for so long."""
+    """Isolate the leader until a member is granted a pre-vote, then stall that member's disk for the given time."""
     leader = max(nodes, key=lambda node: node.led_term)
     links = [link for pair, link in network.links.items() if leader.node_id in pair]
     for link in links:

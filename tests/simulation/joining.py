@@ -1,7 +1,7 @@
-"""How a simulated machine without a log finds out which member it is: it asks the running ones.
+"""Lets a simulated node without a log discover its member id by querying the running members.
 
-As `zetcd.runtime.peers.member_query` does with sockets: the same question, the same judgement of the answers,
-again and again until they name this machine.
+This mirrors `zetcd.runtime.peers.member_query` without using sockets. It sends the same query, evaluates the responses
+in the same way, and retries until they identify this node.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from zetcd.runtime.peers.links import KIND_JOIN
 
 _DECODER: Final = UnionDecoder(PeerJoin)
 _ASK_INTERVAL_SECONDS: Final = 0.3
-#: The others have so long to answer, too: one of them may know better.
+#: How long to wait for the remaining members to respond, since one of them may have newer information.
 _MORE_ANSWERS_SECONDS: Final = 1.0
 
 
 class Questions:
-    """What one machine asks before it starts its actors."""
+    """Runs the membership queries that a node sends before it starts its actors."""
 
     def __init__(
         self,
@@ -36,7 +36,7 @@ class Questions:
         asked_urls: tuple[str, ...],
         found: Callable[[Found], None],
     ) -> None:
-        """Ask from now on; ``found`` is told once who this machine is."""
+        """Start querying. ``found`` is called once with this node's identity."""
         self._world = world
         self._joining = Joining(config.name, config.initial_advertise_peer_urls, asked_urls)
         self._found = found
@@ -56,7 +56,7 @@ class Questions:
         self._world.after(_ASK_INTERVAL_SECONDS, self._ask)
 
     def _take(self) -> None:
-        """Take what has arrived; members that know this one already send other frames, too."""
+        """Process query responses, ignoring other frames from members that already know about this node."""
         for frame in self._links.receive(1_000):
             answer = _DECODER.decode(frame.body) if frame.kind == KIND_JOIN else None
             if isinstance(answer, MembersAnswer):
@@ -71,12 +71,12 @@ class Questions:
         try:
             found = identify(tuple(self._answers.values()), self._joining)
         except CannotJoin:
-            # Who has answered may not have heard of this member yet.
+            # The members that responded may not know about this member yet.
             return
         self.close()
         self._found(found)
 
     def close(self) -> None:
-        """Ask no more."""
+        """Stop sending queries."""
         self._is_over = True
         self._links.close()

@@ -1,4 +1,4 @@
-"""The state of one direction between two machines."""
+"""Defines the state of a one-way network link between two nodes."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from dataclasses import dataclass
 
 @dataclass(slots=True)
 class Link:
-    """One direction between two nodes."""
+    """A one-way network link between two nodes."""
 
     is_cut: bool = False
     loss: float = 0.0
     duplication: float = 0.0
-    #: Seconds; each frame draws its own delay, so frames overtake each other.
+    #: The delay range in seconds. Each frame gets its own random delay, so frames can be reordered.
     delay_min: float = 0.0002
     delay_max: float = 0.002
-    #: Share of the chunks of snapshots that arrive with another content; frames of raft never do.
+    #: The fraction of snapshot chunks that are corrupted in transit. Raft frames are never corrupted.
     damage: float = 0.0

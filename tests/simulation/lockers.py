@@ -1,4 +1,4 @@
-"""Clients of etcd's Lock and Election: they repeat calls, abandon them, and freeze."""
+"""Clients for etcd's Lock and Election services that retry calls, cancel them and sometimes freeze."""
 
 from __future__ import annotations
 
@@ -24,26 +24,27 @@ from zetcd.messages.lease import LeaseGrantRequest, LeaseKeepAliveRequest, Lease
 
 _NAME = b"lock"
 _RENEW_SECONDS = 0.7
-#: Seconds after which a call that acquires is abandoned: before its first step, between two, or while it waits.
+#: Timeouts for Lock and Campaign calls, in seconds. They are chosen so that a call may be canceled before its first
+#: step, between two steps, or while it is waiting.
 _PATIENCES = (0.001, 0.005, 0.05, 0.5, 3.0)
 
 
 class Locker(Client):
-    """Takes a new lease, tries a few times to acquire with it, holds for a while, and lets go."""
+    """Repeatedly obtains a lease, tries a few times to acquire a lock, holds it briefly and releases it."""
 
     def __init__(self, number: int, scene: Scene) -> None:
         super().__init__(f"locker {number}", scene, is_native=False)
         self._lease: LeaseID = 0
         self._is_election = False
-        #: It never renews its lease.
+        #: Whether the client is frozen and never renews its lease.
         self._is_frozen = False
         self._steps_left = 0
-        #: What it owns; ``rev`` is 0 for a lock.
+        #: The key that the client currently owns. For a lock, ``rev`` is 0.
         self._owned: election.LeaderKey | None = None
         self._proclaimed = 0
 
     def start(self) -> None:
-        """Begin with a new lease, after a pause."""
+        """Start over with a new lease after a random delay."""
         self._lease, self._owned = 0, None
         self.later(self._grant, 0.05, 0.6)
 
@@ -73,7 +74,7 @@ class Locker(Client):
         if self.rng.random() < 0.3:
             self.move()
         if self.rng.random() < 0.05:
-            # The server grants a lease that outlasts the run, so this is another lock.
+            # Use a separate lock, because the lease that the server grants will outlast the run.
             message = lock.LockRequest(name=b"without-lease")
             self.ask(
                 EtcdRequest(LOCK, message, lock.LockResponse), None, self.rng.choice(_PATIENCES)
@@ -110,7 +111,7 @@ class Locker(Client):
     def _while_owning(self, owned: election.LeaderKey) -> Request:
         draw = self.rng.random()
         if draw < 0.3 or not self._is_election:
-            # "Do I still own it?"
+            # Check whether the client still owns the key.
             return TxnRequest((Compare(CompareResult.GREATER, CompareTarget.CREATE, owned.key, 0),))
         if draw < 0.6:
             message = election.ProclaimRequest(leader=owned, value=self._value())

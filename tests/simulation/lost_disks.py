@@ -1,4 +1,4 @@
-"""Whose disk may be lost: no cluster survives the loss of more than the others can replace."""
+"""Decides which disks can safely be wiped, given that the other members must be able to replace the data."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from zetcd.core.raft.quorum import majority
 
 
 def is_whole(node: SimulatedNode) -> bool:
-    """Say whether a member has again what it had before a part of its disk was lost; note it, if so."""
+    """Return whether a member has recovered from a partial disk loss, and record the recovery if it has."""
     if not node.owes:
         return True
     log, newest = durable_log(node), newest_checkpoint(node)
@@ -23,23 +23,23 @@ def is_whole(node: SimulatedNode) -> bool:
 
 
 def can_spare(lost: SimulatedNode, nodes: Sequence[SimulatedNode], reference: Reference) -> bool:
-    """Say whether a cluster must get over the loss of the disk of ``lost``, which is started again without it."""
+    """Return whether the cluster is required to recover if ``lost`` is restarted with an empty disk."""
     if not lost.is_wanted:
         return False
     logs = {
         node.node_id: durable_log(node) for node in nodes if node is not lost and is_whole(node)
     }
-    # The membership before its newest change, and now.
+    # Check the membership both before and after the latest change.
     for conf in reference.conf_states:
         others = [logs[voter] for voter in conf.voters if voter in logs]
         counting = [log for log in others if not log.is_recovering]
         needed = majority(len(conf.voters))
         if len(conf.voters) > 3 and reference.has_open_change:
-            # The change may remove one of those that count.
+            # The pending change may remove one of the voters that count toward the quorum.
             needed = majority(len(conf.voters) - 1) + 1
         elif len(conf.voters) == 2:
-            # Each of two has all that was ever committed, but for what a third one took along that was
-            # removed meanwhile. It leads alone only if nobody else can have joined.
+            # Each of two voters has every committed entry, except for any that were committed through a third member
+            # that has since been removed. The remaining voter can lead alone only if no other member could have joined.
             if reference.has_open_change:
                 return False
             needed = 1

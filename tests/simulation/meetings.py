@@ -1,11 +1,11 @@
-"""Stories in which two histories meet, or a disk is lost right after a removal: on the simulator's machines.
+"""Simulation scenarios in which two cluster histories collide, or a disk is lost just after a member removal.
 
-The other runs have one history, which their invariants assume. Here every key names the *era* in which it was
-written, and three things must hold, whatever the members believe:
+The invariants of the other simulations assume a single history. In these scenarios, each key is labeled with the *era*
+in which it was written, and three properties must hold regardless of the members' own view:
 
-* no store holds keys of two eras, unless the later era began with a backup of them;
-* stores of one era are equal at equal revisions;
-* a linearizable read has every key that was acknowledged in the era that the story says must serve.
+* no store contains keys from two eras, unless the later era was restored from a backup of those keys;
+* stores from the same era are identical at the same revision;
+* a linearizable read returns every acknowledged key of the era that the scenario expects to be serving.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.log_storage import open_log
 
 _ALL_KEYS: Final = RangeRequest(b"\0", b"\0")
-#: Simulated seconds that a client waits for an answer.
+#: The client timeout in simulated seconds.
 _PATIENCE_SECONDS: Final = 1.0
 
 
@@ -59,10 +59,10 @@ def _keys(node: Observed) -> frozenset[bytes]:
 
 
 class Eras(Invariant):
-    """No store mixes eras, and stores of one era are equal."""
+    """Checks that no store mixes keys from different eras, and that stores from the same era are identical."""
 
     def __init__(self) -> None:
-        #: The keys of the backups that were restored.
+        #: The keys contained in restored backups.
         self.restored: frozenset[bytes] = frozenset()
         self._stores: dict[tuple[bytes, int], frozenset[bytes]] = {}
         self._checked: dict[int, int] = {}
@@ -83,7 +83,10 @@ class Eras(Invariant):
 
 
 class Meeting:
-    """Machines, of which the first ``founders`` found a cluster, and what an operator and clients do to them."""
+    """A set of nodes, with helpers for client and administrator actions.
+
+    The first ``founders`` nodes bootstrap the cluster.
+    """
 
     def __init__(self, world: World, founders: int, machines: int) -> None:
         self.world = world
@@ -101,7 +104,7 @@ class Meeting:
             node.machines, node.may_yield = self.nodes, True
             self.nodes.append(node)
         self.era = b"first"
-        #: Keys that every linearizable read must have.
+        #: The keys that every linearizable read must return.
         self.promised: set[bytes] = set()
         self._written = 0
         for node in self.nodes[:founders]:
@@ -124,7 +127,7 @@ class Meeting:
     def _begin(
         self, node: SimulatedNode, request: Message, on_success: Callable[[], None] = lambda: None
     ) -> list[Answer]:
-        """Send a request on a connection of its own; return the list that gets its answer."""
+        """Send a request on a new connection, and return a list to which the response will be appended."""
         answers: list[Answer] = []
         connection = NativeConnection(node)
 
@@ -142,7 +145,10 @@ class Meeting:
         return self._is_ok(self.begin_put(node, is_promised=is_promised))
 
     def read(self, node: SimulatedNode) -> bool:
-        """Read linearizably; return whether there was an answer, which must have all that is promised."""
+        """Perform a linearizable read and return whether it succeeded.
+
+        A successful read must contain all acknowledged keys.
+        """
         promised, answers = set(self.promised), self._begin(node, _ALL_KEYS)
         if not self._is_ok(answers):
             return False
@@ -165,7 +171,7 @@ class Meeting:
             require(self.world.now < deadline, "liveness", what)
 
     def serve(self, nodes: list[SimulatedNode]) -> None:
-        """Wait until each of ``nodes`` has served a write and a read, and has a vote."""
+        """Wait until each of ``nodes`` has served a write and a read, and is allowed to vote."""
         for node in nodes:
             self.until(f"{node.name} did not serve a write", lambda node=node: self.put(node))
             self.until(f"{node.name} did not serve a read", lambda node=node: self.read(node))
@@ -174,7 +180,7 @@ class Meeting:
                 lambda node=node: self.wait(0.05) or not durable_log(node).is_recovering,
             )
 
-    # --- the operator ---------------------------------------------------------------------------
+    # --- administrator actions ------------------------------------------------------------------
 
     def change(self, node: SimulatedNode, change: ConfChange) -> None:
         self.world.note("change", f"{change.type.name} {change.node_id:x}")
@@ -206,11 +212,11 @@ class Meeting:
     def lose_disk(self, node: SimulatedNode, *, is_founder: bool = True) -> None:
         node.lose_disk(is_founder=is_founder)
         node.led_term = 0
-        # What its processes had sent to each other must be gone: their incarnations will be used again.
+        # Let in-flight messages between the node's actors drain, because their incarnation numbers will be reused.
         self.wait(0.15)
 
     def restore(self, node: SimulatedNode, backup: bytes) -> None:
-        """Give a stopped machine the data directory that ``zetcdutl snapshot restore`` makes."""
+        """Restore a stopped node's data directory in the same way as ``zetcdutl snapshot restore``."""
         self.lose_disk(node)
         config, store = node.config, SimulatedStore()
         unpack_tables(backup, store)
@@ -236,15 +242,18 @@ class Meeting:
         self.world.note("restored", node.name)
 
     def backup(self) -> tuple[bytes, set[bytes]]:
-        """Return the first machine's store, and its keys."""
+        """Return a backup of the first node's store, and the keys that it contains."""
         return packed_tables(self.nodes[0].store), set(_keys(self.nodes[0]))
 
 
-# --- the stories --------------------------------------------------------------------------------
+# --- scenarios ----------------------------------------------------------------------------------
 
 
 def disk_lost_after_a_removal(world: World) -> None:
-    """Three become two while writes go on and the link to the one who stays is bad; then the leader loses its disk."""
+    """Shrink the cluster from three members to two, then wipe the leader's disk.
+
+    Writes continue during the removal, and the link to the remaining follower is unreliable.
+    """
     scene = Meeting(world, 3, 3)
     leader, rng = scene.leader(scene.nodes), scene.rng
     stays, leaves = rng.sample([each for each in scene.nodes if each is not leader], 2)
@@ -270,7 +279,7 @@ def disk_lost_after_a_removal(world: World) -> None:
 
 
 def former_member_returns_after_a_restore(world: World) -> None:
-    """The founders are restored; a member that was added later comes back with its old data and a high term."""
+    """Restore the initial members, then bring back a later member with its old data and a high term."""
     founders = world.rng("size").choice((1, 2, 3))
     scene = Meeting(world, founders, founders + 1)
     *restored, former = scene.nodes
@@ -297,7 +306,7 @@ def former_member_returns_after_a_restore(world: World) -> None:
 
 
 def founders_lose_their_disks(world: World) -> None:
-    """All founders of a cluster that has grown come back empty, perhaps while the survivor is cut off."""
+    """Restart all initial members of an expanded cluster with empty disks, sometimes isolating the survivor."""
     founders = world.rng("size").choice((1, 2, 2))
     scene = Meeting(world, founders, founders + 1)
     *lost, survivor = scene.nodes
@@ -310,7 +319,7 @@ def founders_lose_their_disks(world: World) -> None:
     for node in lost:
         node.start()
         scene.wait(scene.rng.choice((0.0, 2.0)))
-    # The founding window: an empty store may be served, until the survivor is heard.
+    # After bootstrapping again, the members may serve an empty store until the survivor reaches them.
     for node in lost * 2:
         scene.put(node, is_promised=False)
     scene.network.heal()
@@ -321,7 +330,10 @@ def founders_lose_their_disks(world: World) -> None:
 
 
 def members_are_restored_from_different_backups(world: World) -> None:
-    """Two backups have the same revision. Nobody serves until all members have the same one."""
+    """Restore members from two different backups that have the same revision.
+
+    No member may serve until all of them have been restored from the same backup.
+    """
     scene = Meeting(world, 3, 3)
     base = scene.backup()
     backups = []
@@ -349,7 +361,10 @@ def members_are_restored_from_different_backups(world: World) -> None:
 
 
 def a_disk_is_set_back_to_a_copy(world: World) -> None:
-    """Two of three acknowledge writes. One of them comes back from a copy, beside the third; the other one later."""
+    """Roll back a member's disk after only two of the three members have acknowledged some writes.
+
+    One of those two restarts from an old copy alongside the third member. The other one rejoins later.
+    """
     scene = Meeting(world, 3, 3)
     rng = scene.rng
     keeper, copied, away = rng.sample(scene.nodes, 3)
@@ -375,7 +390,7 @@ def a_disk_is_set_back_to_a_copy(world: World) -> None:
         scene.wait(4.0)
         scene.read(away)
     else:
-        # Nobody knows better, and the writes are lost to these two.
+        # Neither member can detect that the copy is outdated, so they continue without the acknowledged writes.
         scene.era, scene.promised = b"second", set()
         away.start()
         for _ in range(rng.choice((0, 0, 2))):
@@ -402,7 +417,7 @@ STORIES: Final = (
 
 
 def run_meeting(seed: int, *, is_traced: bool = False, story: int | None = None) -> Result:
-    """Run one story; without its number, the seed chooses it.
+    """Run one scenario. If no scenario number is given, it is derived from the seed.
 
     Raises:
         Violation: an invariant does not hold.

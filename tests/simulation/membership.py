@@ -1,7 +1,7 @@
-"""Changes who is a member while the cluster runs, as an operator would: one step at a time.
+"""Changes the membership of the running cluster one step at a time, as an administrator would.
 
-What was asked for may happen late, twice or never; the committed log says who is a member, and machines
-are started and stopped after it.
+A requested change may be applied late, twice or not at all. Nodes are therefore started and stopped according to the
+membership in the committed log.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _LOOK_SECONDS: Final = 0.1
 
 
 class Membership:
-    """Adds learners, promotes them, removes members."""
+    """Randomly adds learners, promotes them and removes members."""
 
     def __init__(
         self,
@@ -31,7 +31,7 @@ class Membership:
         nodes: list[SimulatedNode],
         reference: Reference,
     ) -> None:
-        """Change the membership of ``nodes``, some of which are not members yet."""
+        """Manage the membership of ``nodes``, some of which are not members yet."""
         self._world = world
         self._rng = world.rng("membership")
         self._nodes = nodes
@@ -41,14 +41,14 @@ class Membership:
         self.is_over = False
 
     def start(self) -> None:
-        """Begin, in half of the runs."""
+        """Start tracking the membership and, in half of the runs, start changing it."""
         self._look()
         if self._is_used:
             self._world.after(1.0, self._next)
 
     @property
     def members(self) -> list[SimulatedNode]:
-        """Who is a member now."""
+        """The current members."""
         ids = self._ids()
         return [node for node in self._nodes if node.node_id in ids]
 
@@ -59,7 +59,7 @@ class Membership:
     # --- machines ---------------------------------------------------------------------------------
 
     def _look(self) -> None:
-        """Start who was added, stop who was removed."""
+        """Start the nodes that have been added, and stop those that have been removed."""
         members = self.members
         for node in self._nodes:
             if node in members and not node.is_wanted:
@@ -72,10 +72,10 @@ class Membership:
         self._world.after(_LOOK_SECONDS, self._look)
 
     def _is_known_gone(self, removed: SimulatedNode) -> bool:
-        """Say whether enough members know that ``removed`` is none.
+        """Return whether a majority of the voters know that ``removed`` is no longer a member.
 
-        Until then its vote may be needed: of two voters, one of which is removed, the other cannot lead
-        before it has heard that the removal is committed, and could forget that with its power.
+        Until they do, the removed member's vote may still be needed. If one of two voters is removed, the other cannot
+        lead alone until it learns that the removal is committed, and a power loss could erase that knowledge.
         """
         voters = self._reference.conf_states[1].voters
         knowing = [
@@ -104,26 +104,26 @@ class Membership:
         self._world.after(self._rng.expovariate(1 / self._pause_mean), self._next)
 
     def _change(self) -> ConfChange | None:
-        """Return the next step, None if there is nothing to do."""
+        """Return the next membership change, or None if there is nothing to do."""
         conf = self._reference.conf_states[1]
         members = self.members
-        # A member that was removed never comes back: not its id, and not what is on its disk.
+        # A removed member never rejoins, so neither its id nor its data is reused.
         gone = self._reference.removed_ids
         outside = [node for node in self._nodes if node not in members and node.node_id not in gone]
         if not all(node.is_released for node in members):
-            # The upgrade may be complete by the time it joins, and then it is refused.
+            # Skip nodes with the old version, which would be rejected if the upgrade completed before they joined.
             outside = [node for node in outside if not node.needs_old_rules]
         draw = self._rng.random()
         voters = [node for node in members if node.node_id in conf.voters]
         if len(voters) == 2 and any(node.has_lost_disk for node in voters):
-            # Whoever is left of two could not tell whether a third one has joined.
+            # If one of two voters loses its disk, the other cannot tell whether a third member has joined.
             return None
         if draw < 0.4 and outside:
             return addition(ConfChangeType.ADD_LEARNER, self._rng.choice(outside))
         learners = [node for node in members if node.node_id in conf.learners]
         if not self._world.is_mild:
-            # Nor does a leader promote one that it does not count on yet.
-            # One that has lost its store may have to give up its disk, when the cluster cannot spare it.
+            # Like a real leader, do not promote a learner that is still recovering. Also skip any learner that has lost
+            # its store, because it might have to be wiped when the cluster cannot afford to lose it.
             learners = [
                 node for node in learners if is_whole(node) and not durable_log(node).is_recovering
             ]
@@ -136,7 +136,7 @@ class Membership:
         return None
 
     def _can_do_without(self, removed: NodeID) -> bool:
-        """Say whether enough of the other voters have a say, as a leader checks before it removes a voter."""
+        """Return whether enough of the remaining voters can vote, as a leader checks before removing a voter."""
         rest = [each for each in self._reference.conf_states[1].voters if each != removed]
         nodes = [node for node in self._nodes if node.node_id in rest]
         counting = [
@@ -146,7 +146,10 @@ class Membership:
 
 
 def addition(kind: ConfChangeType, node: SimulatedNode) -> ConfChange:
-    """Return a change that says where the member is: it may be removed before this is committed."""
+    """Build a membership change that adds or promotes a node.
+
+    The change always includes the peer URLs, because the member may be removed before it is committed.
+    """
     is_learner = kind is ConfChangeType.ADD_LEARNER
     member = Member(node.node_id, "", node.config.listen_peer_urls, is_learner=is_learner)
     return ConfChange(kind, node.node_id, encode(member))

@@ -1,4 +1,4 @@
-"""The network between nodes: loses, delays, duplicates, re-orders, and is cut.
+"""A simulated network that drops, delays, duplicates and reorders frames, and can be partitioned.
 
 Each direction between two nodes has its own state, so that a partition can be one-way.
 """
@@ -19,26 +19,27 @@ from zetcd.messages.raft import ForwardProposal, PeerMessage
 from zetcd.runtime.peers.links import KIND_RAFT, PeerFrame
 
 _PEER: Final = UnionDecoder(PeerMessage)
-#: One frame in so many comes late: after elections, and perhaps to another process than it was sent to.
+#: The fraction of frames that are delayed long enough to arrive after an election, or after the receiving process has
+#: restarted.
 _LATE_SHARE: Final = 1 / 60
 _LATE_SECONDS: Final = (1.5, 8.0)
-#: Sees every raft message that a node sends, before the network has its way with it.
+#: A callback that observes every outgoing Raft message before network faults are applied.
 Tap = Callable[[NodeID, PeerMessage], None]
-#: Sees the same; returns whether it has seen enough.
+#: A callback that observes outgoing Raft messages until it returns True.
 Snare = Callable[[NodeID, PeerMessage], bool]
 
 
 class Network:
-    """All links, and who listens at their ends."""
+    """All network links and the endpoints attached to them."""
 
     def __init__(self, world: World, places: dict[str, NodeID], tap: Tap) -> None:
         self._world = world
         self._rng = world.rng("network")
         self._late_rng = world.rng("late frames")
         self._tap = tap
-        #: Who runs the released version, whose frames name none.
+        #: The nodes running the released version, whose frames carry no log version.
         self.released: set[NodeID] = set()
-        #: Which machine has a URL.
+        #: Maps each peer URL to its node.
         self.places = places
         self.node_ids = sorted(places.values())
         self.links = {
@@ -56,7 +57,7 @@ class Network:
             del self._ends[node_id]
 
     def transmit(self, sender: NodeID, to: NodeID, kind: int, body: bytes) -> bool:
-        """Send a frame on its way; False: the sender can tell that nobody is there."""
+        """Send a frame. Return False if the sender can detect that the receiver is down."""
         message = _PEER.decode(body) if kind == KIND_RAFT else None
         if message is not None:
             self._tap(sender, message)
@@ -70,7 +71,7 @@ class Network:
         if link.is_cut or rng.random() < link.loss:
             self._world.counts["lost"] = self._world.counts.get("lost", 0) + 1
             return True
-        # Links over TCP never duplicate anything; for this message it would matter.
+        # Never duplicate a forwarded proposal. A duplicate would be harmful, and real TCP links do not produce any.
         is_twice = rng.random() < link.duplication and type(message) is not ForwardProposal
         copies = 2 if is_twice else 1
         for _ in range(copies):
@@ -82,7 +83,7 @@ class Network:
         return True
 
     def _transmit_late(self, frame: PeerFrame, to: NodeID) -> None:
-        """Keep a frame for seconds somewhere on its way."""
+        """Deliver a frame after a delay of several seconds."""
         meant_for = self._ends.get(to)
 
         def arrive() -> None:
@@ -102,7 +103,7 @@ class Network:
             end.wake()
 
     def heal(self) -> None:
-        """Make every link a good one."""
+        """Clear the faults on all links."""
         for key in self.links:
             self.links[key] = Link()
 
@@ -110,8 +111,8 @@ class Network:
 class SimulatedSender:
     """The `PeerSender` of one incarnation of a wal actor.
 
-    Beside the members of its table it knows ``known_peers``, which is everybody in mild runs and else nobody:
-    the members in a log that is behind are those of long ago.
+    The sender can reach ``known_peers`` as well as the members in its member table, which may be long out of date if
+    the log is behind. The extra peers include every node in mild runs, and none otherwise.
     """
 
     def __init__(
@@ -140,7 +141,7 @@ class SimulatedSender:
             self._network.transmit(self._node_id, place, kind, body)
 
     def close(self) -> None:
-        """Do nothing: what was sent is on its way."""
+        """Do nothing, because all sent frames are already in flight."""
 
 
 class SimulatedLinks(SimulatedSender):

@@ -1,7 +1,7 @@
-"""One simulated machine: its disk, its clock, its actors, and who restarts them.
+"""Simulates a node, including its disk, clock, actors and supervisor.
 
-The actors are the real ones. Around them: mailboxes in memory, a process that takes turns when a
-message or a timer is due, and the supervisor's rules for restarts (raft and wal share their fate).
+The actors run the production code. The simulation provides in-memory mailboxes, processes that run whenever a message
+or timer is due, and the supervisor's restart rules, under which the raft and wal actors always restart together.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
 from zetcd.runtime.mailbox import Address
 from zetcd.supervision.shutdown_plan import ShutdownPlan
 
-#: Who dies together.
+#: Maps each actor to the group of actors that restart together with it.
 _GROUPS: Final = {
     RAFT: (RAFT, WAL),
     WAL: (WAL, RAFT),
@@ -84,40 +84,40 @@ _NEIGHBOURS: Final = {
     WATCH: (SUPERVISOR, RAFT, APPLY, *GATEWAYS),
     **dict.fromkeys(GATEWAYS, (SUPERVISOR, RAFT, APPLY, WATCH, SNAPSHOT)),
 }
-#: Every actor of a node.
+#: All of a node's actors.
 ACTORS: Final = tuple(_GROUPS)
 _LOG_DIRECTORY: Final = "/wal"
-#: The actors' setting wants one; no socket is ever made from it.
+#: The actors' settings require a ZeroMQ context, but it is never used to create a socket.
 _CONTEXT: Final[zmq.Context[zmq.Socket[bytes]]] = zmq.Context()
 
 
-#: Seconds that an orderly stop may take, and between two looks at how far it is.
+#: The timeout for a graceful shutdown and the interval at which its progress is polled, in seconds.
 _DRAIN_SECONDS: Final = 1.0
 _STOP_LOOK_SECONDS: Final = 0.01
-#: Seconds that a turn of apply takes during a long replay, at most.
+#: The maximum duration of one loop iteration of the apply actor during a slow replay, in seconds.
 _SLOW_APPLY_SECONDS: Final = 0.2
 
 
 class DiskCopy(NamedTuple):
-    """What was on a machine's disk at some moment."""
+    """A point-in-time copy of a node's disk."""
 
     disk: MemoryFileSystem
-    #: The counter in the data directory.
+    #: The incarnation counter stored in the data directory.
     incarnation: int
-    #: Of the node: the disk had lost something already.
+    #: The index up to which the node still had to recover lost data when the copy was taken.
     owes: Index = 0
 
 
 class SimulatedNode:
-    """One machine."""
+    """A simulated machine that runs one member."""
 
-    #: It runs the released version, not today's.
+    #: Whether the node is running the released version instead of the current code.
     is_released = False
-    #: It will run the released version again.
+    #: Whether the node will be rolled back to the released version.
     will_roll_back = False
-    #: What its apply has sent last; kept only during an upgrade.
+    #: The latest member table sent by the apply actor. It is tracked only during an upgrade.
     last_table = MemberTable(())
-    #: It may meet an older history, and stop for good.
+    #: Whether the node is allowed to stop permanently when it encounters an older history.
     may_yield = False
     is_scrubbing = False
 
@@ -143,62 +143,64 @@ class SimulatedNode:
         self._page_bytes = self._rng.choice((512, 4096))
         self.disk = MemoryFileSystem(page_bytes=self._page_bytes)
         self.disk.observer = self._observe_disk
-        #: Names were removed since the disk was last looked at.
+        #: Whether files have been removed since the invariants last inspected the disk.
         self._is_removal_unseen = False
         self._store_file = StoreFile()
-        #: Bytes of one step of a checkpoint. Each step rests as if it were full, so that rest must be short.
+        #: The number of bytes written per checkpoint step. Every step is throttled as if it were full-sized, so the
+        #: size is capped to keep the pauses short.
         self._slice_bytes = min(
             self._rng.choice((2048, 16384, 1 << 20)), config.snapshot.write_bytes_per_second // 4
         )
         self._boot = 0
-        #: Seconds that one turn of wal takes, at most.
+        #: The maximum duration of one loop iteration of the wal actor, in seconds.
         self.disk_seconds = 0.002
         self._incarnation = 0
-        #: Counts starts of the whole node: a restart planned before a crash is void after it.
+        #: The number of times the node has started. It invalidates actor restarts that were scheduled before a crash.
         self._epoch = 0
         self._post = Post(self)
         self.processes: dict[Address, Process] = {}
         self._links: SimulatedLinks | None = None
         self._listener: SimulatedListener | None = None
         self.is_up = False
-        #: It is a member, or is to be one: somebody starts it when it has stopped.
+        #: Whether the node is a current or future member, and should therefore be restarted if it stops.
         self.is_wanted = is_founder
         self._is_founder = is_founder
-        #: It has come back without what it had, at least once.
+        #: Whether the node has ever restarted with some or all of its data missing.
         self.has_lost_disk = False
-        #: It had entries up to here, and counts, though it has lost some of them, or a checkpoint; 0 = all is there.
+        #: If the node lost entries or a checkpoint but still counts toward the quorum, the last index that it had
+        #: before the loss. Otherwise 0.
         self.owes: Index = 0
-        #: Its operator is busy with it: nobody else starts it.
+        #: Whether the simulated administrator is working on the node, which prevents anything else from starting it.
         self.is_held = False
-        #: Told when only an operator can help.
+        #: Called when the node cannot recover without an administrator.
         self.gave_up: Callable[[SimulatedNode], None] = SimulatedNode.start
-        #: Told when the machine has stopped by itself: in the middle of something, or in good order.
+        #: Called when the node goes down on its own, either abruptly or gracefully.
         self.went_down: Callable[[SimulatedNode], None] = SimulatedNode.start
-        #: The orderly stop under way.
+        #: The graceful shutdown in progress, if any.
         self._plan: ShutdownPlan | None = None
-        #: Whom it finds though its own log does not name them.
+        #: Peers that the node can reach even if they are not listed in its own log.
         self.known_peers: dict[NodeID, tuple[str, ...]] = {}
-        #: Every machine, this one too.
+        #: All nodes in the simulation, including this one.
         self.machines: list[SimulatedNode] = []
-        #: It asks the others who it is; its actors wait for that.
+        #: The pending query for this node's member id. The actors do not start until it completes.
         self._questions: Questions | None = None
-        #: Newest term that it led.
+        #: The latest term in which this node was leader.
         self.led_term: Term = 0
-        #: With which a watch stream begins: little, so that it runs out.
+        #: The initial credit of a watch stream, kept small so that streams run out of credit.
         self.credit_initial = (self._rng.choice((3, 40, 1024)), WATCH_CREDIT_INITIAL[1])
         self._prepare_gateways()
 
     def _prepare_gateways(self) -> None:
-        #: Of the gateways that live.
+        #: The client ports of the running gateways.
         self.ports: dict[Address, Port] = {}
-        #: When apply opened the store last.
+        #: The time at which the apply actor last opened the store.
         self.store_opened_at = 0.0
-        #: For so long the next apply is slow.
+        #: How long the apply actor will run slowly after its next start.
         self.slow_replay_seconds = 0.0
         self._slow_until = 0.0
-        #: Told when a gateway asks apply to say when an index is applied.
+        #: Called when a gateway asks the apply actor for a notification once an index has been applied.
         self.on_apply_wait: Callable[[SimulatedNode, Address], None] | None = None
-        #: Until then it publishes the log version of 0.2.0.
+        #: The node publishes the log version of release 0.2.0 until this time.
         self.upgraded_at = 0.0
 
     # --- time ---------------------------------------------------------------------------------
@@ -208,7 +210,7 @@ class SimulatedNode:
         return self.world.now < self._slow_until
 
     def latency(self, address: Address) -> float:
-        """Return how long ``address`` takes to get to its next turn."""
+        """Return a random scheduling delay for the actor at ``address``."""
         if address == WAL:
             return self._rng.uniform(0.0001, self.disk_seconds)
         if address == APPLY and self.is_replaying_slowly:
@@ -216,24 +218,27 @@ class SimulatedNode:
         return self._rng.uniform(0.00002, 0.0003)
 
     def wake(self, address: Address) -> None:
-        """Let ``address`` take a turn soon, if it lives."""
+        """Schedule the actor at ``address`` to run soon, if it is alive."""
         process = self.processes.get(address)
         if process is not None:
             process.wake(self.world.now + self.latency(address))
 
     def proposed_by_apply(self, message: Propose) -> Propose:
-        """Return a proposal of apply as it reaches raft."""
+        """Intercept a proposal from the apply actor, and return the version that the raft actor should receive."""
         return as_of_0_2(message) if self.world.now < self.upgraded_at else message
 
     def propose_change(self, change: ConfChange) -> None:
-        """Propose a change of the membership, past the leader's rules; the member table shows what came of it."""
+        """Propose a membership change, bypassing the leader's safety checks.
+
+        The result can be read from the member table.
+        """
         process = self.processes.get(GATEWAY)
         if process is not None:
-            # No batch of the gateway has the id 0.
+            # The gateway never uses 0 as a batch id.
             process.mailbox.send(RAFT, Propose(0, encode(change), EntryType.CONF_CHANGE))
 
     def saw(self, sender: Address, to: Address, message: Message) -> None:
-        """Show what actors say to each other to the invariants."""
+        """Report a message between actors to the invariant checkers."""
         kind = type(message)
         if kind is StorageAppend:
             self._invariants.append(self, message)  # type: ignore[arg-type]
@@ -261,7 +266,7 @@ class SimulatedNode:
             self._invariants.offered(self, message.offer.snapshot)  # type: ignore[attr-defined]
 
     def _observe_disk(self, kind: str) -> None:
-        """Let the invariants look when something was removed, before anything else becomes durable."""
+        """Check the invariants after a file is removed, before the next sync makes anything else durable."""
         if kind == "unlink":
             self._is_removal_unseen = True
         elif kind == "fdatasync" and self._is_removal_unseen:
@@ -269,14 +274,14 @@ class SimulatedNode:
             self._invariants.removed(self)
 
     def had_turn(self, process: Process) -> None:
-        """Look at what a turn has changed."""
+        """Check the invariants after an actor has run."""
         if process.address == APPLY:
             self._invariants.applied(self, process.actor._applier)  # type: ignore[union-attr]
 
     # --- start ---------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Boot: who this is, and then everything in any order."""
+        """Boot the node by determining its identity and then starting its actors in random order."""
         assert not self.is_up
         self.world.note("start", self.name)
         self.is_up = True
@@ -292,14 +297,14 @@ class SimulatedNode:
             self._questions = Questions(self.world, self._network, self.config, urls, self._join)
 
     def _has_log(self) -> bool:
-        # Whatever is to go wrong at a call to the disk waits for the actors.
+        # Suspend any pending disk fault so that it hits the actors instead of this check.
         before_call, self.disk.before_call = self.disk.before_call, None
         names = self.disk.list_names(_LOG_DIRECTORY)
         self.disk.before_call = before_call
         return any(parse_segment_name(name) is not None for name in names)
 
     def _join(self, found: Found) -> None:
-        """Start as the member that the others take this machine for."""
+        """Start the actors with the member identity that the other members reported."""
         self.world.note("joined", f"{self.name} {found}")
         require(found.member_id == self.node_id, "joining", f"{self.name} is taken for {found}")
         self._questions = None
@@ -357,9 +362,11 @@ class SimulatedNode:
             self._post.remove(address)
             self.failed(address, reason)
             return
-        # Nobody reads the reports, and making them takes long. Released actors call `metrics` `figures`.
+        # Disable the reports, which are unused and slow to build. In the released version, `metrics` is named
+        # `figures`.
         actor.facts = actor.metrics = actor.figures = tuple
-        # States contain wall times, so whether a report is sent must not depend on whether they have changed.
+        # Actor states contain wall-clock times, so sending a report whenever they change would make the run
+        # nondeterministic.
         if not self.is_scrubbing:
             actor.state = lambda: None
             actor.quiet_seconds = float("inf")
@@ -389,7 +396,7 @@ class SimulatedNode:
         return store
 
     def log_options(self) -> LogOptions:
-        """Return how this node stores its log."""
+        """Return this node's log storage options."""
         return LogOptions(
             self.config.cluster_id(),
             self.node_id,
@@ -470,11 +477,11 @@ class SimulatedNode:
 
     @property
     def store(self) -> SimulatedStore:
-        """The tables that live; empty ones, if nobody has opened any since the machine was started."""
+        """The live store, which is empty if no store has been opened since the machine booted."""
         return self._store_file.living
 
     def open_store(self) -> SimulatedStore | None:
-        """Open the store for reading; None: there is none."""
+        """Open the store for reading, or return None if it does not exist."""
         return self._store_file.living if self._store_file.is_there else None
 
     def _watch(self, setting: ActorSetting) -> watch_actor.WatchActor:
@@ -490,24 +497,24 @@ class SimulatedNode:
         )
 
     def upgrade(self) -> None:
-        """Install today's version on a machine that has the released one."""
+        """Upgrade the node from the released version to the current code."""
         raise NotImplementedError
 
     def roll_back(self) -> None:
-        """Install the released version again."""
+        """Roll the node back to the released version."""
         raise NotImplementedError
 
     @property
     def needs_old_rules(self) -> bool:
-        """Whether it runs the released version, now or later. That knows nothing of lost disks."""
+        """Whether the node is running or will return to the released version, which cannot handle lost disks."""
         return self.is_released or self.will_roll_back
 
-    # --- death -----------------------------------------------------------------------------------
+    # --- crashes ---------------------------------------------------------------------------------
 
     def failed(self, address: Address, reason: BaseException) -> None:
-        """Let an actor die of what it raised, and the machine with it if it was the power."""
+        """Crash an actor that raised an exception, or the entire node if the exception signals a power loss."""
         self.world.note("died", f"{self.name} {address} {reason!r}")
-        # What was to go wrong with the disk has gone wrong.
+        # The injected disk fault has fired, so remove it.
         self.disk.before_call = None
         if isinstance(reason, Killed) and reason.is_power_loss:
             self.crash(is_power_loss=True)
@@ -516,13 +523,13 @@ class SimulatedNode:
             self.crash_actor(address)
 
     def crash_actor(self, address: Address) -> None:
-        """Kill an actor; the supervisor kills who shares its fate, and starts them again."""
+        """Kill an actor, then restart it along with any actors that share its fate, as the supervisor would."""
         if not self.is_up or (address == ETCD_GATEWAY and self.is_released):
             return
         self.world.note("crash", f"{self.name} {address}")
         if self._plan is not None:
             self._plan.exited(address)
-        # Who is not there, because it is being started again, cannot crash; nor is anybody killed for it.
+        # An actor that is already being restarted cannot crash again, so the rest of its group is not killed.
         is_there = address in self.processes
         pause = self._rng.uniform(0.02, 0.3)
         for each in _GROUPS[address]:
@@ -544,7 +551,7 @@ class SimulatedNode:
         self.world.after(seconds, kill)
 
     def _bury(self, address: Address) -> None:
-        """End a process; the kernel closes its files and sockets, what it wrote stays in the cache."""
+        """Terminate a process, closing its files and sockets but leaving its writes in the page cache."""
         if address == WAL:
             self.disk.unlock_all()
         if address == RAFT and self._links is not None:
@@ -566,7 +573,7 @@ class SimulatedNode:
                     self._supervisor.send(each, gone)
 
     def crash(self, *, is_power_loss: bool) -> None:
-        """Kill every process, or pull the plug: then unsynced pages and the store's cache are lost."""
+        """Kill all of the node's processes. A power loss also discards unsynced pages and the cached store."""
         if not self.is_up:
             return
         self.world.note("power loss" if is_power_loss else "node crash", self.name)
@@ -585,10 +592,11 @@ class SimulatedNode:
             self.clock.offset = self._rng.uniform(0, 10_000)
 
     def lose_disk(self, *, is_founder: bool | None = None) -> None:
-        """Pull the plug and replace the disk: the machine comes back under its old identity, with nothing.
+        """Cut the power and replace the disk, so that the node restarts with its old identity but no data.
 
-        It is started with the flags it always had, or told to join the running cluster; ``is_founder`` chooses.
-        Who founded it alone must be told so: by its old flags it is the whole cluster.
+        ``is_founder`` selects whether the node restarts with its original flags or is configured to join the running
+        cluster. A node that bootstrapped the cluster alone must be configured to join, because its original flags
+        describe a single-member cluster.
         """
         self.crash(is_power_loss=True)
         self.world.note("lost disk", self.name)
@@ -601,7 +609,7 @@ class SimulatedNode:
         self._invariants.disk_lost(self)
 
     def lose_data(self) -> None:
-        """Pull the plug and lose the data directory: the log is in a directory of its own, and stays."""
+        """Cut the power and wipe the data directory. The log survives because it is in a separate directory."""
         self.crash(is_power_loss=True)
         self.world.note("lost data", self.name)
         self.owes = durable_log(self).last_index
@@ -610,16 +618,16 @@ class SimulatedNode:
         self._invariants.disk_lost(self)
 
     def lose_log(self) -> None:
-        """Note that a damaged log was set aside."""
+        """Record that a damaged log has been moved aside."""
         self.has_lost_disk = True
         self._invariants.disk_lost(self)
 
     def copied_disk(self) -> DiskCopy:
-        """Return a copy of the disk, made at one moment."""
+        """Return a point-in-time copy of the disk."""
         return DiskCopy(after_power_loss(self.disk, self._rng), self._incarnation, self.owes)
 
     def put_back(self, copy: DiskCopy) -> None:
-        """Replace what is on the disk of this machine, which is down, by what was there earlier."""
+        """Replace the disk contents with an earlier copy. The node must be down."""
         self.world.note("old copy", self.name)
         self.owes = durable_log(self).last_index or copy.owes
         self._take_disk(copy)
@@ -631,11 +639,11 @@ class SimulatedNode:
         self.disk.observer = self._observe_disk
         self._is_removal_unseen = False
         self._store_file.lose_power()
-        # Another disk is another mount, also if the machine was not started again: see `trust.witness`.
+        # A different disk counts as a new mount, even without a reboot. See `trust.witness`.
         self._boot += 1
 
     def give_up(self, reason: ZetcdError) -> None:
-        """End for good, as only a member may that has lost a part of its disk."""
+        """Stop permanently. This is allowed only if the member has lost part of its data."""
         if not self.owes:
             raise reason
         self.world.note("gave up", f"{self.name} {reason}")
@@ -643,16 +651,16 @@ class SimulatedNode:
         self.gave_up(self)
 
     def yield_to(self, reason: ZetcdError) -> None:
-        """Stop, as only a member may that has founded a second history."""
+        """Stop the node. This is allowed only if the member has bootstrapped a second history."""
         if not self.may_yield:
             raise reason
         self.world.note("yielded", f"{self.name} {reason}")
         self.crash(is_power_loss=False)
 
-    # --- orderly stop ----------------------------------------------------------------------------
+    # --- graceful shutdown -----------------------------------------------------------------------
 
     def stop(self) -> None:
-        """Stop in good order (SIGTERM): actors by stages, those that take too long are killed."""
+        """Shut down gracefully, as on SIGTERM, by stopping the actors in stages and killing any that time out."""
         if not self.is_up or self._plan is not None:
             return
         self.world.note("stop", self.name)
@@ -676,7 +684,7 @@ class SimulatedNode:
             self.world.after(_STOP_LOOK_SECONDS, lambda: self._continue_stopping(plan))
 
     def exited(self, process: Process) -> None:
-        """Note that an actor has ended by itself."""
+        """Handle an actor that has exited on its own."""
         assert process.actor is not None
         process.actor.close()
         self._bury(process.address)
@@ -690,37 +698,37 @@ class SimulatedNode:
             self._start_later(process.address, self._rng.uniform(0.0, 0.1))
 
     def pause(self, address: Address, seconds: float) -> None:
-        """Stop a process for a while (SIGSTOP)."""
+        """Suspend a process for the given time, as SIGSTOP would."""
         process = self.processes.get(address)
         if process is not None:
             self.world.note("pause", f"{self.name} {address} {seconds:.3f} s")
             process.paused_until = max(process.paused_until, self.world.now + seconds)
 
     def applied_index(self) -> int:
-        """Return the consistent index of the store, 0 if apply is down."""
+        """Return the store's consistent index, or 0 if the apply actor is down."""
         applier = self._applier()
         return 0 if applier is None else applier.state.consistent_index
 
     def applied_ids(self) -> tuple[NodeID, ...]:
-        """Return the members that apply knows of; everybody, if it is down or knows of none."""
+        """Return the member ids known to the apply actor, or all node ids if it is down or has no members yet."""
         applier = self._applier()
         if applier is None or not applier.conf_state.voters:
             return tuple(self._network.node_ids)
         return applier.conf_state.voters + applier.conf_state.learners
 
     def is_candidate(self) -> bool:
-        """Say whether it may win an election that is under way."""
+        """Return whether the node is a candidate in an ongoing election."""
         process = self.processes.get(RAFT)
         core = None if process is None else process.actor._core  # type: ignore[union-attr]
         return core is not None and core.status().role == Role.CANDIDATE
 
     def is_compacting(self) -> bool:
-        """Say whether apply is still removing history."""
+        """Return whether the apply actor is still compacting the history."""
         applier = self._applier()
         return applier is not None and applier.is_compacting
 
     def knows_versions(self) -> bool:
-        """Say whether it knows of every member that this one runs today's version, too."""
+        """Return whether this node has learned that every member is running the current version."""
         applier = self._applier()
         return applier is not None and not applier.without_users
 

@@ -1,4 +1,4 @@
-"""Gives the machines of some seeds a `leader-priority`, and checks who leads in the end."""
+"""Assigns each node a `leader-priority` for some seeds, and checks that the right member ends up as leader."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ from tests.simulation.membership import Membership
 from tests.simulation.world import World
 from zetcd.actors.actor import RAFT
 
-#: Mutants name seeds up to here, and no regression is a multiple of ten: their runs must stay as they are.
+#: Runs that other tests rely on must not change, so priorities are used only for multiples of ten above this seed. The
+#: mutation tests use seeds up to this value, and no regression seed is a multiple of ten.
 _LAST_PLAIN_SEED: Final = 1000
-#: Enough for a disk that stalled to count as fit again, and for a wait that has doubled twice.
+#: Long enough for a stalled disk to be considered healthy again, and for a backoff that has doubled twice.
 _SECONDS_MAX: Final = 120.0
 
 
@@ -20,12 +21,15 @@ def _has_priorities(world: World) -> bool:
 
 
 def priority_of(number: int, world: World) -> int:
-    """Return the priority of a machine."""
+    """Return a node's leader priority."""
     return world.rng(f"priority {number}").randrange(3) if _has_priorities(world) else 0
 
 
 def await_preferred_leader(world: World, membership: Membership) -> bool:
-    """Wait until the highest priority leads, or a member that a client chose; return whether time has passed."""
+    """Wait until the leader has the highest priority or was explicitly chosen by a client.
+
+    Return whether any waiting was necessary.
+    """
     if not _has_priorities(world) or world.is_upgraded:
         return False
 

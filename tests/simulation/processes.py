@@ -1,4 +1,4 @@
-"""How the actors of a simulated machine take turns, and how what they say reaches each other."""
+"""Schedules the actors of a simulated node and delivers messages between them."""
 
 from __future__ import annotations
 
@@ -24,27 +24,27 @@ GATEWAY: Final = Address(ActorRole.GATEWAY)
 ETCD_GATEWAY: Final = Address(ActorRole.ETCD_GATEWAY)
 GATEWAYS: Final = (GATEWAY, ETCD_GATEWAY)
 _NEVER: Final = float("inf")
-#: Pipes stall now and then, so that what one actor says to two arrives in any order.
+#: Pipes stall occasionally, so that an actor's messages to different receivers can arrive in any order.
 _STALL_CHANCE: Final = 0.005
 _STALL_SECONDS: Final = (0.001, 0.01, 0.1)
 
 
 class Post(MemoryPost):
-    """Delivers, wakes the receiver, and shows every message to the invariants.
+    """Delivers each message, wakes its receiver, and reports it to the invariant checkers.
 
-    Each pair of actors has a pipe of its own: in order, but not at once.
+    Each pair of actors has its own pipe, which preserves message order but may add a delay.
     """
 
     def __init__(self, node: SimulatedNode) -> None:
         super().__init__(raft_actor.INBOX)
         self._node = node
         self._rng = node.world.rng(f"pipes {node.name}")
-        #: Until when the pipe of an incarnation to somebody stands still.
+        #: The time until which each pipe is stalled, keyed by (sender, incarnation, receiver).
         self._stalled: dict[tuple[Address, int, Address], float] = {}
         self._starts = 0
 
     def node_starts(self) -> None:
-        """Drop what is in the pipes: they end with the node's processes, and incarnations may go back."""
+        """Discard in-flight messages, since pipes do not survive a restart and incarnations may be reused."""
         self._starts += 1
 
     def deliver(self, sender: MemoryMailbox, to: Address, meant_for: int, message: Message) -> None:
@@ -56,7 +56,7 @@ class Post(MemoryPost):
         if until <= world.now and self._rng.random() < _STALL_CHANCE:
             until = self._stalled[pipe] = world.now + self._rng.choice(_STALL_SECONDS)
         elif type(message) is StorageApply and self._node.is_replaying_slowly:
-            # As if there were much more to execute.
+            # Simulate a much larger backlog of entries to apply.
             until = self._stalled[pipe] = max(until, world.now + self._rng.uniform(0.0, 0.6))
         starts = self._starts
 
@@ -71,13 +71,13 @@ class Post(MemoryPost):
             world.at(until, arrive)
 
     def incarnation(self, address: Address) -> int:
-        """Return the incarnation that lives at ``address``, 0 = none."""
+        """Return the incarnation currently running at ``address``, or 0 if there is none."""
         box = self._boxes.get(address)
         return 0 if box is None else box.incarnation
 
 
 class Process:
-    """Something that takes turns."""
+    """A simulated process that runs one loop iteration each time it is woken."""
 
     def __init__(
         self, node: SimulatedNode, mailbox: MemoryMailbox, turn: Callable[[], None]
@@ -92,14 +92,14 @@ class Process:
         self._next_wake = _NEVER
 
     def wake(self, time: float) -> None:
-        """Take a turn at ``time`` or earlier."""
+        """Schedule the process to run no later than ``time``."""
         time = max(time, self.paused_until)
         if time < self._next_wake:
             self._next_wake = time
             self._node.world.at(time, lambda: self._run(time))
 
     def resume(self) -> None:
-        """End a pause (SIGCONT)."""
+        """Resume a suspended process, as SIGCONT would."""
         if self.paused_until > self._node.world.now:
             self.paused_until = 0.0
             self.wake(self._node.world.now)

@@ -1,4 +1,4 @@
-"""silence: thousands of simulated elections are not worth a log line each."""
+"""Suppresses logging, which would otherwise print a line for each of thousands of simulated elections."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import structlog
 
 @contextmanager
 def quiet_log() -> Iterator[None]:
-    """Drop what the actors log."""
+    """Suppress the actors' log output."""
     before = structlog.get_config()
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
     try:

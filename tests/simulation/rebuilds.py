@@ -1,4 +1,4 @@
-"""A store is rebuilt under running gateways, as after a reader has died of a damaged page."""
+"""Rebuilds a store while its gateways are running, as happens after a reader crashes on a damaged page."""
 
 from __future__ import annotations
 
@@ -12,12 +12,15 @@ from zetcd.actors.actor import APPLY, WATCH
 from zetcd.runtime.lmdb import trust
 from zetcd.runtime.mailbox import Address
 
-#: Seconds for which a gateway that waits for apply is hoped for.
+#: How long to wait for a gateway to block on the apply actor, in seconds.
 _SNARE_SECONDS: Final = 0.5
 
 
 class Rebuilds:
-    """Does it a few times in half of the runs. The replay may be long, and a gateway may be busy meanwhile."""
+    """Triggers a few store rebuilds in half of the runs.
+
+    The log replay may be slow, and a gateway may be busy while it runs.
+    """
 
     def __init__(
         self, world: World, nodes: Sequence[SimulatedNode], is_over: Callable[[], bool]
@@ -28,12 +31,12 @@ class Rebuilds:
         self._is_over = is_over
 
     def start(self) -> None:
-        """Draw the moments."""
+        """Schedule the rebuilds at random times."""
         for _ in range(self._rng.choice((0, 0, 2, 3))):
             self._world.after(self._rng.uniform(1.5, 5.0), self._set_snare)
 
     def _set_snare(self) -> None:
-        """Let apply fall behind everywhere; take the first member at which a read waits for it, or any."""
+        """Stall every apply actor, and target the first member on which a read blocks, or else a random one."""
         if self._is_over():
             return
         nodes = [each for each in self._nodes if each.is_wanted and not each.is_released]
@@ -61,7 +64,7 @@ class Rebuilds:
         if WATCH not in node.processes or node.is_released:
             return
         self._world.note("rebuild", node.name)
-        # Whatever is to go wrong at a call to the disk waits for the actors.
+        # Suspend any pending disk fault so that it hits the actors instead of this call.
         before_call, node.disk.before_call = node.disk.before_call, None
         trust.distrust(Path(node.config.store_dir()), node.disk)
         node.disk.before_call = before_call

@@ -1,7 +1,7 @@
-"""A machine on which the released version runs until it is upgraded.
+"""Simulates a node that runs the released version until it is upgraded.
 
-Its actors are those of the released version, with their own cores, on a disk in their own format.
-`released_wire` joins them to the simulator, and to members of today's version.
+The node uses the actors, cores and disk format of the released version. `released_wire` connects these actors to the
+simulator and to members that run the current code.
 """
 
 from __future__ import annotations
@@ -37,20 +37,20 @@ from zetcd.runtime.mailbox import Address
 
 
 class ReleasedNode(SimulatedNode):
-    """One machine; see `SimulatedNode`."""
+    """A `SimulatedNode` that initially runs the released version."""
 
     is_released = True
 
     def upgrade(self) -> None:
-        """Install today's version, which runs from the next start on."""
+        """Install the current code, which takes effect at the next start."""
         assert not self.is_up
         self.world.note("upgraded", self.name)
-        # The released version opens only the logs that it began.
+        # The released version can only open logs that it created.
         self.will_roll_back = self.will_roll_back and self._has_log()
         self.is_released = False
 
     def roll_back(self) -> None:
-        """Install the released version again."""
+        """Roll the node back to the released version."""
         assert not self.is_up
         self.world.note("rolled back", self.name)
         self.is_released = True
@@ -65,7 +65,7 @@ class ReleasedNode(SimulatedNode):
             self._note_other("sends", message.offer.sender)
 
     def _note_other(self, does: str, node_id: NodeID) -> None:
-        """Note what another member does for this one, if it has the other version."""
+        """Trace an interaction with another member if that member is running a different version."""
         (other,) = [each for each in self.machines if each.node_id == node_id]
         if other.is_released != self.is_released:
             version = "released" if other.is_released else "today's"
@@ -75,7 +75,7 @@ class ReleasedNode(SimulatedNode):
         if not self.is_released:
             return super()._gateway(setting, port)
         actors, setting = released_module("actors.gateway_actor"), _setting(setting)
-        # It reads its version from the package, whose name is another one here.
+        # The gateway reads its version from the top-level package, which is imported under a different name here.
         actors.zetcd = import_module(actors.__name__.partition(".")[0])
         mailbox, clock = setting.mailbox, setting.clock
         options = actors.gateway_options(setting.config, mailbox.address, mailbox.incarnation)
@@ -195,7 +195,7 @@ class ReleasedNode(SimulatedNode):
 
 
 class _ReleasedSource(StoreSource):
-    """A store of which the released version makes checkpoints."""
+    """A checkpoint source adapted for the released version."""
 
     def describe(self, path: str) -> TablesDescription:
         found = super().describe(path)
@@ -204,7 +204,7 @@ class _ReleasedSource(StoreSource):
 
 
 def _built(build: Callable[[], Released]) -> Released:
-    """Return an actor of the released version that fails with today's errors."""
+    """Build an actor from the released version, translating its exceptions to the current classes."""
     with todays_errors():
         actor = build()
     turn = actor.turn
@@ -218,7 +218,7 @@ def _built(build: Callable[[], Released]) -> Released:
 
 
 def _setting(setting: ActorSetting) -> Released:
-    """Return the setting of an actor of the released version."""
+    """Convert an actor's settings for use by the released version."""
     kind = released_module("config").Config
     config = _section(kind(), setting.config)
     mailbox = ReleasedMailbox(setting.mailbox)
@@ -228,7 +228,7 @@ def _setting(setting: ActorSetting) -> Released:
 
 
 def _section(defaults: Released, today: object) -> Released:
-    """Return a part of a configuration with what the released version knows of it."""
+    """Convert a configuration section, keeping only the fields that the released version supports."""
     values = {}
     for each in fields(defaults):
         default, value = getattr(defaults, each.name), getattr(today, each.name)

@@ -1,6 +1,7 @@
-"""What the released version and today's say to each other in one simulation: each decodes the other.
+"""Translates messages between the released version and the current code within one simulation.
 
-Whatever passes between them is encoded and decoded again, as on a wire. So nobody sees an object of the other version.
+Every message is encoded by one version and decoded by the other, as it would be on the wire, so neither version ever
+sees the other's objects.
 """
 
 from __future__ import annotations
@@ -25,12 +26,12 @@ from zetcd.messages.snapshot import SnapshotRequest
 from zetcd.runtime.mailbox import Address, Received
 from zetcd.runtime.peers.snapshot_socket import Asked, SnapshotAnswer
 
-#: Something of the released version: no type checker knows it.
+#: An object from the released version, whose types are not available to the type checker.
 Released = Any
 
 
 def counterpart(message: Message) -> Released:
-    """Return what the other version decodes from a message of one of them."""
+    """Convert a message to the other version by encoding and then decoding it."""
     return _decoder(type(message)).decode(encode(message))
 
 
@@ -45,7 +46,7 @@ def _decoder(kind: type[Message]) -> msgspec.msgpack.Decoder[Released]:
 
 @contextmanager
 def todays_errors() -> Iterator[None]:
-    """Raise today's error of the same name in the place of a released one."""
+    """Re-raise errors from the released version as the current error class with the same name."""
     try:
         yield
     except released_module("errors").ZetcdError as error:
@@ -53,10 +54,10 @@ def todays_errors() -> Iterator[None]:
 
 
 class ReleasedMailbox:
-    """The mailbox of an actor of the released version, among neighbours that are all spoken to as today."""
+    """Adapts a mailbox that carries current message types for use by an actor from the released version."""
 
     def __init__(self, mailbox: MemoryMailbox) -> None:
-        """Speak through ``mailbox``."""
+        """Wrap ``mailbox``."""
         self._mailbox = mailbox
         self.address = mailbox.address
         self.incarnation = mailbox.incarnation
@@ -79,7 +80,7 @@ class ReleasedMailbox:
 
 
 class ReleasedSocket(NativeSocket):
-    """The socket of a gateway of the released version."""
+    """A client socket for a gateway running the released version."""
 
     def receive(self, limit: int) -> list[Released]:
         return [each[:2] for each in super().receive(limit)]
@@ -90,7 +91,7 @@ class ReleasedSocket(NativeSocket):
 
 
 class ReleasedListener(SimulatedListener):
-    """Where members fetch checkpoints from a snapshot actor of the released version."""
+    """The snapshot listener for a snapshot actor running the released version."""
 
     def receive(self, limit: int) -> list[Asked]:
         return [each._replace(request=counterpart(each.request)) for each in super().receive(limit)]
@@ -100,7 +101,7 @@ class ReleasedListener(SimulatedListener):
 
 
 class ReleasedFetcher(SimulatedFetcher):
-    """How a snapshot actor of the released version fetches checkpoints."""
+    """The snapshot fetcher for a snapshot actor running the released version."""
 
     def send(self, request: SnapshotRequest) -> bool:
         return super().send(counterpart(request))

@@ -1,8 +1,8 @@
-"""The connections on which simulated members send each other checkpoints.
+"""Simulates the connections that members use to transfer checkpoints.
 
-They use the links of the network: cut, lossy and slow as these are. A connection keeps order, as TCP does,
-but for links that duplicate: there, frames of one connection overtake each other. What is on its way when
-either end goes is lost.
+The connections share the simulated network's links, including their partitions, losses and delays. Like TCP, a
+connection preserves order, except that frames may be reordered on links that have duplication enabled. Frames in flight
+are lost if either end disconnects.
 """
 
 from __future__ import annotations
@@ -22,19 +22,19 @@ from zetcd.runtime.peers.snapshot_socket import Asked, SnapshotAnswer
 
 @dataclass(slots=True, eq=False)
 class Connection:
-    """One connection of a fetcher, until it makes the next."""
+    """A fetcher's connection, which lasts until the fetcher opens another one."""
 
     name: bytes
     fetcher: SimulatedFetcher
     listener: SimulatedListener
     is_open: bool = True
-    #: When the last frame arrives, there and back.
+    #: The arrival time of the most recent frame in each direction.
     there_at: float = 0.0
     back_at: float = 0.0
 
 
 class SnapshotNetwork:
-    """Who listens where, and what is on its way."""
+    """Tracks snapshot listeners and delivers frames to and from them."""
 
     def __init__(self, world: World, links: Callable[[NodeID, NodeID], Link]) -> None:
         self.world = world
@@ -44,7 +44,7 @@ class SnapshotNetwork:
         self._connections = 0
 
     def connect(self, fetcher: SimulatedFetcher, url: str) -> Connection | None:
-        """Return a new connection, None if nobody listens there."""
+        """Open a connection, or return None if nothing is listening at the URL."""
         listener = self.listeners.get(url)
         if listener is None or listener.node_id == fetcher.node_id:
             return None
@@ -54,7 +54,7 @@ class SnapshotNetwork:
         return connection
 
     def ask(self, connection: Connection, request: SnapshotRequest) -> None:
-        """Send a request on its way."""
+        """Send a request to the listener."""
         listener = connection.listener
         link = self._links(connection.fetcher.node_id, listener.node_id)
 
@@ -68,7 +68,7 @@ class SnapshotNetwork:
             self.world.at(connection.there_at, arrive)
 
     def answer(self, connection: Connection, answer: SnapshotAnswer) -> None:
-        """Send an answer on its way."""
+        """Send a response to the fetcher."""
         fetcher = connection.fetcher
         link = self._links(connection.listener.node_id, fetcher.node_id)
         if isinstance(answer, SnapshotChunk):
@@ -90,7 +90,7 @@ class SnapshotNetwork:
         return not link.is_cut and self._rng.random() >= link.loss
 
     def _arrival(self, link: Link, last: float) -> float:
-        """Return when a frame arrives: not before the last one, unless the link mixes them up."""
+        """Return a frame's arrival time, preserving frame order unless the link reorders frames."""
         time = self.world.now + self._rng.uniform(link.delay_min, link.delay_max)
         return time if link.duplication else max(time, last)
 
@@ -106,7 +106,7 @@ def _damaged(chunk: SnapshotChunk, position: int) -> SnapshotChunk:
 
 
 class SimulatedListener:
-    """The `SnapshotListener` of one incarnation of a snapshot actor; each has a port of its own."""
+    """The `SnapshotListener` for one incarnation of a snapshot actor. Each incarnation uses its own port."""
 
     def __init__(
         self,

@@ -1,9 +1,9 @@
-"""The store of a simulated member: the file that LMDB keeps, and its tables while they live.
+"""Simulates a member's store, consisting of the LMDB file and its live tables in memory.
 
-LMDB without syncs, as zetcd uses it: what a process has written is there for the next one, but after a
-power loss the file holds what was synced or restored last, or less. So the tables live here as long as
-the machine does, and as long as nobody puts another file in their place; the file itself, on the simulated
-disk, says which tables it is and holds what a sync has written to it.
+This models LMDB with syncing disabled, which is how zetcd uses it. Writes survive a process restart, but after a power
+loss the file contains at most the data from the latest sync or restore. The in-memory tables therefore last until the
+machine goes down or the file is replaced. The file on the simulated disk identifies its set of tables and contains only
+synced data.
 """
 
 from __future__ import annotations
@@ -24,9 +24,10 @@ from zetcd.runtime.files.checkpoint_tables import TablesDescription
 from zetcd.runtime.files.checkpoints import TABLES_NAME
 from zetcd.runtime.files.durable import FileSystem
 
-#: Begin of a file: bytes of the tables that follow.
+#: The file header, which contains the size in bytes of the tables that follow.
 _LENGTH: Final = struct.Struct(">Q")
-#: Behind them, in the file of a store that somebody writes, or has written and synced: which one it is.
+#: A trailer after the tables that identifies the store. It is present if the store is open for writing or has been
+#: synced.
 _SIGN: Final = struct.Struct(">4sQ")
 _WRITTEN: Final = b"LIVE"
 _SYNCED: Final = b"SYNC"
@@ -34,21 +35,21 @@ _DECODER: Final = msgspec.msgpack.Decoder(dict[int, list[tuple[bytes, list[bytes
 
 
 class SimulatedStore(MemoryBackend):
-    """What LMDB promises without syncs: a transaction of a process that dies is there whole or not at all."""
+    """A store in which, as in LMDB without syncing, transactions remain atomic if the process crashes."""
 
     def __init__(self) -> None:
         super().__init__()
-        #: Write transactions after which, or in which, the writer dies; 0 = it does not.
+        #: The number of write transactions until the writer is killed, or 0 to never kill it.
         self.kill_after = 0
-        #: It dies before the transaction ends, which is then lost.
+        #: Whether the writer is killed in the middle of a transaction, which is then lost.
         self.is_killed_within = False
-        #: Where the file is; None: it has none yet.
+        #: The location of the store file, or None if there is no file yet.
         self.home: tuple[FileSystem, str] | None = None
         self.number = 0
 
     def write(self) -> MemoryTransaction:
         if self.kill_after == 1 and not self.is_killed_within:
-            # The one before this was the last that the process ended.
+            # Kill the process between two transactions, after the previous one has completed.
             self._die()
         return super().write()
 
@@ -80,7 +81,7 @@ class SimulatedStore(MemoryBackend):
 
 
 def packed_tables(store: MemoryBackend) -> bytes:
-    """Return all tables as one value."""
+    """Serialize all tables into a single byte string."""
     content = {
         int(table): [(key, store.table(table)._values[key]) for key in store.table(table)._keys]
         for table in Table
@@ -90,10 +91,10 @@ def packed_tables(store: MemoryBackend) -> bytes:
 
 
 def unpack_tables(content: bytes, store: MemoryBackend) -> None:
-    """Fill an empty store with what `packed_tables` has made.
+    """Load the output of `packed_tables` into an empty store.
 
     Raises:
-        msgspec.MsgspecError, struct.error: it is damaged.
+        msgspec.MsgspecError, struct.error: the data is corrupt.
     """
     (length,) = _LENGTH.unpack_from(content)
     for number, rows in _DECODER.decode(content[_LENGTH.size : _LENGTH.size + length]).items():
@@ -103,7 +104,7 @@ def unpack_tables(content: bytes, store: MemoryBackend) -> None:
 
 
 class LoadedStore(MemoryBackend):
-    """A store that is being made of a checkpoint; its file gets the tables when it is closed."""
+    """A store that is being loaded from a checkpoint. Its tables are written to the file on close."""
 
     def __init__(self, files: FileSystem, path: str) -> None:
         super().__init__()
@@ -115,15 +116,15 @@ class LoadedStore(MemoryBackend):
 
 
 class StoreFile:
-    """The file of one member, and the tables that live in it."""
+    """A member's store file and the corresponding in-memory tables."""
 
     def __init__(self) -> None:
-        #: What processes of this boot have written; nothing durable.
+        #: The tables as written since the machine booted. They are not durable.
         self.living = SimulatedStore()
         self._number = 0
 
     def open(self, files: FileSystem, directory: Path) -> SimulatedStore:
-        """Open the file for writing, as apply does; whose tables live goes on with those."""
+        """Open the file for writing as the apply actor does, reusing the in-memory tables if they belong to it."""
         path = f"{directory}/{TABLES_NAME}"
         is_new = TABLES_NAME not in files.list_names(str(directory))
         file = files.open(path, is_new=is_new)
@@ -149,18 +150,18 @@ class StoreFile:
         return _SIGN.pack(_WRITTEN, self._number)
 
     def lose_power(self) -> None:
-        """Forget what was in the cache only."""
+        """Discard all data that was only in the page cache."""
         self._number += 1
         self.living = SimulatedStore()
 
     @property
     def is_there(self) -> bool:
-        """Whether somebody has opened it since the machine was started."""
+        """Whether the store has been opened since the machine booted."""
         return self.living.home is not None
 
 
 class StoreCopy:
-    """The bytes of a store at one moment, as long as the store stays open."""
+    """A point-in-time copy of a store, which is valid only while the store remains open."""
 
     def __init__(self, source: StoreSource) -> None:
         self._source = source
@@ -169,15 +170,15 @@ class StoreCopy:
 
     def pread(self, size: int, offset: int) -> bytes:
         content = self._content[offset : offset + size]
-        # The pages of a store that was closed are used again while they are copied.
+        # Once the store is closed, its pages may be reused while they are still being copied.
         return content if self._source.is_open else bytes(len(content))
 
     def close(self) -> None:
-        """Let go of it."""
+        """Release the copy."""
 
 
 class StoreSource:
-    """A store that was opened for reading, of which checkpoints are made."""
+    """A read-only handle on a store, used for creating checkpoints."""
 
     def __init__(self, store: SimulatedStore, files: FileSystem) -> None:
         self.store = store
@@ -189,11 +190,11 @@ class StoreSource:
         return self.store.read()
 
     def size(self) -> BackendSize:
-        # None, so that short runs make many checkpoints.
+        # Report a size of zero so that even short runs create many checkpoints.
         return BackendSize(0, 0)
 
     def copy_bytes(self) -> int:
-        """Return the same for the released version."""
+        """Report a size of zero to the released version as well."""
         return 0
 
     def begin_copy(self) -> StoreCopy:
@@ -210,7 +211,7 @@ class StoreSource:
 
 
 def described(content: bytes) -> TablesDescription:
-    """Return what packed tables say of themselves."""
+    """Read the metadata from serialized tables."""
     store = MemoryBackend()
     unpack_tables(content, store)
     with store.read() as transaction:

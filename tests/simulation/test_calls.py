@@ -1,4 +1,4 @@
-"""Each call of both protocols has a model in the simulator, or a suite that checks it instead."""
+"""Tests that every call in both protocols is either modeled in the simulator or covered by another suite."""
 
 from __future__ import annotations
 
@@ -24,21 +24,21 @@ WATCHING = (
     watch.WatchCloseRequest,
     WATCH,
 )
-#: What is not simulated, by the file that checks it.
+#: Calls that are not simulated, keyed by the file that tests them.
 ELSEWHERE = {
-    # The password actor computes in threads.
+    # These calls involve the password actor, which uses threads.
     "differential/test_users.py": (*get_args(auth.AuthChange), *get_args(auth.AuthQuestion)),
     "integration/etcd_api/auth_cases.py": (limits.LimitSetRequest, limits.LimitListRequest),
-    # The simulator proposes these changes itself: its machines have their ids from the start.
+    # The simulator proposes membership changes directly, because its nodes have preassigned ids.
     "integration/test_membership.py": (
         cluster.MemberAddRequest,
         cluster.MemberRemoveRequest,
         cluster.MemberUpdateRequest,
         cluster.MemberPromoteRequest,
     ),
-    # It needs LMDB's file.
+    # Defragmentation requires a real LMDB file.
     "integration/etcd_api/test_etcdctl.py": (cluster.DefragmentRequest,),
-    # These tell of processes, and promise nothing about data.
+    # These calls report on processes and make no guarantees about data.
     "integration/test_health.py": (cluster.HealthRequest, browse.OverviewRequest),
     "integration/test_top.py": (TopRequest,),
     "property/test_sizes.py": (browse.SizesRequest, browse.SearchRequest),
@@ -48,13 +48,13 @@ ELSEWHERE = {
         "/grpc.health.v1.Health/List",
     ),
     "differential/generator.py": ("/etcdserverpb.Maintenance/Hash",),
-    # It needs a released version.
+    # Testing a downgrade requires a released version.
     "compatibility/test_downgrade.py": (cluster.DowngradeRequest,),
 }
 
 
 def all_calls() -> set[type | str]:
-    """Return the native requests, and the paths of the etcd API that stand for none of them."""
+    """Return all native request types, plus the etcd API paths that have no native equivalent."""
     native = {*get_args(client.UnaryRequest), *get_args(client.WatchRequest)}
     return native | (etcd_methods().keys() - {path for path, _ in METHODS.values()})
 

@@ -1,4 +1,4 @@
-"""The simulated machines behave like real ones."""
+"""Tests that simulated machines behave like real ones."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def test_a_store_is_rebuilt_from_a_copy_that_is_put_back_without_a_reboot() -> N
         (node,) = scene.nodes
         before = node.store
         node.crash(is_power_loss=False)
-        # Every page reaches this copy, so it has the mark of a store that is open.
+        # This copy includes all unsynced pages, so its store is still marked as open.
         copy = node.copied_disk()._replace(disk=node.disk)
         node.put_back(copy)
         node.start()

@@ -1,4 +1,4 @@
-"""Whole clusters from seeds: every promise holds with faults, and service returns without them."""
+"""Tests that simulated clusters uphold all invariants under faults and recover once the faults stop."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ pytestmark = pytest.mark.simulation
 
 ROOT = Path(__file__).parents[2]
 REGRESSIONS = Path(__file__).with_name("regressions.txt")
-#: Seeds in groups, so that progress shows; large enough that every kind of fault is in each.
+#: Seeds run in groups so that progress is visible. Each group is large enough to include every type of fault.
 _GROUP = 40
 _GROUPS = 2
-#: Seeds within which every call must have been answered.
+#: Every type of call must succeed at least once within this number of seeds.
 _SEEDS_MAX = 160
 _FIRST = 1
-#: Seeds of each story of two histories.
+#: The number of seeds to run for each scenario with two histories.
 _MEETINGS = 5
 _KINDS = (
     "change",
@@ -59,21 +59,22 @@ _KINDS = (
     "unknown",
     "rebuild",
 )
-#: Seeds of rolling upgrades: at least so many run, and more until all that must happen has happened.
+#: The seeds for rolling upgrades, and the minimum number to run. Further seeds are run until all required events have
+#: occurred.
 _UPGRADES = range(53, 113)
 _UPGRADES_MIN = 8
 _UPGRADE_KINDS = ("released leads", "today's leads", "released sends", "upgraded", "rolled back")
 
 
 def regressions() -> list[tuple[int, str]]:
-    """Return the seeds that once failed, each with the first word of its line: it may name a kind of run."""
+    """Return the regression seeds, each paired with the next word on its line, which may be a run type."""
     lines = [line.split() for line in REGRESSIONS.read_text().splitlines()]
     return [(int(words[0]), words[1]) for words in lines if words and words[0] != "#"]
 
 
 @cache
 def run(seed: int, kind: str = "") -> dict[str, int]:
-    """Run one seed; a failure names the command that replays it."""
+    """Run one seed. On failure, add the command for reproducing it to the exception."""
     is_mild, is_upgraded = kind == "mild", kind == "upgrade"
     try:
         with quiet_log():
@@ -88,7 +89,7 @@ def run(seed: int, kind: str = "") -> dict[str, int]:
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("group", range(_GROUPS))
 def test_promises_hold(group: int, seed: int | None) -> None:
-    """No invariant breaks; and the seeds were worth running."""
+    """Check that no invariant is violated, and that the seeds exercised every type of fault."""
     if seed is not None:
         if group == 0:
             run(seed)
@@ -104,7 +105,7 @@ def test_promises_hold(group: int, seed: int | None) -> None:
 
 @pytest.mark.timeout(600)
 def test_each_call_that_has_a_model_is_drawn_and_answered() -> None:
-    """The first seeds are those of the groups above, so they have run already."""
+    """The first seeds are shared with the grouped tests above, so their results are already cached."""
     missing = {getattr(kind, "__name__", kind) for kind in MODELS}
     missing |= {
         "WatchCreateRequest",
@@ -121,7 +122,7 @@ def test_each_call_that_has_a_model_is_drawn_and_answered() -> None:
 
 @pytest.mark.timeout(600)
 def test_promises_hold_while_the_released_version_is_upgraded(seed: int | None) -> None:
-    """Members of both versions lead each other, and send snapshots."""
+    """The runs must include members of each version leading the other version, and snapshot transfers."""
     if not released.is_in_history():
         pytest.skip(f"{REVISION} is not in this clone's history")
     if seed is not None:
@@ -138,7 +139,10 @@ def test_promises_hold_while_the_released_version_is_upgraded(seed: int | None) 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("story", range(len(STORIES)), ids=[each.__name__ for each in STORIES])
 def test_histories_that_meet_stay_apart(story: int) -> None:
-    """The first seeds of each story fail if its rule is taken out: see `tests.mutants.histories`."""
+    """The first seeds of each scenario fail if the rule under test is removed.
+
+    See `tests.mutants.histories`.
+    """
     for number in range(_FIRST, _FIRST + _MEETINGS):
         try:
             with quiet_log():
@@ -151,7 +155,7 @@ def test_histories_that_meet_stay_apart(story: int) -> None:
 
 @pytest.mark.timeout(600)
 def test_promises_hold_with_priorities() -> None:
-    """Seeds run until one of them has needed a transfer to end with the right leader."""
+    """Run seeds until one of them requires a leadership transfer to reach the preferred leader."""
     assert any(run(number).get("preferred leads") for number in range(1010, 1110, 10))
 
 

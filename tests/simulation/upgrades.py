@@ -1,4 +1,4 @@
-"""A rolling upgrade: one machine after the other gets today's version, and everything else goes on."""
+"""Simulates a rolling upgrade to the current code, one node at a time, while all other activity continues."""
 
 from __future__ import annotations
 
@@ -9,25 +9,25 @@ from tests.simulation.node import SimulatedNode
 from tests.simulation.world import World
 
 _LOOK_SECONDS: Final = 0.05
-#: From one machine to the next.
+#: The range of the pause between upgrading one node and the next.
 _PAUSE_SECONDS: Final = (0.1, 1.5)
-#: How long a machine is down. After the longest, its leader may have to send it a snapshot.
+#: The possible downtimes for a node. After the longest one, the node may need a snapshot from the leader.
 _DOWN_SECONDS: Final = (0.0, 0.3, 2.0)
-#: Share of the machines that are not stopped in good order.
+#: The fraction of nodes that crash instead of shutting down gracefully.
 _CRASH_CHANCE: Final = 0.2
-#: Share of the machines that are rolled back right after their upgrade, and then upgraded again.
+#: The fraction of nodes that are rolled back immediately after their upgrade and then upgraded again.
 _ROLL_BACK_CHANCE: Final = 0.25
 
 
 class Upgrades:
-    """Upgrades all machines that have the released version, in any order."""
+    """Upgrades all nodes that run the released version, in random order."""
 
     def __init__(self, world: World, nodes: Sequence[SimulatedNode]) -> None:
-        """Upgrade ``nodes``, members or not."""
+        """Prepare to upgrade ``nodes``, whether or not they are members."""
         self._world = world
         self._rng = world.rng("upgrades")
         self._nodes = nodes
-        #: It was upgraded or rolled back last, and is the next one too.
+        #: The node that was just upgraded or rolled back, if it must be handled again in the next step.
         self._again: SimulatedNode | None = None
         rng = world.rng("roll-backs")
         for node in nodes:
@@ -35,11 +35,11 @@ class Upgrades:
 
     @property
     def is_over(self) -> bool:
-        """Whether nobody has the released version any more, or will have it again."""
+        """Whether all nodes have been upgraded and no rollbacks are pending."""
         return not any(node.needs_old_rules for node in self._nodes)
 
     def start(self) -> None:
-        """Begin soon after the cluster was founded."""
+        """Schedule the first upgrade for shortly after the cluster is bootstrapped."""
         if not self.is_over:
             self._world.after(self._rng.uniform(1.0, 3.0), self._next)
 
@@ -71,7 +71,10 @@ class Upgrades:
         self._world.after(self._rng.choice(_DOWN_SECONDS), lambda: self._start(node))
 
     def _is_incomplete(self, node: SimulatedNode) -> bool:
-        """Return whether the upgrade stays incomplete even if a member is removed: only then may ``node`` go back."""
+        """Return whether ``node`` can safely be rolled back.
+
+        This requires that the upgrade remain incomplete even if one member is removed.
+        """
         members = {each.id for each in node.last_table.members}
         return sum(each.is_released and each.node_id in members for each in self._nodes) >= 2
 

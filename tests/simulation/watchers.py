@@ -1,4 +1,8 @@
-"""Clients that watch: all keys from the first revision on across every reconnect, or anything for a moment."""
+"""Simulated watch clients.
+
+One type follows all keys from the first revision, across reconnects. The other opens short-lived watches with random
+options.
+"""
 
 from __future__ import annotations
 
@@ -19,14 +23,14 @@ from zetcd.messages.watch import (
 
 
 class _Watch:
-    """One watcher on a stream of its own, with the check of what it gets."""
+    """A watcher on its own stream, together with the checker for its responses."""
 
     def __init__(self, client: Client, request: WatchCreateRequest) -> None:
         self.connection: Connection = client.connection
         call = client.begin(request, self.connection.node)
         self.order = WatchOrder(client.scene.reference, call)
         self.id = 0
-        #: Messages and bytes received, and not yet granted again.
+        #: The number of messages and bytes received since credit was last granted.
         self._owed = self._owed_bytes = 0
 
     def received(self, response: WatchResponse, now: float) -> None:
@@ -35,39 +39,39 @@ class _Watch:
         self._owed_bytes += len(encode(response))
 
     def grant(self) -> None:
-        """Give back the credit of everything received."""
+        """Grant credit for all responses received so far."""
         if self._owed:
             self.connection.tell_watch(WatchCredit(self.id, self._owed, self._owed_bytes))
             self._owed = self._owed_bytes = 0
 
 
 class Watcher(Client):
-    """Watches all keys; continues by revision, at any member, whenever its stream is lost."""
+    """Watches all keys, resuming from the next revision on a random member whenever its stream is lost."""
 
     def __init__(self, number: int, scene: Scene) -> None:
         super().__init__(f"watcher {number}", scene, is_native=number != 1)
         self._watch: _Watch | None = None
-        #: Everything before it was delivered.
+        #: All events before this revision have been delivered.
         self.next_revision = 1
-        #: Stays where it is, unless its stream is lost.
+        #: Whether the watcher remains on its current member unless its stream is lost.
         self._is_settled = False
-        #: Seconds after which it gives back what it owes, at the latest: until then it may run out.
+        #: The maximum delay before credit is granted, in seconds. The stream may run out of credit in the meantime.
         self._grant_seconds = self.rng.choice((0.05, 0.3, 1.0))
 
     def start(self) -> None:
-        """Connect, and move to another member now and then."""
+        """Connect, and periodically switch to another member."""
         self._connect()
         self.world.after(self.rng.uniform(0.5, 3.0), self._wander)
 
     def settle(self) -> None:
-        """Stay here from now on, and take everything as it comes."""
+        """Stop switching members, and grant credit immediately from now on."""
         self._is_settled = True
         if self._watch is not None:
             self._watch.grant()
 
     def _wander(self) -> None:
         if not self._is_settled:
-            # Sometimes long enough that what follows is compacted meanwhile.
+            # Sometimes remain disconnected long enough for the next revisions to be compacted.
             self._leave(self.rng.choice((0.0, 0.0, 0.3, 1.5)))
             self.world.after(self.rng.uniform(1.5, 4.0), self._wander)
 
@@ -95,7 +99,7 @@ class Watcher(Client):
             self.world.note("compacted", self.name)
             self._leave(0.0)
             return
-        # Not always at once: a watcher without credit falls behind and is caught up.
+        # Often delay the credit, so that the watcher falls behind and has to catch up.
         if self._is_settled or self.rng.random() < 0.3:
             watch.grant()
         else:
@@ -105,14 +109,14 @@ class Watcher(Client):
 
 
 class BriefWatcher(Client):
-    """Draws a watch with any options, cancels it soon, and draws the next one."""
+    """Repeatedly opens a watch with random options and cancels it shortly afterward."""
 
     def __init__(self, scene: Scene) -> None:
         super().__init__("brief watcher", scene, is_native=scene.world.seed % 2 == 0)
         self._draws = Draws(self.name, self.rng, scene.reference)
 
     def start(self) -> None:
-        """Begin after a pause."""
+        """Schedule the next watch after a random delay."""
         self.later(self._watch, 0.1, 0.5)
 
     def _watch(self) -> None:

@@ -1,4 +1,4 @@
-"""Clients that draw from all calls on keys, leases and the cluster, in either protocol."""
+"""Clients that send random key-value, lease and cluster requests over either protocol."""
 
 from __future__ import annotations
 
@@ -37,18 +37,19 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveRequest,
 )
 
-#: Turns off the alarm that clients turn on.
+#: Disarms the alarm that the clients raise.
 DISARM: Final = AlarmRequest(AlarmAction.DEACTIVATE, 1, AlarmType.NOSPACE)
-#: One client does little but read, so that it continues where no write comes through.
+#: The fraction of reads for each client. One client sends almost only reads, so that it remains active when writes are
+#: blocked.
 _READ_SHARES: Final = (0.35, 0.95, 0.1)
 _LEASES_MAX: Final = 3
 
-#: How often each kind of request is drawn.
+#: A list of request generators with their selection weights.
 Menu = list[tuple[float, Callable[[], Request]]]
 
 
 class RandomClient(Client):
-    """Makes one call after the other, or a few at once; gives up after a while and moves."""
+    """Sends random calls one at a time or in small groups, and switches members after a timeout."""
 
     def __init__(self, number: int, scene: Scene) -> None:
         is_native = (scene.world.seed + number) % 2 == 0
@@ -91,7 +92,7 @@ class RandomClient(Client):
         ]
 
     def start(self) -> None:
-        """Begin after a pause."""
+        """Schedule the next call after a random delay."""
         self.later(self._next)
 
     def _next(self) -> None:
@@ -148,7 +149,7 @@ class RandomClient(Client):
 
     def _snapshot(self) -> Request:
         if self.scene.is_mixed:
-            # The released version makes it with LMDB.
+            # The released version requires real LMDB to create a snapshot.
             return StatusRequest()
         if self.is_native:
             return SnapshotReadRequest()

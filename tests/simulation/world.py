@@ -1,7 +1,7 @@
-"""Simulated time: a queue of events, one source of randomness per concern, the trace.
+"""The simulator's clock, event queue, per-component random number generators and trace.
 
-Everything that happens is an event of this queue, and everything random comes from the seed, so the
-same seed gives the same run, event for event.
+All activity goes through the event queue, and all randomness is derived from the seed, so a given seed always produces
+exactly the same sequence of events.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from tests.doubles.clock import ManualClock
 
 
 class Violation(AssertionError):
-    """A promise was broken."""
+    """Raised when an invariant is violated."""
 
 
 class World:
-    """Time, chance and the record of what happened."""
+    """Provides simulated time, randomness and the event trace."""
 
     def __init__(
         self,
@@ -30,12 +30,13 @@ class World:
         is_upgraded: bool = False,
     ) -> None:
         self.seed = seed
-        #: Clocks agree, no frame comes late, everybody finds everybody, and of a disk nothing or all is lost.
+        #: In a mild run, clocks do not drift, frames have no extreme delays, all nodes know each other's addresses, and
+        #: disks are never partially lost.
         self.is_mild = is_mild
-        #: The cluster is founded by the released version, and upgraded while it runs.
+        #: Whether the cluster is bootstrapped with the released version and upgraded during the run.
         self.is_upgraded = is_upgraded
         self.clock = ManualClock()
-        #: Events so far; orders what happens at the same moment.
+        #: The number of events processed so far, used to order events that have the same timestamp.
         self.step = 0
         self._scheduled = 0
         self._events: list[tuple[float, int, Callable[[], None]]] = []
@@ -48,21 +49,21 @@ class World:
         return self.clock.seconds
 
     def rng(self, concern: str) -> random.Random:
-        """Return the randomness of one concern: another draw elsewhere does not change it."""
+        """Return a random number generator for one component, independent of all other generators."""
         return random.Random(f"{self.seed}/{concern}")
 
     def at(self, time: float, action: Callable[[], None]) -> None:
-        """Let ``action`` happen at ``time``."""
+        """Schedule ``action`` to run at ``time``."""
         self._scheduled += 1
         now = self.clock.seconds
         heappush(self._events, (max(now, time), self._scheduled, action))
 
     def after(self, seconds: float, action: Callable[[], None]) -> None:
-        """Let ``action`` happen in ``seconds``."""
+        """Schedule ``action`` to run after a delay of ``seconds``."""
         self.at(self.now + seconds, action)
 
     def run_until(self, time: float, is_done: Callable[[], bool] | None = None) -> bool:
-        """Let everything happen up to ``time``, or until ``is_done``; return whether it was."""
+        """Process events until ``time`` or until ``is_done`` is true, and return True in the latter case."""
         events, clock = self._events, self.clock
         while events and events[0][0] <= time:
             clock.seconds, _, action = heappop(events)
@@ -74,29 +75,29 @@ class World:
         return False
 
     def note(self, kind: str, text: str) -> None:
-        """Record what happened: counted, in the digest, and shown if the run is traced."""
+        """Count an event, add it to the digest, and print it if tracing is enabled."""
         self.counts[kind] = self.counts.get(kind, 0) + 1
         self._digest.update(f"{self.now!r} {kind} {text}\n".encode())
         if self._is_traced:
             print(f"{self.now:10.6f} {kind:<10} {text}")
 
     def note_bytes(self, content: bytes) -> None:
-        """Add bytes to the digest only."""
+        """Add bytes to the digest without counting or printing them."""
         self._digest.update(content)
 
     @property
     def digest(self) -> str:
-        """The trace in 16 bytes; equal digests, equal runs."""
+        """A 16-byte hash of the trace. Runs with the same digest are identical."""
         return self._digest.hexdigest()
 
 
 class NodeClock:
-    """The monotonic clock of one machine: starts anywhere, and anew when the machine does."""
+    """A node's monotonic clock, which starts at an arbitrary value after each reboot."""
 
     def __init__(self, world: World, offset: float, rate: float) -> None:
         self._world = world
         self.offset = offset
-        #: Its seconds in one true second.
+        #: The clock's speed relative to true time.
         self.rate = rate
 
     def now(self) -> float:

@@ -1,6 +1,6 @@
-"""Uses of a cluster that loopback cannot test, each in the surroundings that can break it.
+"""Cluster scenarios that cannot be tested on loopback, each run under the conditions that could break it.
 
-With ``ZETCD_TEST_RELEASE=0.4.0`` the members run that release.
+Set ``ZETCD_TEST_RELEASE=0.4.0`` to run the members on that release.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from zetcd.client import Client
 from zetcd.errors import ZetcdError
 
 _TLS = "[peer-transport-security]\nauto-tls = true\n"
-#: Settings with which a member that has missed some writes needs a snapshot.
+#: Settings that force a member to fetch a snapshot after it misses a few writes.
 _SHORT_LOG = frequent()
 _Result = TypeVar("_Result")
 
@@ -35,7 +35,7 @@ _Result = TypeVar("_Result")
 def _placed(
     directory: Path, surroundings: Surroundings, extra: str = "", size: int = 3
 ) -> Iterator[tuple[Network, Cluster]]:
-    """Yield a cluster that is configured and has not started."""
+    """Yield a cluster that has been configured but not started."""
     release = os.environ.get("ZETCD_TEST_RELEASE")
     with Network(surroundings.line) as network, Cluster(directory, size=0) as cluster:
         site = Site(surroundings, network, 0)
@@ -61,7 +61,7 @@ def _start(cluster: Cluster) -> None:
 
 
 def _ask(node: Node, call: Callable[[Client], _Result], what: str = "a call") -> _Result:
-    """Return the first answer to ``call`` that is true and no error."""
+    """Retry ``call`` until it succeeds with a truthy result, and return that result."""
 
     def answer() -> _Result | None:
         node.assert_running()
@@ -74,7 +74,7 @@ def _ask(node: Node, call: Callable[[Client], _Result], what: str = "a call") ->
 
 
 def _fill(node: Node, count: int) -> None:
-    """Write values of 15 KB that cannot be compressed."""
+    """Write incompressible 15 KB values."""
     left = list(range(count))
 
     def is_filled(client: Client) -> bool:
@@ -87,7 +87,7 @@ def _fill(node: Node, count: int) -> None:
 
 
 def _wait_log_released(node: Node, index: int) -> None:
-    """Write until the log of ``node`` begins after ``index``."""
+    """Keep writing until ``node`` has compacted its log past ``index``."""
 
     def is_released(client: Client) -> bool:
         for _ in range(30):
@@ -98,7 +98,10 @@ def _wait_log_released(node: Node, index: int) -> None:
 
 
 def a_distant_founder_that_lost_its_disk_joins(directory: Path) -> None:
-    """It lists only itself, as under kubeadm, so it depends on being reached before it founds a cluster."""
+    """Check that the founder's peer reaches it before it can bootstrap a new cluster.
+
+    As with kubeadm, the founder's configuration lists no other members.
+    """
     with _placed(directory, Surroundings(tls=True, vanish=True), size=2) as (network, cluster):
         first, second = cluster.nodes
         first.write_config(_listed(first), _TLS)
@@ -121,13 +124,13 @@ def a_quiet_watch_survives_a_firewall(directory: Path) -> None:
         (node,) = cluster.nodes
         network.set_line(network.home, node.machine, Line(forgets_after=20))
         _start(cluster)
-        # This client sends neither pings nor probes of its own.
+        # This client does not send pings or keepalive probes.
         watcher = http.client.HTTPConnection(node.host, node.client_port, timeout=30)
         with contextlib.closing(watcher):
             watcher.request("POST", "/v3/watch", '{"create_request": {"key": "aw=="}}')
             responses = watcher.getresponse()
             assert b"created" in responses.readline()
-            # The silence is the fault.
+            # Leave the connection idle for longer than the firewall's timeout.
             time.sleep(22)
             _ask(node, lambda client: client.put(b"k", b"v"))
             assert b"events" in responses.readline()
@@ -157,7 +160,7 @@ def writes_and_snapshots_use_a_second_peer_url(directory: Path) -> None:
 
 
 def _catch_up(directory: Path, *, by_snapshot: bool) -> None:
-    """A member receives 2 MB at 2 Mbit/s, and little of it is sent twice."""
+    """Check that a member catches up on 2 MB over a 2 Mbit/s link with little data sent twice."""
     extra = _SHORT_LOG if by_snapshot else ""
     with _placed(directory, Surroundings(), extra) as (network, cluster):
         _start(cluster)
@@ -193,7 +196,7 @@ def a_distant_follower_renews_leases(directory: Path) -> None:
 
 
 def causes_have_names(directory: Path) -> None:
-    """The verdict names a clock and a round trip, and the log a peer that is lost and is back."""
+    """Check that the verdict reports clock skew and high latency, and that peer loss and recovery are logged."""
     with _placed(directory, Surroundings(clock=600)) as (network, cluster):
         _start(cluster)
         ahead, near, far = cluster.nodes

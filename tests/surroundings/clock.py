@@ -1,6 +1,9 @@
-"""A wall clock that a test sets for the processes of a machine. It reaches neither Go programs nor the times of files.
+"""Lets a test set the wall clock for a machine's processes.
 
-Time namespaces have no wall clock, and Debian 12's libfaketime makes Python's ``time.sleep`` fail.
+Go programs and file timestamps are not affected.
+
+A custom library is used because time namespaces do not cover the wall clock, and because libfaketime on Debian 12
+breaks Python's ``time.sleep``.
 """
 
 from __future__ import annotations
@@ -11,7 +14,7 @@ from pathlib import Path
 
 
 class WallClock:
-    """The wall clock of the processes that have `environment`. They follow a change at once."""
+    """Controls the wall clock of processes started with `environment`. Changes take effect immediately."""
 
     def __init__(self, file: Path, ahead_seconds: int) -> None:
         source, library = Path(__file__).with_suffix(".c"), file.with_suffix(".so")

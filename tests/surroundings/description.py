@@ -1,4 +1,4 @@
-"""The surroundings of a test, and the text that names them: ``rtt=300,mbit=2,loss=1,tls``, or ``random``."""
+"""Defines the test environment and parses descriptions such as ``rtt=300,mbit=2,loss=1,tls`` or ``random``."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ HELP: Final = "Run in namespaces: random, or a list such as rtt=300,mbit=2,tls (
 
 
 class Surroundings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """What differs from plain loopback. The README explains each field."""
+    """Describes how a test environment differs from plain loopback. See the README for each field."""
 
     rtt: _Amount = 0
     mbit: _Amount = 0
@@ -38,7 +38,7 @@ class Surroundings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit
 
 
 def surroundings_of(text: str, seed: int = 0) -> Surroundings | None:
-    """Return what ``text`` names; None if it is empty. An invalid text ends the program."""
+    """Parse the environment description in ``text``. Return None if it is empty, and exit if it is invalid."""
     if not text:
         return None
     if text == "random":
@@ -64,6 +64,6 @@ def _drawn(rng: Random) -> Surroundings:
         clock=rng.choice((0, 0, -600, 600)),
         jumps=rng.random() < 0.3,
         tls=rng.random() < 0.5,
-        # The manuals of etcd and zetcd both ask for ten round trips.
+        # Both the etcd and zetcd manuals recommend an election timeout of ten times the round-trip time.
         election=max(1000, 10 * rtt),
     )

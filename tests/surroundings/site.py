@@ -1,4 +1,4 @@
-"""Puts the nodes of a test into its surroundings, each on a machine of its own."""
+"""Sets up a test's environment and places each node on a separate machine."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _JUMP_SECONDS_MAX: Final = 3_600
 
 
 class Site:
-    """The network and the clocks of one test. The first node that is placed has the clock that is off or jumps."""
+    """The network and clocks for one test. Any clock skew or clock jumps apply to the first node placed."""
 
     def __init__(self, surroundings: Surroundings, network: Network, seed: int) -> None:
         self.surroundings = surroundings
@@ -26,12 +26,12 @@ class Site:
 
     @property
     def settings(self) -> str:
-        """Lines for the beginning of every configuration."""
+        """The lines to put at the top of every configuration file."""
         election = self.surroundings.election
         return f"election-timeout = {election}\nheartbeat-interval = {election // 10}\n"
 
     def place(self, node: SiteNode) -> None:
-        """Give a node its machine, before its configuration is written."""
+        """Assign a machine to a node. Call this before writing the node's configuration."""
         node.site, node.machine = self, self.network.machine()
         node.host = node.machine.address
         if self.clock is None and (self.surroundings.clock or self.surroundings.jumps):
@@ -40,13 +40,13 @@ class Site:
             node.machine_environment = self.clock.environment
 
     def jump(self) -> None:
-        """Step the clock, if these surroundings have jumps."""
+        """Make the clock jump, if clock jumps are enabled for this test."""
         if self.clock is not None and self.surroundings.jumps:
             self.clock.set(self._rng.randint(-_JUMP_SECONDS_MAX, _JUMP_SECONDS_MAX))
 
     @contextlib.contextmanager
     def one_way(self, nodes: Sequence[Node]) -> Iterator[None]:
-        """Meanwhile, drop the packets from one of ``nodes`` to another."""
+        """Drop all packets from one of ``nodes`` to another while the context is active."""
         sender, receiver = self._rng.sample([each.machine for each in nodes if each.machine], 2)
         self.network.cut(sender, receiver, is_one_way=True)
         yield
@@ -54,18 +54,18 @@ class Site:
 
 
 class SiteNode(Node):
-    """A node that a `Site` can place. Until then it is an ordinary one."""
+    """A node that a `Site` can place on a machine. Until then, it behaves like an ordinary node."""
 
     site: Site | None = None
 
     def kill(self) -> None:
-        """Kill the node. If its machine vanishes, no packet leaves it until the next start."""
+        """Kill the node. With the vanish option, its machine also sends no packets until the node is restarted."""
         if self.site and self.machine and self.site.surroundings.vanish:
             self.site.network.isolate(self.machine)
         super().kill()
 
     def on_machine(self) -> contextlib.AbstractContextManager[None]:
-        """Bring back a machine that has vanished, since something is to run there."""
+        """Reconnect the machine if it has vanished, because a process is about to run on it."""
         if self.site and self.machine and self.site.surroundings.vanish:
             self.site.network.rejoin(self.machine)
         return super().on_machine()
@@ -75,9 +75,10 @@ class SiteNode(Node):
 def opened_site(
     surroundings: Surroundings | None, seed: int = 0, *, has_far_clients: bool = False
 ) -> Iterator[Site | None]:
-    """Yield the site of ``surroundings``, or None without any.
+    """Yield a site for ``surroundings``, or None if no surroundings are given.
 
-    The caller's own connections pass the firewall. They have the rest of the line only with ``has_far_clients``.
+    The caller's own connections always go through the firewall. The other link properties apply to them only if
+    ``has_far_clients`` is true.
     """
     if surroundings is None:
         yield None

@@ -1,4 +1,4 @@
-"""Runs each case in a process of its own, because it enters a network namespace."""
+"""Runs each case in a separate process, because the cases enter network namespaces."""
 
 from __future__ import annotations
 

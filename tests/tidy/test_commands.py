@@ -1,4 +1,7 @@
-"""Each command that a message, the console or a page names is run by a test on the manual's production set-up."""
+"""Checks that every command mentioned in a message, the console or the documentation is tested.
+
+The commands are run against the production setup described in the manual.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from tests.manual.blocks import DOCS, chapters, operators_chapters, standby_chap
 from tests.manual.commands import commands_in, texts_of
 
 ROOT = Path(__file__).parents[2]
-#: What has no place on that set-up, with its flags, and the test that runs it.
+#: Commands and flags that do not apply to the production setup, mapped to the test that runs them instead.
 ELSEWHERE = {
     "zetcd local": "tests/manual/test_tutorial.py",
     "zetcd status --dir": "tests/unit/commands/test_local.py",
@@ -22,7 +25,7 @@ ELSEWHERE = {
 
 
 def typed():
-    """Return the commands of the manual's blocks, of its units, and of what tests/manual types besides."""
+    """Return the commands used in the manual's code blocks, in its systemd units, and in tests/manual."""
     setup = chapters((DOCS / "setup.md").read_text())
     pages = [*setup.values(), *operators_chapters().values(), *standby_chapters().values()]
     texts = [block.script for blocks in pages for block in blocks]

@@ -1,4 +1,4 @@
-"""The planted bugs of `make mutants` fit the code as it is, so that the list cannot rot unnoticed."""
+"""Checks that the mutations used by `make mutants` still apply to the code, so that they cannot go stale."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""In CI, only the listed reasons may skip a test."""
+"""Checks that tests can be skipped in CI only for the allowed reasons."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The tiers name tests that exist, and workers get ports apart."""
+"""Checks that the test tiers refer to existing tests, and that workers get disjoint port ranges."""
 
 from __future__ import annotations
 

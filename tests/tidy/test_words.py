@@ -1,8 +1,8 @@
-"""Pages and code use the field's words. docs/glossary.md has the terms.
+"""Checks that the documentation and code use standard terminology, as defined in docs/glossary.md.
 
-Only words that are wrong wherever they stand are listed here. In zetcd/ everything is checked: file names,
-identifiers, strings, docstrings and comments. Public and stored names stay; they are listed in `KEPT`.
-``python -m tests.tidy.test_words [PATH...]`` prints what is found.
+This module lists only words that are wrong in every context. In zetcd/, the check covers file names, identifiers,
+strings, docstrings and comments. Names that are public or persisted cannot change, and are listed in `KEPT`. Run
+``python -m tests.tidy.test_words [PATH...]`` to print the findings.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-#: A pattern, and what to write instead.
+#: Maps each banned pattern to suggested replacements.
 REPLACED = {
     r"mend(s|ed|ing)?": "fix, repair",
     r"full cop(y|ies)": "base backup",
@@ -35,7 +35,8 @@ REPLACED = {
     r"he|him|his|somebody": "the user, the caller",
     r"(?<!and )so many|for so long": "this many, for this time",
 }
-#: Pages may use these as ordinary English. In the code they were terms.
+#: These words are banned only in the code, where they were once used as jargon. The documentation may use them in their
+#: ordinary sense.
 REPLACED_IN_CODE = REPLACED | {
     r"figures?(?! \d)": "metric",
     r"pieces?": "segment, chunk",
@@ -48,9 +49,9 @@ REPLACED_IN_CODE = REPLACED | {
     r"gathering": "batching",
 }
 REPLACED_IN_NAMES = REPLACED_IN_CODE | {r"look(s|ed|ing)?(?! up)": "check, poll, reload"}
-#: Public or stored, so they stay. In a sentence they are written as code.
+#: Names that cannot change because they are public or persisted. In prose, they must be formatted as code.
 KEPT = {
-    # Structs of zetcd.messages and their fields; attributes that hold a `Life`.
+    # Structs and fields in zetcd.messages, and attributes of type `Life`.
     *("Life", "life", "accepted_life", "admitted_life", "handed_life", "own_life", "is_mute"),
     *("Figure", "FiguresRequest", "NodeFigures", "figures"),
     # Keys in the output of `zetcd wal dump` and `zetcd backup list`.
@@ -61,7 +62,7 @@ KEPT = {
 
 
 class Words:
-    """Finds the patterns of a table, also across a line break."""
+    """Searches text for banned patterns, including matches that span a line break."""
 
     def __init__(self, replaced: dict[str, str]) -> None:
         self._instead = list(replaced.values())
@@ -77,7 +78,7 @@ class Words:
 
 
 _IN_PAGES, _IN_CODE, _IN_NAMES = map(Words, (REPLACED, REPLACED_IN_CODE, REPLACED_IN_NAMES))
-#: Code, and the targets of links.
+#: Matches code blocks, inline code and link targets.
 _NOT_PROSE = re.compile(r"^ *```.*?^ *```$|`[^`\n]*`|\]\([^)]*\)", re.MULTILINE | re.DOTALL)
 _PAGES = (
     "README.md",
@@ -90,11 +91,12 @@ _PAGES = (
 )
 _OTHER_TEXTS = ("clients/*/README.md", "deploy/*", "charts/*/values.yaml", "examples/*", "Makefile")
 _SOURCES = ("zetcd/**/*.py", "zetcd/**/*.c")
-#: Comments in a row, and strings.
+#: Matches comment blocks and string literals.
 _TEXT = re.compile(
     r"""#.*(?:\n *#.*)*|/\*(?s:.*?)\*/|"{3}(?s:.*?)"{3}|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'"""
 )
-#: Within those: code, the fields of an f-string, a keyword, and a string that is one name.
+#: Matches the parts of comments and strings that are not prose: inline code, f-string fields, keyword arguments, and
+#: strings that consist of a single identifier.
 _CODE_IN_TEXT = re.compile(r"""`+[^`\n]+`+|\{[^{}\n]*\}|\b\w+=|\A["']\w+["']\Z""")
 _MARGIN = re.compile(r"\n *(?:#:? *)?")
 _WORD_OF_NAME = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")

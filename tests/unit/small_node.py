@@ -1,12 +1,11 @@
-"""A node whose actors are real processes that do next to nothing: run as a program by the tests.
+"""A program for tests that runs a node with stub actors in real processes.
 
     python small_node.py CONFIG_FILE                    one node
     python small_node.py local DIRECTORY NODES PORT     a local cluster
 
-Each actor obeys the file ``<data-dir>/orders/<actor>`` when it starts: ``exit N`` ends it at once,
-``stubborn`` makes it ignore a request to stop, ``silent`` never lets it report, and ``slow`` lets it open its
-files for three seconds. All others run
-and write what they are asked to stop for into ``<data-dir>/stopped``.
+At startup, each actor reads its instructions from ``<data-dir>/orders/<actor>``. With ``exit N``, it exits immediately.
+With ``stubborn``, it ignores stop requests. With ``silent``, it never sends a report. With ``slow``, it takes three
+seconds to open its files. All other actors run normally and record their stop requests in ``<data-dir>/stopped``.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ SUPERVISOR = Address(ActorRole.SUPERVISOR)
 
 
 class SmallActor(Actor):
-    """Reports, notes who died, and stops when asked."""
+    """A stub actor that sends reports, records which actors have died and stops on request."""
 
     def __init__(self, mailbox: ZmqMailbox, data_dir: Path, order: str) -> None:
         super().__init__(mailbox, SystemClock())

@@ -1,4 +1,4 @@
-"""Configuration: defaults, reading, every kind of problem, ids, and the way back to TOML."""
+"""Tests for configuration defaults, parsing, validation errors, ids and serialization to TOML."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ THREE = "node0=tcp://127.0.0.1:2380,node1=tcp://127.0.0.1:2390,node2=tcp://127.0
 
 
 def problems_of(text: str) -> dict[str, str]:
-    """Return the problems of a file: what is wrong by key, and how to mend it."""
+    """Return the explanation and suggested fix for each problem in a configuration, keyed by setting."""
     with pytest.raises(ConfigError) as caught:
         parse_config(text)
     return {problem.key: f"{problem.why}; {problem.mend}" for problem in caught.value.problems}
@@ -86,7 +86,7 @@ def test_the_quota_can_be_set_and_switched_off() -> None:
 
 
 def test_the_map_is_many_times_the_quota() -> None:
-    """Large values need neighbouring pages: the file outgrows what is in use."""
+    """Large values require contiguous pages, so the file can grow well beyond the space in use."""
     for quota in (1, 1_000_001, 2 * GIB, 100 * GIB, 1 << 46):
         config = parse_config(f"quota-backend-bytes = {quota}")
         assert config.map_bytes() >= max(256 * GIB, 8 * quota)
@@ -108,7 +108,7 @@ def test_localhost_is_listened_on_by_address_and_advertised_as_written() -> None
     assert config.initial_cluster == "default=tcp://localhost:2380"
 
 
-# --- reading -----------------------------------------------------------------------------------
+# --- parsing -----------------------------------------------------------------------------------
 
 
 def test_every_kind_of_value_is_read() -> None:
@@ -194,7 +194,7 @@ def test_broken_toml_is_a_problem_with_its_line() -> None:
     assert "line 2" in problems_of("name = 'a'\nfoo = = 1")["syntax"]
 
 
-# --- problems ----------------------------------------------------------------------------------
+# --- validation errors -------------------------------------------------------------------------
 
 
 def test_all_problems_are_reported_at_once() -> None:
@@ -385,7 +385,7 @@ def test_a_member_with_a_log_need_not_say_who_it_is(
     (tmp_path / "wal").mkdir()
     (tmp_path / "wal" / "0000000000000000-0000000000000000.wal").touch()
     with pytest.raises(ConfigError, match="initial-cluster"):
-        config_from_table(table)  # that was an etcd's
+        config_from_table(table)  # the WAL file belongs to etcd
     (tmp_path / "wal" / "00000001-0000000000000001.wal").touch()
     assert config_from_table(table).initial_members()
 
@@ -467,7 +467,7 @@ def test_a_member_may_have_several_urls() -> None:
 
 
 def test_ids_are_those_of_etcd() -> None:
-    # The ids every etcd that is started without arguments has.
+    # These are the ids that etcd uses when it is started without arguments.
     member = member_id_of(["http://localhost:2380"], "etcd-cluster")
     assert member == 0x8E9E05C52164694D
     assert cluster_id_of([member]) == 0xCDF818194E3A8C32
@@ -503,7 +503,7 @@ def test_every_member_computes_the_same_cluster() -> None:
     assert [config.member_id() for config in configs] == [by_name[name] for name in ports]
 
 
-# --- writing -----------------------------------------------------------------------------------
+# --- serialization -----------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("is_whole", [False, True])
@@ -639,7 +639,7 @@ def test_what_members_certificates_lack_is_said(text: str, key: str, why: str) -
 def test_members_have_tls_if_a_url_or_a_setting_says_so() -> None:
     assert not parse_config("").has_peer_tls()
     assert parse_config(PEER_HTTPS + PEER_SECTION + "auto-tls = true").has_peer_tls()
-    # Others may come to have it.
+    # Other members may enable TLS later.
     assert parse_config(PEER_SECTION + 'trusted-ca-file = "ca"').has_peer_tls()
     others = 'name = "a"\ninitial-cluster = "a=tcp://127.0.0.1:2380,b=https://127.0.0.1:3"'
     assert parse_config(others).has_peer_tls()
@@ -651,7 +651,7 @@ def test_native_clients_in_clear_off_this_machine_need_consent(host: str) -> Non
     assert "unencrypted" in problems_of(text)["listen-native-client-urls"]
     assert parse_config(text + "allow-clear-native-clients = true").allow_clear_native_clients
     assert parse_config(text + 'native-key-file = "node1.key"').native_key_file == "node1.key"
-    # Where nobody listens, nothing is in clear.
+    # With no native listener, there is no unencrypted traffic.
     assert parse_config(text + "[gateway]\nnative-processes = 0").gateway.native_processes == 0
 
 
@@ -688,7 +688,7 @@ def test_addresses_of_ipv6_are_taken_wherever_a_node_listens(host: str) -> None:
     assert parse_url(config.listen_peer_urls[0], ("http",)).host == host.strip("[]").replace(
         "%25", "%"
     )
-    # As ZeroMQ binds it.
+    # The URL is unescaped into the form that ZeroMQ binds to.
     assert "%25" not in config.listen_native_client_urls[0]
 
 

@@ -1,4 +1,4 @@
-"""The documents name what the code has."""
+"""Tests that the names mentioned in the documentation exist in the code."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ from zetcd.messages.codec import TAGS
 
 DOCS = Path(__file__).parents[2] / "docs"
 LINK = re.compile(r"\]\(([^)#\s]+)[^)]*\)")
-#: The page, which may be left out, and the heading on it.
+#: Matches a link to a heading, capturing the optional page and the anchor.
 LINK_TO_HEADING = re.compile(r"\]\(([^):#\s]*)#([^)\s]+)\)")
 HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 ROOT = DOCS.parent
-#: A path from the root of the repository, which may hold wildcards.
+#: Matches a path relative to the repository root, which may contain wildcards.
 ROOTED = re.compile(r"(?<![\w./-])(?:bench|deploy|docs|examples|tests|tools|zetcd)/[\w./*-]*[\w*]")
-#: A module as a file, from any directory on.
+#: Matches the path of a Python file, relative to any directory.
 MODULE_FILE = re.compile(r"(?<![\w./*-])[\w/]*\w\.py\b")
-#: A module, or what is in it, as it is imported.
+#: Matches the dotted import path of a module or one of its attributes.
 DOTTED = re.compile(r"(?<![\w./-])zetcd(?:\.[A-Za-z_]\w*)+(?![\w/-])")
-#: The pages beside the test suites.
+#: The README files of the test suites.
 SUITES = sorted([*ROOT.glob("tests/*/README.md"), *ROOT.glob("tests/simulation/*/README.md")])
 PAGES = {
     str(file.relative_to(ROOT)): file.read_text() for file in sorted(DOCS.rglob("*.md")) + SUITES
@@ -84,7 +84,7 @@ def test_the_overview_of_the_tests_leads_to_the_page_of_each_suite() -> None:
 
 
 def anchors_of(file: Path) -> set[str]:
-    """Return the names that GitHub gives to the headings of a page."""
+    """Return the anchors that GitHub generates for a page's headings."""
     text = re.sub(r"^ *```.*?^ *```$", "", file.read_text(), flags=re.MULTILINE | re.DOTALL)
     return {
         re.sub(r"[^\w\- ]", "", each.lower()).replace(" ", "-") for each in HEADING.findall(text)

@@ -1,4 +1,4 @@
-"""The error catalogue: etcd's exact texts, the wire, retry classes, exit codes."""
+"""Tests for the error catalog: etcd's exact messages, wire encoding, retry classes and exit codes."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from zetcd.errors import (
     from_wire,
 )
 
-#: (class, code, text) as etcd's clients know them; one of each code.
+#: The (class, code, text) combinations that etcd clients expect, with an example for each code.
 ETCD_FACTS = [
     (errors.EmptyKey, Code.INVALID_ARGUMENT, "etcdserver: key is not provided"),
     (errors.TooManyOps, Code.INVALID_ARGUMENT, "etcdserver: too many operations in txn request"),

@@ -1,4 +1,4 @@
-"""The examples in docstrings give the results that they show."""
+"""Runs the examples in docstrings as doctests."""
 
 import doctest
 from importlib import import_module

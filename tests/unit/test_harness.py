@@ -1,4 +1,4 @@
-"""What the integration tests believe about processes."""
+"""Tests for the assumptions that the integration tests make about processes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ import psutil
 
 from tests.integration.cluster import has_ended, wait_until
 
-#: The first thread ends at once, as one that a signal reaches first; another holds what is open.
+#: The main thread exits immediately, as if a signal had reached it first, while another thread keeps the process's
+#: files open.
 _FIRST_THREAD_ENDS = """
 import ctypes, sys, threading
 other = threading.Thread(target=sys.stdin.read)

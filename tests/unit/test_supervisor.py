@@ -1,4 +1,4 @@
-"""The supervisor with real processes: restarts, give-up, the order of a stop, and no orphans."""
+"""Tests for the supervisor with real processes: restarts, giving up, shutdown order and orphan prevention."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from zetcd.errors import ExitCode
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
 from zetcd.supervision.status_query import ask
 
-#: The first start under `python -O` compiles every module, on a machine that may do other things.
+#: The first start under `python -O` compiles every module, possibly on a busy machine.
 PATIENCE_SECONDS = 60.0
 ROOT = Path(__file__).parents[2]
 
@@ -35,7 +35,7 @@ def is_gone(pid: int) -> bool:
 
 
 class SmallNode:
-    """A supervisor process with small actors, and what it says."""
+    """Runs a supervisor process with stub actors and captures its output."""
 
     def __init__(self, directory: Path, settings: str = "") -> None:
         self.file = directory / "config.toml"
@@ -200,7 +200,7 @@ def test_gives_up_with_a_reason_when_an_actor_dies_again_and_again(node: SmallNo
 
 
 def test_a_planned_restart_is_no_warning(node: SmallNode) -> None:
-    """Apply ends by itself after a checkpoint has been fetched, and begins anew from it."""
+    """After a checkpoint is fetched, the apply actor exits deliberately and restarts from that checkpoint."""
     node.order("apply-0", f"exit {int(ExitCode.RESTORE)}")
     node.start()
 
@@ -255,7 +255,7 @@ def test_a_signal_stops_the_actors_in_order(node: SmallNode, number: signal.Sign
 
 
 def test_an_actor_that_does_not_stop_is_killed(tmp_path: Path) -> None:
-    """And no other: those that are asked later have most of the drain time left."""
+    """No other actor is killed, because those that are stopped later still have most of the drain time."""
     node = SmallNode(tmp_path, "drain-seconds = 5.0")
     node.order("gateway-0", "stubborn")
     pids = (node.start_ready(), node.pids())[1]
@@ -276,7 +276,7 @@ def test_a_second_signal_stops_at_once(tmp_path: Path) -> None:
     wait_until((node.data_dir / "stopped").exists, "the stop has begun")
 
     def has_ended() -> bool:
-        # The same signal twice at the same moment is taken for one; go on until it is a second one.
+        # Signals that arrive together count as one, so keep sending until one counts as a second signal.
         node.signal(signal.SIGTERM)
         return node.process is not None and node.process.poll() is not None
 
@@ -329,7 +329,7 @@ def test_a_port_in_use_is_named(node: SmallNode) -> None:
 
 
 def test_a_data_directory_as_people_make_it_is_used(node: SmallNode) -> None:
-    """A link to a directory that others could enter; what is in use becomes this user's alone."""
+    """The data directory is a symlink to a directory that other users can access, so it is made private."""
     disk = node.data_dir.with_name("disk")
     disk.mkdir()
     disk.chmod(0o2775)

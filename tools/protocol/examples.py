@@ -1,4 +1,4 @@
-"""Has an example of every message that a client can meet."""
+"""Examples of every message that a client can send or receive."""
 
 from __future__ import annotations
 
@@ -152,16 +152,16 @@ REQUESTS: dict[str, Message] = {
     "put": PutRequest(b"a", b"1"),
     "put with every field": PutRequest(b"a", b"1", 42, prev_kv=True),
     "put keeping value and lease": PutRequest(b"a", ignore_value=True, ignore_lease=True),
-    "put of any bytes": PutRequest(_ALL_BYTES, _ALL_BYTES * 2),
-    "put with a lease id of 63 bits": PutRequest(b"a", b"", INT63_MAX),
+    "put with arbitrary bytes": PutRequest(_ALL_BYTES, _ALL_BYTES * 2),
+    "put with a 63-bit lease id": PutRequest(b"a", b"", INT63_MAX),
     "put with a negative lease id": PutRequest(b"a", b"", -(2**63)),
     "put with a time to live": PutTTLRequest(b"a", b"1", 30),
     "put with a time to live, every field": PutTTLRequest(
         b"a", b"", 30, prev_kv=True, ignore_value=True, id=INT63_MAX
     ),
-    "range of one key": RangeRequest(b"a"),
-    "range of a prefix": RangeRequest(b"a", b"b", 10, 1000),
-    "range of everything": RangeRequest(b"\0", b"\0"),
+    "single-key range": RangeRequest(b"a"),
+    "prefix range": RangeRequest(b"a", b"b", 10, 1000),
+    "range over all keys": RangeRequest(b"\0", b"\0"),
     "range with every field": RangeRequest(
         b"a",
         b"z",
@@ -178,7 +178,7 @@ REQUESTS: dict[str, Message] = {
         max_create_revision=2**32,
     ),
     "delete": DeleteRangeRequest(b"a"),
-    "delete of a range": DeleteRangeRequest(b"a", b"b", prev_kv=True),
+    "delete a range": DeleteRangeRequest(b"a", b"b", prev_kv=True),
     "empty transaction": TxnRequest(),
     "nested transaction": _NESTED,
     "compaction": CompactionRequest(1000),
@@ -191,9 +191,9 @@ REQUESTS: dict[str, Message] = {
     "lease time to live with keys": LeaseTimeToLiveRequest(7, keys=True),
     "leases": LeaseLeasesRequest(),
     "member list": MemberListRequest(),
-    "member list of this member": MemberListRequest(linearizable=False),
+    "non-linearizable member list": MemberListRequest(linearizable=False),
     "member add": MemberAddRequest(("tcp://10.0.0.4:2380",)),
-    "member add of a learner": MemberAddRequest(
+    "member add as a learner": MemberAddRequest(
         ("tcp://10.0.0.4:2380", "tcp://[::1]:2380"), is_learner=True
     ),
     "member remove": MemberRemoveRequest(UINT64_MAX),
@@ -219,17 +219,17 @@ REQUESTS: dict[str, Message] = {
     "user get": UserGetRequest("ann"),
     "users": UserListRequest(),
     "user delete": UserDeleteRequest("ann"),
-    "user change of password": UserChangePasswordRequest("ann", "other"),
-    "user grant of a role": UserGrantRoleRequest("ann", "reader"),
-    "user loss of a role": UserRevokeRoleRequest("ann", "reader"),
+    "user change password": UserChangePasswordRequest("ann", "other"),
+    "user grant role": UserGrantRoleRequest("ann", "reader"),
+    "user revoke role": UserRevokeRoleRequest("ann", "reader"),
     "role add": RoleAddRequest("reader"),
     "role get": RoleGetRequest("reader"),
     "roles": RoleListRequest(),
     "role delete": RoleDeleteRequest("reader"),
-    "role grant of a permission": RoleGrantPermissionRequest("reader", _PERMISSION),
-    "role loss of a permission": RoleRevokePermissionRequest("reader", b"a", b"b"),
-    "limit of a user": LimitSetRequest(_LIMIT),
-    "limit of a prefix, removed": LimitSetRequest(Limit(prefix=b"/a/")),
+    "role grant permission": RoleGrantPermissionRequest("reader", _PERMISSION),
+    "role revoke permission": RoleRevokePermissionRequest("reader", b"a", b"b"),
+    "set a user limit": LimitSetRequest(_LIMIT),
+    "remove a prefix limit": LimitSetRequest(Limit(prefix=b"/a/")),
     "limits": LimitListRequest(),
     "top": TopRequest(),
     "health": HealthRequest(),
@@ -262,9 +262,9 @@ RESPONSES: dict[str, Message] = {
     "lease grant": LeaseGrantResponse(HEADER, 7, 60),
     "lease revoke": LeaseRevokeResponse(HEADER),
     "lease keep-alive": LeaseKeepAliveResponse(HEADER, 7, 60),
-    "lease keep-alive of an expired lease": LeaseKeepAliveResponse(HEADER, 7, 0),
+    "keep-alive for an expired lease": LeaseKeepAliveResponse(HEADER, 7, 0),
     "lease time to live": LeaseTimeToLiveResponse(HEADER, 7, 33, 60, (b"a", b"b")),
-    "lease time to live of an unknown lease": LeaseTimeToLiveResponse(HEADER, 7, -1),
+    "time to live for an unknown lease": LeaseTimeToLiveResponse(HEADER, 7, -1),
     "leases": LeaseLeasesResponse(HEADER, (1, INT63_MAX)),
     "member list": MemberListResponse(
         HEADER,
@@ -313,17 +313,17 @@ RESPONSES: dict[str, Message] = {
     "user get": UserGetResponse(HEADER, ("reader", "root")),
     "users": UserListResponse(HEADER, ("ann", "root")),
     "user delete": UserDeleteResponse(HEADER),
-    "user change of password": UserChangePasswordResponse(HEADER),
-    "user grant of a role": UserGrantRoleResponse(HEADER),
-    "user loss of a role": UserRevokeRoleResponse(HEADER),
+    "user change password": UserChangePasswordResponse(HEADER),
+    "user grant role": UserGrantRoleResponse(HEADER),
+    "user revoke role": UserRevokeRoleResponse(HEADER),
     "role add": RoleAddResponse(HEADER),
     "role get": RoleGetResponse(HEADER, (_PERMISSION,)),
     "roles": RoleListResponse(HEADER, ("reader", "root")),
     "role delete": RoleDeleteResponse(HEADER),
-    "role grant of a permission": RoleGrantPermissionResponse(HEADER),
-    "role loss of a permission": RoleRevokePermissionResponse(HEADER),
-    "limit of a user": LimitSetResponse(HEADER),
-    "limit of a prefix, removed": LimitSetResponse(HEADER, Limit(prefix=b"/a/", keys=9)),
+    "role grant permission": RoleGrantPermissionResponse(HEADER),
+    "role revoke permission": RoleRevokePermissionResponse(HEADER),
+    "set a user limit": LimitSetResponse(HEADER),
+    "remove a prefix limit": LimitSetResponse(HEADER, Limit(prefix=b"/a/", keys=9)),
     "fence": FenceResponse(ResponseHeader(42, 3), is_known=True, executed=(7, 9)),
     "overview": browse.OverviewResponse(HEADER, '{"time":1800000000}'),
     "top": TopResponse(HEADER, '{"seconds":60}'),
@@ -360,7 +360,7 @@ RESPONSES: dict[str, Message] = {
 }
 
 WATCH_REQUESTS: dict[str, Message] = {
-    "watch of one key": WatchCreateRequest(4, b"a"),
+    "watch a single key": WatchCreateRequest(4, b"a"),
     "watch with every field": WatchCreateRequest(
         4,
         b"a",

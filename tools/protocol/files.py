@@ -1,4 +1,4 @@
-"""Names the generated files of the protocol, with what makes it."""
+"""Maps each generated protocol file to the function that generates it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Describes the Python messages in the terms of protocol/schema.json, so that tests can compare the two."""
+"""Describes the Python messages in the format of protocol/schema.json, so that tests can compare the two."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from zetcd.messages.base import Message
 Type = str | dict[str, object]
 
 _SCALARS: Final[dict[object, str]] = {int: "int", bool: "bool", bytes: "bin", str: "str"}
-#: Fields that have no sign, beside every `NodeID`.
+#: Fields that are unsigned, in addition to all `NodeID` fields.
 _UNSIGNED: Final = ("cluster_id", "stream_id", "first_id", "last_id", "executed")
 _MODULES: Final = (auth, browse, client, cluster, fence, kv, lease, limits, top, watch)
 CLASSES: Final[dict[str, type]] = {
@@ -31,7 +31,7 @@ CLASSES: Final[dict[str, type]] = {
 
 
 def type_of(hint: object, *, is_unsigned: bool = False) -> Type:
-    """Return a field's type."""
+    """Return the schema type for a field's type hint."""
     if hint in _SCALARS:
         return "uint" if is_unsigned else _SCALARS[hint]
     arguments = get_args(hint)
@@ -47,7 +47,7 @@ def type_of(hint: object, *, is_unsigned: bool = False) -> Type:
 
 
 def fields(kind: type[Message]) -> list[dict[str, object]]:
-    """Return the fields of a message, in the order of the array."""
+    """Return a message's fields in the order in which they are encoded."""
     hints = typing.get_type_hints(kind)
     found = []
     for field in msgspec.structs.fields(kind):

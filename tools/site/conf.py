@@ -1,4 +1,4 @@
-"""Sphinx's settings for `make docs`, which builds the site from the repository's Markdown pages."""
+"""Sphinx configuration for `make docs`, which builds the site from the repository's Markdown pages."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ html_static_path = html_css_files = ["site.css"]
 
 
 def _pages(text: str) -> list[str]:
-    """Return the pages that the tables of a section link to."""
+    """Return the pages that are linked from a section's tables."""
     rows = "".join(line for line in text.splitlines() if line.startswith("|"))
     return list(dict.fromkeys(re.findall(r"\]\(([\w/-]+)\.md\)", rows)))
 
@@ -53,7 +53,7 @@ def _toctree(caption: str, pages: list[str]) -> str:
 
 
 def _navigation() -> str:
-    """Return the sidebar, which follows the sections of the manual's index."""
+    """Return the sidebar, which mirrors the sections of the manual's index."""
     trees = [_toctree("Start", ["docs/README", "CHANGELOG"])]
     for section in (ROOT / "docs/README.md").read_text().split("\n## ")[1:]:
         pages = [f"docs/{each}" for each in _pages(section)]
@@ -64,20 +64,20 @@ def _navigation() -> str:
 
 
 def _adapt(app: Any, name: str, source: list[str]) -> None:
-    """Make a page that is written for a code browser fit the site."""
+    """Adapt a Markdown page written for a repository browser so that it works on the documentation site."""
     path = Path(app.env.doc2path(name))
     if path.suffix != ".md":
         return
 
     def link(found: re.Match[str]) -> str:
-        # The site has no listings of directories.
+        # The site has no directory listings.
         if (path.parent / found[2] / "README.md").exists():
             return f"[{found[1]}]({found[2].rstrip('/')}/README.md)"
         return found[1] if (path.parent / found[2]).is_dir() else found[0]
 
     text = re.sub(r"\[([^]\n]+)\]\(([\w./-]+)\)", link, source[0])
     text = text.replace("```rust,no_run", "```rust").replace("```haproxy", "```text")
-    # Pages outside the sidebar, such as the decisions, are reached by links and by the search.
+    # Pages that are not in the sidebar, such as the design decisions, are reachable through links and search.
     source[0] = text + _navigation() if name == root_doc else f"---\norphan: true\n---\n{text}"
 
 

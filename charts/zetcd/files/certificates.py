@@ -1,7 +1,10 @@
-"""Does inside the cluster what templates/certificates.yaml does where Helm can see it: certificates.py PLAN.
+"""Issues certificates from inside the Kubernetes cluster. Usage: certificates.py PLAN.
 
-It makes each authority once, and issues a certificate again only when its description changes.
-PLAN is the JSON of the template zetcd.certificatePlan. The script needs only what every image of zetcd has.
+This is the equivalent of templates/certificates.yaml for cases where Helm cannot access the cluster.
+
+Each certificate authority is created only once, and a certificate is reissued only when its specification changes. PLAN
+is the JSON output of the zetcd.certificatePlan template. The script has no dependencies beyond those in every zetcd
+image.
 """
 
 import base64
@@ -24,7 +27,7 @@ from lightkube.types import PatchType
 
 AUTHORITY_DAYS = 3650
 ISSUED_FOR = "zetcd.dev/issued-for"
-#: Earlier renderings contained the Secrets, so a GitOps tool would now prune them.
+#: Earlier rendered manifests included the Secrets, so a GitOps tool would prune them without these annotations.
 KEPT = {
     "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
     "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
@@ -32,7 +35,7 @@ KEPT = {
 
 
 def new_pair(common_name, days, extensions, authority=None):
-    """Return the files of a new certificate, signed by `authority` or by itself."""
+    """Return the files for a new certificate that is signed by `authority`, or self-signed if that is None."""
     key = signer = ec.generate_private_key(ec.SECP256R1())
     subject = issuer = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
     extensions = [*extensions, x509.SubjectKeyIdentifier.from_public_key(key.public_key())]
@@ -101,7 +104,7 @@ class Release:
             return {}
 
     def save(self, name, found, files, annotations):
-        """Write a Secret. This fails if another Job has written it since it was `found`."""
+        """Write a Secret. This fails if another Job has modified the Secret since `found` was read."""
         metadata = {"name": name, "annotations": KEPT | annotations}
         body = {"metadata": metadata}
         if files:
@@ -114,13 +117,16 @@ class Release:
         print(f"The Secret {name} was {'written' if files else 'kept'}.", flush=True)
 
     def is_installed(self):
-        """Return whether anyone may trust an earlier authority. A new StatefulSet is applied along with this Job."""
+        """Return whether the release is already installed, in which case an earlier CA may still be trusted.
+
+        The existence of the StatefulSet does not prove this, because it is applied together with this Job.
+        """
         return self.find(StatefulSet, self.name).get("status", {}).get("readyReplicas") or any(
             self.find(Secret, f"{self.name}-{use}") for use in self.plan["certificates"]
         )
 
     def authority(self, use, owner):
-        """Return the files of an authority, which is made if the release is new."""
+        """Return a certificate authority's files, creating the authority if the release is new."""
         name = f"{owner}-{use}-authority"
         if found := self.find(Secret, name):
             if owner == self.name:
@@ -145,7 +151,7 @@ class Release:
         authorities = {use: self.authority(use, each) for use, each in self.plan["owners"].items()}
         for use, wanted in self.plan["certificates"].items():
             name, authority = f"{self.name}-{use}", authorities[wanted["by"]]
-            # Helm computes the same digest, so neither replaces what the other has issued.
+            # Helm computes the same digest, so Helm and this script do not replace each other's certificates.
             inputs = [wanted, authority["tls.crt"].decode(), days, generation]
             digest = hashlib.sha256(json.dumps(inputs, separators=(",", ":")).encode()).hexdigest()
             found = self.find(Secret, name)

@@ -1,7 +1,9 @@
-"""The startup probe of a member: started.py METRICS-ADDRESS. It needs only what every image of zetcd has.
+"""A member's startup probe. Usage: started.py METRICS-ADDRESS.
 
-A pod gets no clients, and a roll-out does not go on to the next pod, until this probe has passed once.
-`kubectl describe pod` shows the reason with which it exits.
+The script has no dependencies beyond those in every zetcd image.
+
+Until this probe has passed once, the pod receives no client traffic and a rollout does not proceed to the next pod. If
+the probe fails, `kubectl describe pod` shows the reason.
 """
 
 import http.client
@@ -36,7 +38,7 @@ def page(address, path, *, must_succeed=False):
 
 
 def require_service(address):
-    """Keep asking until the next probe is due, so that the pod is ready as soon as its member is."""
+    """Poll /readyz until the next probe is due, so that the pod becomes ready as soon as its member does."""
     deadline = time.monotonic() + PERIOD_SECONDS
     while time.monotonic() < deadline:
         with suppress(SystemExit):
@@ -47,14 +49,15 @@ def require_service(address):
 
 
 def scrubs(member):
-    """Return whether a member is known to run a release that checks its store."""
+    """Return whether a member is known to be running a release that scrubs its store."""
     return [int(each) for each in re.findall(r"\d+", member["version"])[:2]] >= [0, 4]
 
 
 def require_scrub(address):
-    """Exit if this member has not checked its store, while members of 0.3.0 still serve.
+    """Fail the probe if any members are still running 0.3.0 and this member has not scrubbed its store yet.
 
-    Those can share damage that they do not notice. If all were upgraded, all would find it and stop.
+    Members running 0.3.0 can all have the same corruption without detecting it. If they were all upgraded, they would
+    all detect it and stop.
     """
     verdict = json.loads(page(address, "/health/cluster"))
     running = [each for each in verdict["members"] if each["state"] not in ("missing", "unstarted")]
@@ -70,8 +73,8 @@ def require_scrub(address):
 
 
 def require_authentication(password):
-    """Enable authentication with this password for root. Once it is enabled, change nothing."""
-    # These imports take longer than all the rest, so only releases with a password pay for them.
+    """Enable authentication with the given root password. Do nothing if it is already enabled."""
+    # These imports take longer than the rest of the probe, so they are only done if a password is configured.
     from zetcd.client import Client, ClientOptions
     from zetcd.client.web import TlsOptions
     from zetcd.errors import ZetcdError
@@ -84,7 +87,7 @@ def require_authentication(password):
             if not client.auth_status().is_enabled:
                 enable_authentication(client, password)
     except ZetcdError as error:
-        # If another pod was faster, the next probe finds the work done.
+        # If another pod enabled authentication first, the next probe will find that it is already enabled.
         sys.exit(f"auth.rootPassword could not be applied yet: {error}")
 
 

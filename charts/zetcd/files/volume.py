@@ -1,10 +1,12 @@
-"""Decides what is on a member's volume, which is the working directory. It needs only what every image of zetcd has.
+"""Manages the contents of a member's volume, which must be the working directory.
+
+The script has no dependencies beyond those in every zetcd image.
 
     prepare POD PLAN [RESTORE-COMMAND...]    before the member starts: restore, wait, or leave the volume as it is
     supervise POD PLAN COMMAND...            run a member without a volume, and empty it when most have lost their data
 
-PLAN is JSON. `members` has each pod's address for metrics, `archive` and `foundBeside` are the chart's `backup.to` and
-`foundBeside`, and `snapshot` is a file to wait for.
+PLAN is a JSON object. `members` maps each pod to its metrics address, `archive` and `foundBeside` are the chart's
+`backup.to` and `foundBeside` values, and `snapshot` is a file to wait for.
 """
 
 import http.client
@@ -22,7 +24,8 @@ import time
 from pathlib import Path
 
 PAUSE_SECONDS = 3
-#: Checks that must find most members without data. At a founding they are so for a moment.
+#: Number of checks that must find a majority of members without data. One check is not enough, because this state also
+#: occurs briefly during bootstrap.
 CHECKS = 10
 POINT = re.compile(r"--cluster [-0-9a-f]+ --to-entry \d+( --to-revision \d+)? --bump-revision \d+")
 
@@ -32,7 +35,7 @@ def say(text):
 
 
 def ask(address, path):
-    """Return status and text of a pod's answer; 0 = there is none."""
+    """Return the status code and body of a pod's HTTP response. The status is 0 if the pod does not respond."""
     connection = http.client.HTTPConnection(address, timeout=5)
     try:
         connection.request("GET", path)
@@ -50,7 +53,10 @@ def remove(*names):
 
 
 def lasting_name(archive):
-    """Return a name that no other cluster gets. All clusters of a release have the same id, and listed names change."""
+    """Return a stable, unique name for an archived cluster.
+
+    All clusters in a release have the same cluster id, and the names in the archive listing can change.
+    """
     history = archive["history_id"] or archive["name"].partition("-")[2]
     return f"{archive['cluster_id']}-{history:0>16}"
 
@@ -67,7 +73,7 @@ class Volume:
             sys.exit(0)
 
     def wait(self, obstacle):
-        """Return when `obstacle` returns no text."""
+        """Poll `obstacle` until it no longer returns a reason to wait."""
         while True:
             self.leave_if_served()
             if not (text := obstacle()):
@@ -92,14 +98,14 @@ class Volume:
         else:
             self.restore_as_the_first(command)
         self.leave_if_served()
-        # Only now, so that an interrupted restore is not taken for data.
+        # Rename the directory last, so that an interrupted restore is not mistaken for valid data.
         Path("restoring").rename("data")
         remove("point", snapshot)
         subprocess.run(["sync", "-f", "."], check=True)
         say("The data is in place, and the member starts: there is nothing to type.")
 
     def earlier_clusters(self):
-        """Return why no empty cluster may be founded."""
+        """Return the reason why an empty cluster must not be bootstrapped, if there is one."""
         url = self.plan["archive"]
         if url.startswith("/") and not Path(url).exists():
             return ""
@@ -120,7 +126,10 @@ class Volume:
         )
 
     def has_served(self, archive):
-        """Return whether an archive has more than that of a founder that waits for this one: an entry for each member."""
+        """Return whether an archive belongs to a cluster that has been in use.
+
+        If a founder is still waiting for this member, its archive contains only one entry per member.
+        """
         if not archive["restorable"]:
             return bool(archive["bases"] or archive["pieces"])
         end = archive["restorable"][-1]
@@ -128,10 +137,13 @@ class Volume:
         return revision > 1 or end["last_entry"] > len(self.members)
 
     def restore_first(self, command):
-        """Choose the point, and offer it until all other members run. An archive that is in use has a new end soon."""
+        """Choose the restore point, and serve it to the other members until they are all running.
+
+        The members cannot determine the latest point independently, because an archive that is in use keeps growing.
+        """
         self.leave_if_served()
         file = Path("point")
-        # Others may have the point of an attempt that was interrupted.
+        # Reuse the restore point from an interrupted attempt, because other members may already have it.
         earlier, _, point = (file.read_text() if file.exists() else "").partition("\n")
         point = point if earlier == json.dumps(command) else ""
         reached = restore(at(point, command))
@@ -150,7 +162,7 @@ class Volume:
 
         def no_point():
             status, text = ask(self.members[first], "/point")
-            # It is empty if the image is too old to name one.
+            # The response is empty if the image is too old to report a restore point.
             if status == 200 and (not text or POINT.fullmatch(text)):
                 points.append(text)
             return (
@@ -161,17 +173,21 @@ class Volume:
         restore(at(points[0], command))
 
     def counted(self, checks):
-        """Count a check in which all members run, and most of them without data: no leader can be elected again."""
+        """Update the count of checks that found all members running but a majority without data.
+
+        A cluster in that state can never elect a leader again.
+        """
         empty = 0
         for address in self.members.values():
             try:
                 verdict = json.loads(ask(address, "/health/cluster")[1])
             except ValueError:
-                # It may just be starting again. Were the count reset, this member's turn might never come.
+                # The member being checked may just be restarting. Keep the count, because resetting it could prevent
+                # this member from ever reaching the threshold.
                 return checks
             if verdict["leader"]:
                 return 0
-            # One that waits to be filled does not even know the members.
+            # A member that is waiting to receive data does not even have a member list.
             own = [each["state"] for each in verdict["members"] if each["id"] == verdict["seen_by"]]
             empty += own in ([], ["recovering"])
         return checks + 1 if empty > len(self.members) // 2 else 0
@@ -190,7 +206,8 @@ class Volume:
             finally:
                 member.terminate()
                 member.wait()
-            # Those without data too: they have heard of the former cluster, and would wait for it.
+            # Members without data must be reset too, because they know about the previous cluster and would wait for
+            # it.
             say(
                 "Most members have lost their data, and storage is ephemeral: this one starts again, empty."
             )
@@ -198,12 +215,13 @@ class Volume:
             Path("data").rename("lost")
             remove("lost")
             if "ZETCD_ROOT_PASSWORD" in os.environ:
-                # The users are gone too. The startup probe of the next container enables authentication again.
+                # The users were deleted along with the data. Exit so that the next container's startup probe enables
+                # authentication again.
                 return
 
 
 def at(point, command):
-    """Return the command for exactly this point."""
+    """Return the restore command, modified to restore exactly the given point."""
     if not point:
         return command
     replaced = ("--to-", "--cluster=", "--above-archive", "--bump-revision=")
@@ -211,7 +229,7 @@ def at(point, command):
 
 
 def restore(command):
-    """Fill the directory `restoring`; return the options that name the point."""
+    """Restore into the `restoring` directory, and return the options that identify the restore point."""
     remove("restoring")
     point = ""
     with subprocess.Popen(
@@ -226,7 +244,7 @@ def restore(command):
 
 
 def offer(port, point):
-    """Answer /point until this process ends."""
+    """Serve the restore point at /point until this process exits."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         timeout = 5
@@ -250,7 +268,7 @@ def offer(port, point):
 
 
 if __name__ == "__main__":
-    # The first process of a container gets no signal that it does not ask for.
+    # PID 1 in a container only receives signals for which it has installed a handler.
     signal.signal(
         signal.SIGTERM,
         lambda number, _: sys.exit(0 if sys.argv[1] == "supervise" else 128 + number),

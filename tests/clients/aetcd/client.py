@@ -1,4 +1,7 @@
-"""The asyncio client aetcd of PyPI: keys, transactions, leases, locks and watches; prints a line each."""
+"""Tests keys, transactions, leases, locks and watches with aetcd, an asyncio client from PyPI.
+
+The script prints one line for each feature.
+"""
 
 import asyncio
 import sys

@@ -1,4 +1,7 @@
-"""The synchronous client etcd3 of PyPI: keys, transactions, leases, locks and watches; prints a line each."""
+"""Tests keys, transactions, leases, locks and watches with etcd3, a synchronous client from PyPI.
+
+The script prints one line for each feature.
+"""
 
 import sys
 import threading

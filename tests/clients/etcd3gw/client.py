@@ -1,4 +1,4 @@
-"""The client etcd3gw of PyPI, which speaks JSON over HTTP: keys, transactions, leases and locks."""
+"""Tests keys, transactions, leases and locks with etcd3gw, a JSON-over-HTTP client from PyPI."""
 
 import base64
 import sys

@@ -1,4 +1,4 @@
-"""Runs the stories at their full sizes on etcd and on zetcd, and prints a table. Fails if zetcd gave an error."""
+"""Runs the full-size load scenarios on etcd and zetcd and prints a table. Fails if zetcd returns any errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A cluster of etcd or of zetcd. Both get the same flags, and nothing is tuned."""
+"""Runs an etcd or zetcd cluster, using the same flags for both and no tuning."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Members:
         wait_until(lambda: all(map(_is_healthy, self.urls)), f"{self.urls} are healthy", 120)
 
     def restart_in_turn(self) -> None:
-        """Restart each member as an administrator would. One of them leads when its turn comes."""
+        """Perform a graceful rolling restart. At least one member is the leader when it is restarted."""
         for number, process in list(self._processes.items()):
             process.terminate()
             process.wait()
@@ -60,7 +60,7 @@ class Members:
             self.wait_healthy()
 
     def memory_bytes(self) -> int:
-        """Return the memory of the largest member; pages that its processes share count once."""
+        """Return the highest memory usage of any member, counting pages shared by its processes only once."""
         return max(sum(map(_memory_bytes, _family(each.pid))) for each in self._processes.values())
 
     def kill(self) -> None:
@@ -94,7 +94,7 @@ def _memory_bytes(process: psutil.Process) -> int:
 
 @contextlib.contextmanager
 def started(store: str, directory: Path, count: int) -> Iterator[Members]:
-    """Yield a new cluster that serves."""
+    """Start a new cluster and yield it once it is healthy."""
     directory.mkdir(parents=True)
     members = Members(store, directory, count)
     try:

@@ -1,4 +1,4 @@
-"""Runs one story on one store."""
+"""Runs one load scenario against either etcd or zetcd."""
 
 from __future__ import annotations
 
@@ -16,18 +16,18 @@ _SAMPLE_SECONDS = 0.5
 
 
 class Outcome(NamedTuple):
-    #: How often each error came, those of the bystander included.
+    #: The number of occurrences of each error, including errors seen by the background client.
     errors: dict[str, int]
     seconds: float
-    #: Seconds of the bystander's puts.
+    #: The median and maximum latency of the background client's puts, in seconds.
     put_median: float
     put_max: float
-    #: The most that a member had.
+    #: The peak memory usage of any member.
     memory_bytes: int
 
 
 def run(story: Story, size: int, store: str, directory: Path) -> Outcome:
-    """Start a cluster of ``store`` in ``directory``, and run the story on it."""
+    """Start a ``store`` cluster in ``directory`` and run the scenario against it."""
     with started(store, directory, story.members) as members:
         samples = [members.memory_bytes()]
         is_over = threading.Event()
@@ -47,7 +47,7 @@ def run(story: Story, size: int, store: str, directory: Path) -> Outcome:
 
 
 def _drive(story: Story, size: int, members: Members) -> str:
-    """Run the driver, do what it asks for, and return its last line."""
+    """Run the driver, perform any restarts that it requests, and return its last line of output."""
     command = [build_program("stories"), story.name, str(size), *members.urls]
     with subprocess.Popen(
         command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True

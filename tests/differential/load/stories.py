@@ -1,4 +1,4 @@
-"""The stories under load. Each is a function of the same name in ``driver``."""
+"""The load test scenarios. Each is implemented by the function of the same name in ``driver``."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 class Story(NamedTuple):
     name: str
-    #: Its size in CI, and in `make test-load`. The driver says what is counted. 0: CI leaves it out.
+    #: The scenario's size in CI and in `make test-load`, in units that the driver defines. CI skips the scenario if its
+    #: short size is 0.
     short: int
     full: int
     members: int = 1

@@ -1,4 +1,4 @@
-"""Builds the C code of the pipes with sanitizers, and runs the programs beside this file on it."""
+"""Builds the pipes' C code with sanitizers and runs the test programs in this directory against it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ WARNINGS = ("-Wall", "-Wextra", "-Wshadow", "-Wconversion", "-Werror")
 class Run(NamedTuple):
     program: str
     sanitizers: str
-    #: Seeds of a short run: a few seconds.
+    #: Number of seeds for a short run, which takes a few seconds.
     count: int
 
 
@@ -32,7 +32,7 @@ RUNS = (
 def _execute(
     folder: Path, sanitizers: str, sources: list[Path], *arguments: str
 ) -> subprocess.CompletedProcess[str]:
-    """Compile and run; return the outcome of the step that failed, or of the last one."""
+    """Compile and run a program. Return the result of the step that failed, or else of the last step."""
     options = ["-O1", "-g", "-pthread", f"-fsanitize={sanitizers}", "-fno-sanitize-recover=all"]
     build = ["cc", *WARNINGS, *options, f"-I{SOURCES}", *map(str, sources), "-o", "program"]
     # Older sanitizers fail with the address randomization of newer kernels.
@@ -52,7 +52,7 @@ def _works(command: list[str]) -> bool:
 
 
 def obstacle(folder: Path, sanitizers: str) -> str:
-    """Return why this machine cannot run a program with these sanitizers; empty = it can."""
+    """Return why these sanitizers do not work on this machine, or an empty string if they do."""
     if not shutil.which("cc"):
         return "there is no C compiler"
     (folder / "empty.c").write_text("int main(void) { return 0; }\n")

@@ -1,4 +1,4 @@
-"""The C code of the pipes under sanitizers, briefly; `make fuzz-pipes` runs the same for longer."""
+"""Briefly tests the pipes' C code under sanitizers. Use `make fuzz-pipes` for a longer run."""
 
 from __future__ import annotations
 

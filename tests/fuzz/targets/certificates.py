@@ -1,4 +1,4 @@
-"""Client certificates. The input is altered and signed again, so that the code behind the handshake sees it."""
+"""Fuzzes client certificates. Each input is re-signed so that it gets past the TLS handshake."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from zetcd.config import Config, TransportSecurity
 from zetcd.runtime.tls.certificate_files import summaries
 from zetcd.runtime.tls.contexts import Admission, common_name, server_side
 
-#: Its signatures do not vary, so a seed always gives the same input.
+#: Ed25519 signatures are deterministic, so a given seed always produces the same input.
 KEY = Ed25519PrivateKey.from_private_bytes(b"k" * 32)
 KEY_PEM = KEY.private_bytes(
     serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
@@ -54,7 +54,7 @@ def samples():
 
 
 def signed(content):
-    """Return the certificate with this content, in PEM."""
+    """Sign the given content and return it as a PEM certificate."""
     body = content + bytes.fromhex("300506032b6570034100") + KEY.sign(content)
     return ssl.DER_cert_to_PEM_cert(b"\x30\x83" + len(body).to_bytes(3) + body)
 

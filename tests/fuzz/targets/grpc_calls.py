@@ -1,4 +1,4 @@
-"""Well-framed gRPC calls with any message; the first byte of an input chooses the method."""
+"""Fuzzes the message in a correctly framed gRPC call. The first input byte selects the method."""
 
 from __future__ import annotations
 

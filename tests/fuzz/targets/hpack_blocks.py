@@ -1,4 +1,4 @@
-"""Header blocks of HTTP/2, with Huffman codes and the dynamic table."""
+"""Fuzzes HTTP/2 header blocks, including Huffman coding and the dynamic table."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Any bytes on a connection of HTTP/2, behind its preface."""
+"""Fuzzes the bytes that follow the preface on an HTTP/2 connection."""
 
 from __future__ import annotations
 

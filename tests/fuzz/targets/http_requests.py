@@ -1,4 +1,4 @@
-"""Any bytes on a connection of HTTP/1.1."""
+"""Fuzzes the raw bytes on an HTTP/1.1 connection."""
 
 from __future__ import annotations
 

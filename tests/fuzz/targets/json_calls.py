@@ -1,4 +1,4 @@
-"""Well-formed HTTP requests with any body; the first byte of an input chooses the path."""
+"""Fuzzes the body of a well-formed HTTP request. The first input byte selects the path."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Any frame of a native session: the examples of the protocol, mutated."""
+"""Fuzzes the frames of a native session by mutating the protocol's test vectors."""
 
 from __future__ import annotations
 

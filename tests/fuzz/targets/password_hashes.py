@@ -1,4 +1,4 @@
-"""Stored password hashes, which an import or an administrator can supply."""
+"""Fuzzes stored password hashes, which can come from an import or from an administrator."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import re
 
 from zetcd.actors.password_actor import does_fit
 
-#: Of "pw".
+#: The hash of the password "pw".
 HASH = b"$2a$04$EIWkEfLEjBD16V.pSBYPAeizYHgDMM6a0p03fyUAOfU7Fy78EMfw6"
 
 
@@ -15,6 +15,6 @@ def samples():
 
 
 def feed(data):
-    # A higher cost is valid, and only slower.
+    # Skip hashes with a higher cost, which are valid but slow to check.
     if not re.match(rb"\$2[aby]\$(0[5-9]|[123]\d)\$", data):
         assert not does_fit("another \0 password" * 9, data, 4)

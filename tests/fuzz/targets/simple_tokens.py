@@ -1,4 +1,4 @@
-"""Simple tokens: no altered one is genuine."""
+"""Fuzzes simple tokens and checks that a modified token is never accepted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Any bytes on a WebSocket, and in the request that opens it."""
+"""Fuzzes the raw bytes on a WebSocket, including the upgrade request."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _MESSAGES = {
 
 
 def samples():
-    # Without a mask, a mutation of a frame is one of its JSON.
+    # With an all-zero mask, mutating a frame directly mutates its JSON payload.
     return [
         request_of("GET", path, "", _UPGRADE).encode()
         + masked(1, text[:9], is_final=False, mask=bytes(4))

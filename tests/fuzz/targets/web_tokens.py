@@ -1,4 +1,7 @@
-"""JSON web tokens. The input is a token, a header, and claims that a trusted issuer has signed."""
+"""Fuzzes JSON web tokens.
+
+Each input is tried as a whole token, and then as the header and as the claims of a token signed by a trusted issuer.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,7 @@ def tokens():
     with tempfile.TemporaryDirectory() as directory:
         Path(directory, "secret").write_bytes(SECRET)
         options = parse_auth_token(f"jwt,sign-method=HS256,priv-key={directory}/secret,aud=a,iss=i")
-        # The file is not read again while the clock shows 0.
+        # The clock is fixed at 0, so the key file is never reloaded.
         return JwtTokens(options, lambda: 0)
 
 
@@ -53,5 +56,5 @@ def feed(data):
     for token in (data, signed(data, CLAIMS), signed(HEADER, data)):
         tokens().signed_user(token.decode("latin-1"))
         if proof := read(token):
-            # It travels in proposals.
+            # The caller must be encodable, because it is included in proposals.
             encode(proof.caller)

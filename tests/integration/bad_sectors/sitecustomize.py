@@ -1,6 +1,6 @@
-"""On a member's ``PYTHONPATH``, makes the first page of some files unreadable.
+"""Makes the first page of selected files unreadable when this module is on a member's ``PYTHONPATH``.
 
-The directory ``BAD_SECTORS`` has a hard link to each such file, named after its inode.
+The ``BAD_SECTORS`` directory contains a hard link to each affected file, named after its inode number.
 """
 
 import errno

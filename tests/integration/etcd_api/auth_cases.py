@@ -1,7 +1,8 @@
-"""Who may do what with authentication on: a scene of users and roles, and tables of calls with their answers.
+"""Defines the authorization test cases: users, roles, and tables of calls with their expected results.
 
-The tables are asked of zetcd and of a real etcd (`tests/differential/test_users.py`), so what they demand is true.
-Cases have numbers. A case that needs more than calls is a test with `auth_scene.case` above it.
+The tables are run against both zetcd and a real etcd (`tests/differential/test_users.py`), which confirms that the
+expected results are correct. The cases are numbered. A case that requires more than a list of calls is written as a
+test with the `auth_scene.case` decorator.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ NO_USER = ("FAILED_PRECONDITION", "etcdserver: user name not found")
 NO_ROLE = ("FAILED_PRECONDITION", "etcdserver: role name not found")
 
 NOBODY = ""
-#: Sends a token that nobody has issued.
+#: A caller that sends a token that was never issued.
 STRANGER = "?"
 ROOT = "root"
 
@@ -56,22 +57,23 @@ USERS: dict[str, tuple[str, ...]] = {
     "da": ("ro",),
     "ev": (),
 }
-#: Has no password, so nobody logs in as this user.
+#: A user that has no password and therefore cannot log in with one.
 WITHOUT_PASSWORD = "cn"
 KEYS = (b"foo", b"bar", b"/r/1", b"/w/1", b"a", b"c")
-#: Leases: with a key that al may not write, with one that he may, without keys, and of nobody.
+#: Lease ids. FOREIGN has a key that the user al may not write, OWN has a key that al may write, EMPTY has no keys, and
+#: ABSENT does not exist.
 FOREIGN, OWN, EMPTY, ABSENT = 101, 102, 103, 104
 
 
 @dataclass(frozen=True)
 class Call:
-    """A call and how it ends."""
+    """A call and its expected status."""
 
     user: str
     method: str
     request: Message
     expected: Status = OK
-    #: How it ends in etcd, where zetcd does otherwise on purpose.
+    #: The status that etcd returns, if zetcd intentionally differs.
     in_etcd: Status | None = None
 
 
@@ -115,7 +117,7 @@ _NO_MEMBER = ("NOT_FOUND", "etcdserver: member not found")
 _NOBODY_AND_EV_NOT = {NOBODY: NOT_LOGGED_IN, "ev": DENIED}
 
 
-#: etcd's service for locks and elections is a client of its own, which loses codes.
+#: etcd's lock and election services use an internal client, which loses the status codes.
 _LOST_CODES = {NOBODY: ("UNKNOWN", NOT_LOGGED_IN[1]), "al": ("UNKNOWN", DENIED[1])}
 _LOCK = v3lock_pb2.LockRequest(name=b"foo")
 _UNLOCK = v3lock_pb2.UnlockRequest(key=b"foo/1")
@@ -143,7 +145,7 @@ _TOO_LONG = ("UNKNOWN", "bcrypt: password length exceeds 72 bytes")
 
 _FUTURE = ("OUT_OF_RANGE", "etcdserver: mvcc: required revision is a future revision")
 
-#: By the number of the case. Each begins after `renew_keys`.
+#: The calls to make, by case number. `renew_keys` runs before each case.
 TABLES: dict[int, tuple[Call, ...]] = {
     1: (
         *_each(
@@ -171,7 +173,7 @@ TABLES: dict[int, tuple[Call, ...]] = {
     ),
     6: (
         Call("bo", "KV.Range", pb.RangeRequest(key=b"/r/1")),
-        # A right to write is none to read.
+        # Write permission does not imply read permission.
         Call("bo", "KV.Range", pb.RangeRequest(key=b"/w/1"), DENIED),
     ),
     7: (
@@ -200,7 +202,8 @@ TABLES: dict[int, tuple[Call, ...]] = {
         Call("bo", "KV.Put", pb.PutRequest(key=b"/w/1", ignore_value=True)),
     ),
     12: (
-        # Whoever ends the lease deletes its keys.
+        # Attaching a key to a lease requires write permission for the lease's other keys, because revoking the lease
+        # deletes them.
         Call("al", "KV.Put", pb.PutRequest(key=b"foo", lease=FOREIGN), DENIED),
         Call("al", "KV.Put", pb.PutRequest(key=b"foo", lease=OWN)),
         Call("al", "KV.Put", pb.PutRequest(key=b"foo", lease=ABSENT), NO_LEASE),
@@ -223,7 +226,7 @@ TABLES: dict[int, tuple[Call, ...]] = {
     15: (Call("al", "KV.Txn", pb.TxnRequest(compare=[pb.Compare(key=b"bar")]), DENIED),),
     16: (
         Call("al", "KV.Txn", pb.TxnRequest(success=[_get(b"foo")])),
-        # The condition holds, so that this branch is not taken.
+        # The failure branch is checked even though the condition is true and the branch never runs.
         Call("al", "KV.Txn", pb.TxnRequest(success=[_get(b"foo")], failure=[_get(b"bar")]), DENIED),
         Call("al", "KV.Txn", pb.TxnRequest(success=[_put(b"foo")], failure=[_put(b"bar")]), DENIED),
     ),
@@ -234,7 +237,7 @@ TABLES: dict[int, tuple[Call, ...]] = {
             _nested(pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=b"bar")), 3),
             DENIED,
         ),
-        # This needs bar to be there.
+        # This put succeeds only if the key bar still exists.
         Call(ROOT, "KV.Put", pb.PutRequest(key=b"bar", ignore_value=True)),
     ),
     18: (Call("bo", "KV.Txn", pb.TxnRequest(success=[_put(b"/w/1", prev_kv=True)]), DENIED),),
@@ -362,7 +365,7 @@ TABLES: dict[int, tuple[Call, ...]] = {
     42: (
         *_each(_FOREIGN_PREFIX, "Election.Campaign", _CAMPAIGN, in_etcd=_LOST_CODES),
         *_each(_FOREIGN_PREFIX, "Election.Leader", _LEADER, in_etcd=_LOST_CODES),
-        # etcd ends the stream as if there were nothing to tell.
+        # etcd closes the stream without an error, as if there were nothing to report.
         *_each(_FOREIGN_PREFIX, "Election.Observe", _LEADER, in_etcd={NOBODY: OK, "al": OK}),
     ),
     44: (
@@ -406,7 +409,7 @@ TABLES: dict[int, tuple[Call, ...]] = {
         ),
     ),
     49: (
-        # The token that goes along does not matter: it may be the one that has expired.
+        # A token that is sent with a login request is ignored, because it may be the client's expired token.
         Call(STRANGER, "Auth.Authenticate", pb.AuthenticateRequest(name="al", password="al")),
     ),
     51: (

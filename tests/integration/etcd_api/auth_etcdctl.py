@@ -1,4 +1,4 @@
-"""The calls and watches of `auth_ways`, as commands of etcdctl 3.7."""
+"""Implements the calls and watches of `auth_ways` with etcdctl 3.7 commands."""
 
 from __future__ import annotations
 
@@ -30,7 +30,8 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 NO_TOKEN = "no flag for a token"
 
-#: Command lines; ``r`` is the request. Those of `_WITH_KEYS` go on with its keys and flags.
+#: Command line templates, in which ``r`` is the request. For the methods in `_WITH_KEYS`, the request's keys and flags
+#: are appended.
 _COMMANDS = {
     "KV.Range": "get",
     "KV.Put": "put",
@@ -71,14 +72,14 @@ _COMMANDS = {
     "Auth.RoleRevokePermission": "role revoke-permission {r.role}",
 }
 _WITH_KEYS = ("KV.Range", "KV.Put", "KV.DeleteRange", "Auth.RoleRevokePermission")
-#: These commands go on after their first answer.
+#: These commands keep running after they print their first response.
 _LASTING = {
     "Lock.Lock": "lock {}",
     "Election.Campaign": "elect {} value",
     "Election.Observe": "elect --listen {}",
 }
 _OPERATIONS = {"request_range": "get", "request_put": "put", "request_delete_range": "del"}
-#: etcdctl shows the text of an error, and not always its code.
+#: Maps error messages to status codes, because etcdctl does not always print the code.
 _CODES = {
     kind.text: kind.code.name
     for kind in vars(errors).values()
@@ -87,7 +88,7 @@ _CODES = {
 
 
 class Etcdctl(Way):
-    """One process for each call."""
+    """Calls a member by running a new etcdctl process for each call."""
 
     def call(self, who: Who, method: str, request: Any) -> Any:
         if method in _LASTING:
@@ -134,7 +135,7 @@ class Etcdctl(Way):
             stderr=subprocess.STDOUT,
             text=True,
         ) as process:
-            # A test that waits for a line in vain then fails.
+            # Kill the process after a timeout, so that a test fails instead of waiting forever for output.
             deadline = threading.Timer(PATIENCE_SECONDS, process.kill)
             deadline.start()
             try:
@@ -158,7 +159,7 @@ class Etcdctl(Way):
 
 
 def _status(said: str) -> Status:
-    """Return the error that etcdctl names last."""
+    """Return the last error that appears in etcdctl's output."""
     place, text = max((said.rfind(text), text) for text in _CODES)
     return (_CODES[text], text) if place >= 0 else ("", said)
 
@@ -208,7 +209,7 @@ def _keys_and_flags(request: Any) -> Iterator[str]:
 
 
 def _input(method: str, request: Any) -> str:
-    """Return what the command reads: a value, a password or a transaction."""
+    """Return the command's standard input: a value, a password or a transaction."""
     if method == "KV.Put":
         return request.value.decode() or "value"
     if method == "Auth.UserChangePassword":

@@ -1,4 +1,4 @@
-"""Members with the users, roles, keys and leases of `auth_cases`, and the four ways to call them."""
+"""Sets up members with the users, roles, keys and leases from `auth_cases`, plus four client types."""
 
 from __future__ import annotations
 
@@ -41,19 +41,19 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 T = TypeVar("T", bound=Callable[..., None])
 W = TypeVar("W", bound=Way)
-#: Makes a call that must succeed, and returns its answer.
+#: A function that makes a call that must succeed and returns the response.
 Admin = Callable[[str, Message], Any]
 
 WAYS: tuple[type[Way], ...] = (Grpc, Json, Native, Etcdctl)
-#: Building etcdctl takes minutes where it was never built.
+#: Building etcdctl for the first time takes minutes.
 MARKS = [pytest.mark.integration, pytest.mark.timeout(2400)]
 _NUMBERS = itertools.count()
 
 
 def case(*numbers: int, **left_out: str) -> Callable[[T], T]:
-    """Number the cases that a test shows, and run it once for each way if it takes the fixture ``way``.
+    """Tag a test with its case numbers, and run it once per client type if it uses the ``way`` fixture.
 
-    ``left_out`` names the ways that cannot express the cases, each with the reason.
+    ``left_out`` specifies the client types that do not support these cases, with a reason for each.
     """
 
     def decorate(test: T) -> T:
@@ -67,7 +67,7 @@ def case(*numbers: int, **left_out: str) -> Callable[[T], T]:
 
 
 def rounds(short: int, whole: int) -> range:
-    """Return the rounds of a race; ``ZETCD_ALL_ROUNDS=1`` asks for all of them."""
+    """Return the rounds to run in a race test. Set ``ZETCD_ALL_ROUNDS=1`` to run all of them."""
     return range(whole if os.environ.get("ZETCD_ALL_ROUNDS") else short)
 
 
@@ -76,7 +76,7 @@ def new_name() -> str:
 
 
 def set_up(admin: Admin) -> None:
-    """Make keys, leases, roles and users, and turn authentication on. Passwords are the names."""
+    """Create the keys, leases, roles and users, and enable authentication. Each password is the user name."""
     renew_keys(admin)
     for role, ranges in ROLES.items():
         admin("Auth.RoleAdd", pb.AuthRoleAddRequest(name=role))
@@ -91,13 +91,13 @@ def set_up(admin: Admin) -> None:
 
 
 def renew_keys(admin: Admin) -> None:
-    """Make the keys and leases that the tables expect, and end all other leases."""
+    """Create the keys and leases that the test cases expect, and revoke all other leases."""
     leases = {each.ID for each in admin("Lease.LeaseLeases", pb.LeaseLeasesRequest()).leases}
     for lease in leases - {FOREIGN, OWN, EMPTY}:
         try:
             admin("Lease.LeaseRevoke", pb.LeaseRevokeRequest(ID=lease))
         except Refused as refused:
-            # It may have expired since it was listed.
+            # The lease may have expired since it was listed.
             if refused.status != NO_LEASE:
                 raise
     for lease in {FOREIGN, OWN, EMPTY} - leases:
@@ -108,19 +108,19 @@ def renew_keys(admin: Admin) -> None:
 
 
 def caller(way: Way, user: str) -> Who:
-    """Return what a user of the tables shows."""
+    """Return the credentials for a user that appears in the test cases."""
     if user in (NOBODY, STRANGER):
         return Who(token="x.1" if user else "")
     return Who(user, user) if isinstance(way, Etcdctl) else way.log_in(user)
 
 
 def without_login(way: Way, user: str, token: str) -> Who:
-    """Return a caller that sends no password. etcdctl takes no token, so it shows a certificate."""
+    """Return credentials without a password. etcdctl does not accept a token, so it uses a certificate."""
     return Who(certificate=user) if isinstance(way, Etcdctl) else Who(token=token)
 
 
 class Scene:
-    """A cluster whose members listen without TLS, and on a second port that wants certificates."""
+    """A cluster in which each member has a plaintext port and a TLS port that requires client certificates."""
 
     def __init__(self, directory: Path, size: int = 1, extra: str = "", cost: int = 4) -> None:
         self.authority = Authority(directory / "keys")
@@ -136,7 +136,7 @@ trusted-ca-file = "{self.authority.file}"
 client-cert-auth = true
 """
         self.cluster = Cluster(directory, size, settings)
-        #: The member that is called unless a test names another.
+        #: The member to call unless a test specifies another one.
         self.node = self.cluster.nodes[0]
         self._tls_ports = dict(zip(self.cluster.nodes, free_ports(size), strict=True))
         for node, port in self._tls_ports.items():
@@ -146,9 +146,10 @@ client-cert-auth = true
 
     @contextmanager
     def running(self, *, has_users: bool = False) -> Iterator[Scene]:
-        """Start the members, and make the users unless they are there."""
+        """Start the members, and create the users unless they already exist."""
         with ExitStack() as stack:
-            # Not entered: it would wait for a read that nobody may make without a user or a key.
+            # Only register the cluster's cleanup. Entering its context would wait for a read that is not allowed
+            # without a user or a key.
             stack.push(self.cluster)
             for node in self.cluster.nodes:
                 node.start()
@@ -172,7 +173,7 @@ client-cert-auth = true
         return kind(self.ports(node or self.node), self.authority.directory)
 
     def ways(self, node: Node | None = None) -> list[Way]:
-        """Return every way that this machine has, for tests in which all share a wait or a restart."""
+        """Return one client of each available type, so that they can all share a single wait or restart."""
         try:
             build_program("etcdctl")
         except BuildUnavailable:
@@ -180,7 +181,7 @@ client-cert-auth = true
         return [self.way(kind, node) for kind in WAYS]
 
     def admin(self, method: str, request: Message, node: Node | None = None) -> Any:
-        """Call as root. The certificate works whatever a test does to tokens."""
+        """Make a call as root, using a certificate so that it works even if a test invalidates tokens."""
         return self.way(Grpc, node).call(Who(certificate=ROOT), method, request)
 
     def write(self, key: bytes) -> int:
@@ -199,7 +200,7 @@ client-cert-auth = true
 
 
 def new_user(way: Way, *ranges: Range) -> Who:
-    """Make a user with a role of the same name, and log in."""
+    """Create a user and a role with the same name, and log in as that user."""
     root, name = caller(way, ROOT), new_name()
     way.call(root, "Auth.RoleAdd", pb.AuthRoleAddRequest(name=name))
     for each in ranges:

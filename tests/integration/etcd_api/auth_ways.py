@@ -1,6 +1,8 @@
-"""The same calls and watches through gRPC, JSON and the native protocol; `auth_etcdctl` is the fourth way.
+"""A common interface for calls and watches over gRPC, JSON and the native protocol.
 
-Requests and answers are etcd's messages in every way.
+`auth_etcdctl` implements the same interface for etcdctl.
+
+All implementations use etcd's message types for requests and responses.
 """
 
 from __future__ import annotations
@@ -37,17 +39,17 @@ from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 
 
 class Who(NamedTuple):
-    """What a caller shows. etcdctl logs in with name and password; the other ways send the token."""
+    """A caller's credentials. etcdctl logs in with the name and password, and other clients send the token."""
 
     name: str = ""
     password: str = ""
     token: str = ""
-    #: Names the files of a certificate, or of a key of the native protocol.
+    #: The base name of the certificate files or, for the native protocol, of the key files.
     certificate: str = ""
 
 
 class Ports(NamedTuple):
-    """Where a member listens on 127.0.0.1."""
+    """A member's listening ports on 127.0.0.1."""
 
     plain: int
     tls: int = 0
@@ -55,7 +57,7 @@ class Ports(NamedTuple):
 
 
 class Refused(Exception):
-    """A call has ended with an error. The exception's text is all that the caller was told."""
+    """Raised when a call fails. The exception message is the complete error that the caller received."""
 
     def __init__(self, status: Status, said: str = "") -> None:
         super().__init__(said or status[1])
@@ -63,39 +65,39 @@ class Refused(Exception):
 
 
 class Inexpressible(Exception):
-    """This way has no command or field for a call. The text says why."""
+    """Raised when a client type has no command or field for a call. The message gives the reason."""
 
 
 class Watches(NamedTuple):
     """Watches that share a stream or a session."""
 
-    #: Takes key, end of the range, and first revision.
+    #: Adds a watch, given the key, the range end and the start revision.
     add: Callable[[bytes, bytes, int], object]
-    #: Waits for the key of the next event, or for the reason why a watch was refused or has ended.
+    #: Waits for and returns either the next event's key or the reason why a watch was rejected or canceled.
     next: Callable[[], bytes | Status]
 
 
 @dataclass(frozen=True)
 class Way(ABC):
-    """A way to call one member. Each call has a connection of its own."""
+    """Base class for the client types that call one member. Each call uses a new connection."""
 
     ports: Ports
-    #: Holds certificates and keys.
+    #: The directory that contains the certificates and keys.
     directory: Path
 
     @abstractmethod
     def call(self, who: Who, method: str, request: Any) -> Any:
-        """Return the first answer, or a whole snapshot as bytes; raises `Refused` or `Inexpressible`."""
+        """Return the first response, or a whole snapshot as bytes. May raise `Refused` or `Inexpressible`."""
 
     @abstractmethod
     def watches(self, who: Who) -> AbstractContextManager[Watches]:
-        """Open a stream for watches."""
+        """Open a watch stream."""
 
     def at(self, ports: Ports) -> Self:
         return type(self)(ports, self.directory)
 
     def ask(self, who: Who, method: str, request: Message) -> Status:
-        """Return how a call ends."""
+        """Make a call and return its status."""
         try:
             self.call(who, method, request)
         except Refused as refusal:
@@ -113,12 +115,12 @@ class Way(ABC):
         return self.ask(Who(), "Auth.Authenticate", request)
 
     def log_in(self, name: str, password: str = "") -> Who:
-        """Log in; the password is the name unless it is given."""
+        """Log in. The password defaults to the user name."""
         request = pb.AuthenticateRequest(name=name, password=password or name)
         return Who(name, request.password, self.call(Who(), "Auth.Authenticate", request).token)
 
     def tls_files(self, who: Who) -> list[Path]:
-        """Return the files of the authority, the key and the certificate."""
+        """Return the paths of the CA certificate, the client key and the client certificate."""
         names = ("authority", f"{who.certificate}-key", who.certificate)
         return [self.directory / f"{name}.pem" for name in names]
 
@@ -136,7 +138,7 @@ def _news(responses: Iterator[pb.WatchResponse]) -> Iterator[bytes | Status]:
     for response in responses:
         yield from (event.kv.key for event in response.events)
         if response.canceled:
-            # A refused watch is "created" and has no id; one that ends later has its id.
+            # A rejected watch is reported as "created" but has no id. A watch that is canceled later does have an id.
             assert response.created is (response.watch_id == -1)
             reason = re.fullmatch(r"rpc error: code = (\w+) desc = (.*)", response.cancel_reason)
             assert reason, response
@@ -144,7 +146,7 @@ def _news(responses: Iterator[pb.WatchResponse]) -> Iterator[bytes | Status]:
 
 
 class Grpc(Way):
-    """grpcio."""
+    """Calls a member over gRPC, using grpcio."""
 
     def connect(self, who: Who) -> closing[EtcdClient]:
         if not who.certificate:
@@ -186,7 +188,7 @@ def _metadata(who: Who) -> Metadata:
 
 
 class Json(Way):
-    """JSON over HTTP/1.1."""
+    """Calls a member using JSON over HTTP/1.1."""
 
     def connect(self, who: Who) -> closing[http.client.HTTPConnection]:
         if not who.certificate:
@@ -220,7 +222,7 @@ class Json(Way):
         with self.connect(who) as connection:
             headers = _headers(who) | {"Transfer-Encoding": "chunked"}
             connection.request("POST", "/v3/watch", headers=headers)
-            # http.client lets go of its socket when the answer begins.
+            # Save the socket, because http.client drops its reference once the response starts.
             link = connection.sock
             with closing(_json_answers(connection, "Watch.Watch")) as answers:
                 yield Watches(add, _news(answers).__next__)
@@ -245,7 +247,7 @@ def _json_answers(connection: http.client.HTTPConnection, method: str) -> Genera
 
 
 class Native(Way):
-    """The Python client. Its key takes the place of a certificate."""
+    """Calls a member using the native Python client, which uses a key instead of a certificate."""
 
     def connect(self, who: Who) -> Client:
         curve = CurveOptions()
@@ -312,7 +314,7 @@ def _path(method: str) -> str:
 
 
 def _run_recipe(client: Client, name: str, request: Any) -> object:
-    """Native clients make locks and elections of other requests."""
+    """Run a lock or election recipe. Native clients build these operations from ordinary requests."""
     if name == "Unlock":
         return client.run(recipe.release(recipe.Ownership(request.key, 1)))
     if name == "Leader":

@@ -1,4 +1,4 @@
-"""One cluster for the tests of a file that hurt nobody, and clients of each member."""
+"""Provides a cluster that the non-destructive tests in a file share, and clients for its members."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.integration.etcd_api.stubs import EtcdClient
 
 @pytest.fixture(scope="module")
 def etcd_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Yield three members, shared: tests use keys of their own."""
+    """Yield a shared three-member cluster. Each test must use its own keys."""
     extra = 'metrics = "extensive"\nenable-pprof = true\n'
     with Cluster(tmp_path_factory.mktemp("etcd-api"), extra=extra) as cluster:
         yield cluster
@@ -25,7 +25,7 @@ def etcd_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture
 def client(etcd_cluster: Cluster) -> Iterator[EtcdClient]:
-    """Yield a client of a follower, whose every write travels to the leader."""
+    """Yield a client connected to a follower, so that every write is forwarded to the leader."""
     found = EtcdClient(f"127.0.0.1:{etcd_cluster.followers()[0].client_port}")
     yield found
     found.close()
@@ -33,7 +33,7 @@ def client(etcd_cluster: Cluster) -> Iterator[EtcdClient]:
 
 @pytest.fixture
 def leader_client(etcd_cluster: Cluster) -> Iterator[EtcdClient]:
-    """Yield a client of the leader."""
+    """Yield a client connected to the leader."""
     found = EtcdClient(f"127.0.0.1:{etcd_cluster.leader().client_port}")
     yield found
     found.close()
@@ -41,15 +41,16 @@ def leader_client(etcd_cluster: Cluster) -> Iterator[EtcdClient]:
 
 @pytest.fixture
 def etcdctl(etcd_cluster: Cluster) -> Etcdctl:
-    """Return etcdctl for all members."""
+    """Return an etcdctl runner that uses the endpoints of all members."""
     return Etcdctl(etcd_cluster)
 
 
 @pytest.fixture
 def way(request: pytest.FixtureRequest, scene: Scene) -> Way:
-    """Return a way to the ``scene`` of the test's file; `auth_scene.case` says which."""
+    """Return a client for the test module's ``scene``. `auth_scene.case` selects the client type."""
     kind: type[Way] = request.param
     if kind is auth_etcdctl.Etcdctl:
-        # A test that is skipped halfway would leave its changes in the shared scene.
+        # If etcdctl is unavailable, skip now. A test that is skipped halfway would leave its changes in the shared
+        # cluster.
         program("etcdctl")
     return scene.way(kind)

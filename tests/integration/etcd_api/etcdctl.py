@@ -1,4 +1,4 @@
-"""etcdctl 3.7, run against a cluster of zetcd."""
+"""Runs etcdctl 3.7 against a zetcd cluster."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from typing import Any
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster
 from tests.integration.etcd_api.go_programs import program
 
-#: Seconds within which a command must have ended, whatever it waits for.
+#: Hard limit on how long any command may run, in seconds.
 _COMMAND_SECONDS_MAX = 120
 
 
 class Etcdctl:
-    """Runs commands against all members."""
+    """Runs etcdctl commands against all members."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.path = program("etcdctl")
@@ -48,7 +48,7 @@ class Etcdctl:
 
     @contextmanager
     def running(self, *arguments: str) -> Iterator[subprocess.Popen[str]]:
-        """Yield a command that goes on until it is told to stop; afterwards it is gone."""
+        """Start a long-running command, yield its process, and kill it on exit."""
         process = subprocess.Popen(self.command(*arguments), stdout=subprocess.PIPE, text=True)
         try:
             yield process

@@ -1,7 +1,7 @@
-"""Clients of Node.js, Rust and Java, each fetched and built once, or the reason why a test cannot have one.
+"""Fetches and builds the Node.js, Rust and Java clients once, and skips tests if a client is unavailable.
 
-Each lies in a copy of its directory below ``.go-programs``, named after what it is made from. Nothing waits
-for a registry without end: what takes too long to come, or does not come, is a test that is skipped.
+Each client is built in a copy of its directory under ``.go-programs``, named after a hash of its sources. All registry
+access has a timeout. If a download fails or takes too long, the test is skipped.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from tests.bounded import run_bounded
 
 
 class _Limits(NamedTuple):
-    """How a command ends that cannot have what it needs."""
+    """Describes how to detect that a build command's dependencies are unavailable."""
 
     seconds: float
-    #: What it says then.
+    #: Error messages that indicate an unavailable dependency.
     reasons: tuple[str, ...]
 
 
-#: npm names a code for each; those of a wrong lock file are not among them.
+#: npm reports an error code for each kind of failure. The codes for an invalid lock file are not included here.
 _NPM = _Limits(
     180,
     (
@@ -52,20 +52,20 @@ _MAVEN = _Limits(
 
 
 def npm_client() -> list[str]:
-    """Return the command of etcd3 of npm, to which endpoints are added."""
+    """Return the command that runs the client for npm's etcd3 package. The caller appends the endpoints."""
     _need("node", "npm")
     directory = _prepared("npm", _install_packages)
     return ["node", str(directory / "client.js")]
 
 
 def rust_client() -> list[str]:
-    """Return the command of the crate etcd-client."""
+    """Return the command that runs the client for the etcd-client crate."""
     _need("cargo")
     return [str(_prepared("rust", _build_crate) / "target" / "debug" / "zetcd-client-check")]
 
 
 def java_client() -> list[str]:
-    """Return the command of jetcd."""
+    """Return the command that runs the jetcd client."""
     _need("mvn", "java", "javac")
     target = _prepared("java", _build_classes) / "target"
     return ["java", "-cp", f"{target / 'classes'}:{target / 'dependency'}/*", "Client"]
@@ -78,7 +78,7 @@ def _need(*programs: str) -> None:
 
 
 def _install_packages(directory: Path) -> None:
-    # Scripts of packages are not run: none is needed.
+    # Skip the packages' install scripts, since none of them is needed.
     environment = {"npm_config_fetch_retries": "1", "npm_config_fetch_timeout": "15000"}
     command = ["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier"]
     _execute(command, directory, _NPM, environment)
@@ -91,7 +91,7 @@ def _build_crate(directory: Path) -> None:
         "CARGO_HTTP_TIMEOUT": "30",
     }
     if shutil.which("protoc") is None:
-        # The crate makes its messages with protoc; grpcio-tools has one.
+        # The crate generates its message types with protoc, so use the copy in grpcio-tools.
         protoc = directory / "protoc"
         protoc.write_text(f'#!/bin/sh\nexec "{sys.executable}" -m grpc_tools.protoc "$@"\n')
         protoc.chmod(0o755)
@@ -102,14 +102,14 @@ def _build_crate(directory: Path) -> None:
 def _build_classes(directory: Path) -> None:
     goals = ["compiler:compile", "dependency:copy-dependencies"]
     offline = ["mvn", "-q", "-B", "-o", *goals]
-    # With everything in the local repository there is nothing to ask a registry for.
+    # Try an offline build first, since the local repository may already contain all dependencies.
     if _run(offline, directory, _MAVEN.seconds, {})[0]:
         patience = ["-Dmaven.wagon.http.retryHandler.count=1", "-Dmaven.wagon.rto=30000"]
         _execute(["mvn", "-q", "-B", *patience, *goals], directory, _MAVEN, {})
 
 
 def _prepared(name: str, build: Callable[[Path], None]) -> Path:
-    """Return a copy of a client's directory in which it is built."""
+    """Build a client in a copy of its directory if necessary, and return the path of the copy."""
     source = ROOT / "tests" / "clients" / name
     files = sorted(each for each in source.rglob("*") if each.is_file())
     made_from = hashlib.sha256()
@@ -129,7 +129,7 @@ def _prepared(name: str, build: Callable[[Path], None]) -> Path:
 def _execute(
     command: list[str], directory: Path, limits: _Limits, environment: Mapping[str, str]
 ) -> None:
-    """Run what fetches and builds; skip the test if that cannot be had here, fail it otherwise."""
+    """Run a build command. Skip the test if its dependencies are unavailable, and fail on any other error."""
     code, said = _run(command, directory, limits.seconds, environment)
     shown = f"{' '.join(command[:2])}: {said[-600:]}"
     if code is None:
@@ -143,5 +143,5 @@ def _execute(
 def _run(
     command: list[str], directory: Path, seconds: float, environment: Mapping[str, str]
 ) -> tuple[int | None, str]:
-    """See `run_bounded`; at a low priority."""
+    """Run a command at low priority. See `run_bounded`."""
     return run_bounded(["nice", "-n", "10", *command], directory, seconds, environment)

@@ -1,4 +1,4 @@
-"""Programs of Go, built once, or the reason why a test cannot have one."""
+"""Builds Go programs once, and skips the tests that require a program that cannot be built."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from bench.peers.build import BuildUnavailable, build_program
 
 
 def program(name: str) -> Path:
-    """Return a program of `bench.peers.build`; the test is skipped where it cannot be built."""
+    """Return the path of a program from `bench.peers.build`, or skip the test if it cannot be built."""
     try:
         return build_program(name)
     except BuildUnavailable as error:

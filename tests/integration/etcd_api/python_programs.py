@@ -1,4 +1,4 @@
-"""Python clients that others have written, each in an environment of its own with pinned versions."""
+"""Installs third-party Python clients, each in its own virtual environment with pinned versions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _UNREACHABLE = ("No matching distribution", "Failed to establish", "Could not fi
 
 
 def python_of(client: str) -> tuple[Path, Path]:
-    """Return the interpreter that has a client and the program that uses it; skip without a registry."""
+    """Return a client's interpreter and test program, or skip the test if the registry is unavailable."""
     directory = ROOT / "tests" / "clients" / client
     requirements = directory / "requirements.txt"
     digest = hashlib.sha256(requirements.read_bytes() + sys.version.encode()).hexdigest()[:16]

@@ -1,4 +1,4 @@
-"""A client of the etcd API: grpcio on the generated messages, methods found by their descriptors."""
+"""An etcd API client that uses grpcio with the generated messages and looks up methods by descriptor."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ Metadata = tuple[tuple[str, str], ...]
 
 
 class Stream(Protocol[R_co]):
-    """What grpcio returns for a call that streams."""
+    """The object that grpcio returns for a streaming call."""
 
     def __iter__(self) -> Iterator[R_co]: ...
 
@@ -37,7 +37,7 @@ class Stream(Protocol[R_co]):
 
 
 class EtcdClient:
-    """Calls by the names of service and method, ``KV.Put``."""
+    """A client that calls methods by service and method name, such as ``KV.Put``."""
 
     def __init__(
         self,
@@ -45,13 +45,13 @@ class EtcdClient:
         credentials: grpc.ChannelCredentials | None = None,
         extra: tuple[tuple[str, str | int], ...] = (),
     ) -> None:
-        """Connect to ``target``, with TLS if there are credentials."""
+        """Connect to ``target``, using TLS if credentials are given."""
         options: list[tuple[str, str | int]] = [
             *extra,
             ("grpc.max_receive_message_length", -1),
             ("grpc.max_send_message_length", -1),
             ("grpc.enable_retries", 0),
-            # A channel of its own for each client.
+            # Give each client its own connection.
             ("grpc.use_local_subchannel_pool", 1),
         ]
         self.channel = (
@@ -90,7 +90,7 @@ class EtcdClient:
         metadata: Metadata = (),
         timeout: float = SECONDS_MAX,
     ) -> R:
-        """Call a unary method; ``answer`` is what it returns."""
+        """Call a unary method whose response type is ``answer``."""
         response = self._callable(name)(request, timeout=timeout, metadata=metadata)
         assert isinstance(response, answer)
         return response
@@ -104,12 +104,12 @@ class EtcdClient:
         metadata: Metadata = (),
         timeout: float = SECONDS_MAX,
     ) -> Stream[R]:
-        """Call a method that streams."""
+        """Call a streaming method."""
         return cast(Stream[R], self._callable(name)(request, timeout=timeout, metadata=metadata))
 
 
 def refusal(call: Callable[[], object]) -> tuple[grpc.StatusCode, str]:
-    """Return code and text of the status that a call ends with, which must not be OK."""
+    """Make a call that must fail, and return its status code and message."""
     try:
         answer = call()
     except grpc.RpcError as error:

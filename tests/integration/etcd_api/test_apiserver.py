@@ -1,4 +1,4 @@
-"""The storage layer of kube-apiserver, from its own source, on three members."""
+"""Runs the kube-apiserver storage layer, built from upstream source, against a three-member cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Who may do what, and what a change does at once: through gRPC, JSON, the native protocol and etcdctl."""
+"""Tests permissions over gRPC, JSON, the native protocol and etcdctl.
+
+The tests also check that permission changes take effect immediately.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +54,8 @@ from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
 
 pytestmark = MARKS
 
-#: Calls of the tables that a way cannot express, with the reasons. gRPC makes them in its place.
+#: For each client type and case, the reasons why some of the calls are unsupported. Those calls are made over gRPC
+#: instead.
 LEFT_OUT: dict[tuple[type[Way], int], set[str]] = {
     (Native, 39): {"no request for Hash"},
     (Etcdctl, 1): {NO_TOKEN},
@@ -70,7 +74,7 @@ LEFT_OUT: dict[tuple[type[Way], int], set[str]] = {
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
-    """Yield three members. A follower is called."""
+    """Yield a three-member cluster in which calls go to a follower."""
     with Scene(tmp_path_factory.mktemp("auth"), size=3).running() as scene:
         scene.node = scene.leader_first()[-1]
         yield scene
@@ -224,7 +228,7 @@ def test_one_user_waits_for_another(scene: Scene, way: Way, method: str) -> None
     kind = v3lock_pb2.LockRequest if method == "Lock.Lock" else v3election_pb2.CampaignRequest
     way.call(first, method, kind(name=name))
     (held,) = scene.admin("KV.Range", queue).kvs
-    # etcdctl has ended, and its short lease would follow.
+    # Detach the key from its lease. etcdctl has exited, so its short lease will soon expire.
     scene.write(held.key)
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(way.ask, second, method, kind(name=name))
@@ -249,7 +253,7 @@ def test_elections_count_for_their_prefix(scene: Scene) -> None:
     assert not is_limited(b"zz")
 
 
-# --- changes of users and roles ----------------------------------------------------------------------
+# --- changes to users and roles ----------------------------------------------------------------------
 
 
 @case(44, 61)
@@ -298,7 +302,7 @@ def test_the_role_root_always_shows_everything(way: Way) -> None:
 
 @case(71)
 def test_answers_have_the_revision_of_the_keys(scene: Scene, way: Way) -> None:
-    # No lease is left whose end could make a revision.
+    # Revoke leftover leases, which could expire and create a new revision.
     renew_keys(scene.admin)
     revision = scene.write(b"a")
     added = as_root(way)("Auth.UserAdd", pb.AuthUserAddRequest(name=new_name(), password="x"))

@@ -1,4 +1,4 @@
-"""Permissions and tokens while members restart, join, lead, or come from etcd or an earlier version."""
+"""Tests permissions and tokens across restarts, joins, leader changes, upgrades and imports from etcd."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ pytestmark = MARKS
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
-    """Yield three members with short logs, which compare their stores often."""
+    """Yield three members that keep their logs short and compare their stores frequently."""
     extra = 'corrupt-check-time = "1s"\nstrict-reconfig-check = false' + frequent()
     with Scene(tmp_path_factory.mktemp("members"), size=3, extra=extra).running() as scene:
         yield scene
@@ -62,7 +62,10 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
 
 @contextmanager
 def permissions_kept(scene: Scene, node: Node) -> Iterator[None]:
-    """Log in before the block. After it, demand the same permissions and revision at ``node``, in every way."""
+    """Check that the block leaves the permissions and the auth revision on ``node`` unchanged.
+
+    Every client type logs in before the block and is checked after it.
+    """
     revision = auth_revision(scene.admin)
     callers = [caller(way, "al") for way in scene.ways()]
     yield
@@ -101,7 +104,7 @@ def test_refused_entries_then_a_checkpoint_and_a_restart(scene: Scene) -> None:
     node = scene.node
     for way in scene.ways():
         al, before = caller(way, "al"), scene.status(node)
-        # Only apply knows the keys of a lease, so these puts reach the log.
+        # These puts reach the log, because only the apply actor knows which keys are attached to a lease.
         refused = [way.put(al, b"foo", FOREIGN) for _ in rounds(15, 2000)]
         assert set(refused) == {DENIED}
         wait_until(
@@ -165,7 +168,7 @@ def test_a_member_joins_by_a_snapshot(scene: Scene, way: Way) -> None:
 
 @case(87)
 def test_users_come_from_etcd_and_go_back_unchanged(tmp_path: Path) -> None:
-    """`test_etcd_snapshots` starts an etcd on such a snapshot."""
+    """See also `test_etcd_snapshots`, which starts a real etcd from this kind of snapshot."""
     program("etcd")
     first, second = tmp_path / "from-etcd.db", tmp_path / "from-zetcd.db"
     with started_etcd(tmp_path / "etcd") as target:
@@ -199,7 +202,7 @@ def test_an_earlier_member_keeps_authentication_off(tmp_path: Path) -> None:
         with pytest.raises(Refused) as caught:
             way.call(Who(), "Auth.AuthEnable", pb.AuthEnableRequest())
         assert caught.value.status == ("FAILED_PRECONDITION", "etcdserver: not capable")
-        # etcdctl shows no trailers.
+        # etcdctl does not print gRPC trailers.
         return isinstance(way, Etcdctl) or f"first upgrade {earlier.name}," in str(caught.value)
 
     with scene.cluster:

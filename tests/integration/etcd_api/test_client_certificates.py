@@ -1,4 +1,4 @@
-"""Callers that a certificate names. In the native protocol, a key names them."""
+"""Tests callers that are identified by a client certificate or, in the native protocol, by a key."""
 
 from __future__ import annotations
 
@@ -85,7 +85,10 @@ def test_a_certificate_says_who_it_is(way: Way, name: str, own: Status, foreign:
 @case(78, native="a key has exactly one name")
 @pytest.mark.parametrize("name", ["no-name", "two-names"])
 def test_a_certificate_without_one_name_stands_for_nobody(way: Way, name: str) -> None:
-    """etcd says "permission denied" without a name. A client with a password logs in only after zetcd's answer."""
+    """zetcd treats the caller as not logged in, which prompts a client that has a password to log in.
+
+    etcd returns "permission denied" for a certificate without a name, and that error does not trigger a login.
+    """
     assert way.put(Who(certificate=name), b"foo") == NOT_LOGGED_IN
     assert way.put(caller(way, "al")._replace(certificate=name), b"foo") == OK
 
@@ -94,7 +97,7 @@ def test_a_certificate_without_one_name_stands_for_nobody(way: Way, name: str) -
 def test_a_token_wins_over_a_certificate(scene: Scene, way: Way) -> None:
     al = scene.way(Grpc).log_in("al")._replace(certificate=ROOT)
     assert (way.put(al, b"foo"), way.put(al, b"bar")) == (OK, DENIED)
-    # etcdctl takes no token. The nearest thing is a wrong password.
+    # etcdctl cannot be given a token, so use a wrong password as the closest equivalent.
     expected = BAD_LOGIN if isinstance(way, Etcdctl) else BAD_TOKEN
     assert way.put(al._replace(token="x.1", password="wrong"), b"foo") == expected
 
@@ -109,7 +112,7 @@ def test_json_calls_cannot_count_on_a_certificate(way: Way) -> None:
 
 @case(21, 93)
 def test_the_calls_of_kube_apiserver(way: Way) -> None:
-    # JSON needs a token, so another user with the role root makes the calls there.
+    # The JSON gateway requires a token, so JSON calls are made by another user that has the root role.
     who = caller(way, "adm") if isinstance(way, Json) else Who(certificate="kube")
     kube, key = partial(way.call, who), b"/registry/pods/" + new_name().encode()
     lease = kube("Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=600)).ID

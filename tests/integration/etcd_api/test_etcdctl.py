@@ -1,4 +1,4 @@
-"""etcdctl 3.7 against three members: what its commands print, and with which exit code they end."""
+"""Checks the output and exit codes of etcdctl 3.7 commands against a three-member cluster."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from tests.integration.etcd_api.etcdctl import Etcdctl
 pytestmark = [pytest.mark.integration, pytest.mark.clients, pytest.mark.timeout(2400)]
 
 
-#: In order: command, what stands on its standard input, a pattern of all that it prints.
+#: The commands to run, in order. Each has its arguments, its standard input and a pattern that must match its entire
+#: output.
 COMMANDS: tuple[tuple[tuple[str, ...], str, str], ...] = (
     (("put", "ctl/a", "1"), "", r"OK\n"),
     (("put", "ctl/a"), "2", r"OK\n"),
@@ -99,7 +100,7 @@ def test_commands_print_what_they_print_with_etcd(etcdctl: Etcdctl) -> None:
     wrong = []
     for command, stdin, pattern in COMMANDS:
         done = etcdctl.run(*command, stdin=stdin)
-        # endpoint health writes to standard error, as etcd's own tests know.
+        # The endpoint health command writes to standard error, which etcd's own tests also expect.
         printed = done.stdout or (done.stderr if done.returncode == 0 else "")
         if done.returncode or not re.fullmatch(pattern, printed):
             wrong.append(f"{command}: {done.returncode} {printed!r} {done.stderr!r} != {pattern!r}")
@@ -176,7 +177,7 @@ def test_watch_shows_what_happens_from_a_revision_on(etcdctl: Etcdctl) -> None:
     etcdctl.output("del", "ctl-watch")
     with etcdctl.running("watch", "--prev-kv", "--rev", str(revision), "ctl-watch") as watching:
         assert watching.stdout is not None
-        # Each event: its kind, the pair before if there was one, the pair.
+        # For each event, etcdctl prints the type, the previous key and value (if any), and the new key and value.
         wanted = [
             "PUT",
             "ctl-watch",

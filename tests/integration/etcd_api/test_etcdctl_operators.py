@@ -1,4 +1,4 @@
-"""etcdctl 3.7 as operators and scripts use it: members, leaders, elections, locks, mirrors."""
+"""Tests the etcdctl 3.7 commands for membership, leadership, elections, locks and mirroring."""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ pytestmark = [pytest.mark.integration, pytest.mark.clients, pytest.mark.timeout(
 
 @pytest.fixture
 def founder(tmp_path: Path) -> Iterator[Cluster]:
-    """Yield a cluster of one member, whose members a test may change."""
+    """Yield a single-member cluster whose membership the test may change."""
     with Cluster(tmp_path, 1) as cluster:
         yield cluster
 
 
 def listed(etcdctl: Etcdctl) -> dict[str, list[str]]:
-    """Return the fields of each member by its peer URL."""
+    """Return each member's fields from the member list, keyed by peer URL."""
     rows = [line.split(", ") for line in etcdctl.output("member", "list").splitlines()]
     return {row[3]: row for row in rows}
 
 
-# etcdctl fills ids of members up with spaces here.
+# In this message, etcdctl pads member ids with spaces.
 def added_id(printed: str, kind: str = "") -> str:
     found = re.match(
         rf"Member +([0-9a-f]+) added {kind}to cluster +[0-9a-f]+\n\nETCD_NAME=", printed
@@ -42,7 +42,7 @@ def added_id(printed: str, kind: str = "") -> str:
 def test_a_member_is_added_as_etcdctl_says_and_promoted(founder: Cluster, tmp_path: Path) -> None:
     etcdctl = Etcdctl(founder)
     node = Node("second", tmp_path / "second", free_ports(3))
-    # etcdctl takes URLs of http and unix only; it is the same port.
+    # etcdctl only accepts http and unix URLs, so change the scheme and keep the port.
     url = node.peer_url.replace("tcp://", "http://")
     printed = etcdctl.output("member", "add", "second", "--learner", "--peer-urls", url)
     learner = added_id(printed, "as learner ")
@@ -83,7 +83,7 @@ def test_a_learner_that_never_started_is_moved_and_removed(founder: Cluster) -> 
     wrong = etcdctl.run("member", "add", "third", "--learner", "--peer-urls", second)
     assert (wrong.returncode, "too many learner members" in wrong.stderr) == (1, True)
     wrong = etcdctl.run("member", "add", "third", "--peer-urls", first)
-    # Within the second of the first one it would have the same id.
+    # Either error is possible, because a member that is added in the same second as the first one gets the same id.
     assert wrong.returncode == 1
     assert re.search("Peer URLs already exists|member ID already exist", wrong.stderr), wrong
     assert re.fullmatch(
@@ -106,7 +106,7 @@ def test_the_leader_is_moved(etcd_cluster: Cluster, etcdctl: Etcdctl) -> None:
     if moved.returncode == 0:
         assert moved.stdout == f"Leadership transferred from {ours} to {theirs}\n"
     else:
-        # On a busy machine another election may come between.
+        # On a busy machine, another election may interrupt the transfer.
         assert re.search("Error: .*(timed out|leader)", moved.stderr), moved.stderr
         etcd_cluster.move_leader(target)
     assert etcd_cluster.leader() in etcd_cluster.nodes

@@ -1,4 +1,4 @@
-"""Clients of other languages against three members: etcd3 of npm, etcd-client of crates.io, jetcd."""
+"""Runs etcd3 (npm), etcd-client (crates.io) and jetcd against a three-member cluster."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.integration.etcd_api.foreign_programs import java_client, npm_client,
 
 pytestmark = [pytest.mark.integration, pytest.mark.clients]
 
-#: Seconds that a client may take for all of its checks.
+#: Time limit for a client to finish all of its checks, in seconds.
 _SECONDS_MAX = 200
 
 
@@ -34,7 +34,7 @@ def test_the_client_of_java_finds_nothing_wrong(etcd_cluster: Cluster) -> None:
 
 
 def check(command_of: Callable[[], list[str]], cluster: Cluster, checks: int) -> None:
-    """Run a client; it prints a line for each kind of call, and ends with an error at the first mistake."""
+    """Run a client program, which prints one line per type of call and exits on the first failure."""
     endpoints = ",".join(f"127.0.0.1:{node.client_port}" for node in cluster.nodes)
     done = subprocess.run(
         [*command_of(), endpoints],

@@ -1,4 +1,4 @@
-"""etcd's own Go client with its recipes, and what kube-apiserver does with it, against three members."""
+"""Tests etcd's Go client, its recipes and kube-apiserver's usage patterns against three members."""
 
 from __future__ import annotations
 

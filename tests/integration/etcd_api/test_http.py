@@ -1,4 +1,4 @@
-"""HTTP/1.1 beside gRPC on one port: the endpoints, the JSON gateway, and listeners of their own."""
+"""Tests HTTP/1.1 endpoints and the JSON gateway, both on the gRPC port and on dedicated listeners."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def b64(data: bytes) -> str:
 
 
 class HttpClient:
-    """A client of one member that keeps its connection."""
+    """An HTTP client with a persistent connection to one member."""
 
     def __init__(self, port: int) -> None:
         self.port = port
@@ -60,7 +60,7 @@ class HttpClient:
 
     @contextlib.contextmanager
     def lines(self, path: str, *messages: object) -> Iterator[Iterator[JsonObject]]:
-        """Yield what a stream says, line by line."""
+        """Open a stream and yield an iterator over its JSON lines."""
         body = "\n".join(map(json.dumps, messages))
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=30)
         connection.request("POST", path, body)
@@ -129,7 +129,7 @@ def test_transactions(follower: HttpClient) -> None:
 
 
 def test_a_snapshot_is_a_stream_of_lines(follower: HttpClient) -> None:
-    """The blobs make a database of bbolt and its SHA-256, as in etcd's stream."""
+    """As in etcd, the concatenated blobs form a bbolt database followed by its SHA-256 hash."""
     data, left = b"", []
     with follower.lines("/v3/maintenance/snapshot", {}) as lines:
         for line in lines:
@@ -251,7 +251,7 @@ def test_variables(follower: HttpClient, etcd_cluster: Cluster) -> None:
     assert raft["raftState"] == "StateFollower"
     assert 0 < raft["applied"] <= raft["commit"]
     assert "raft-0" in found["memstats"]["ByActor"]
-    # Pages that processes share count once in the sum, and for each of them.
+    # Shared pages are counted once in the total, but are also counted for every process that uses them.
     assert 0 < found["memstats"]["Sys"] <= 2 * sum(found["memstats"]["ByActor"].values())
     status, _, body = follower.get("/debug/pprof/heap")
     assert status == 501
@@ -264,7 +264,7 @@ def test_an_alarm_is_seen_by_probes(follower: HttpClient, etcd_cluster: Cluster)
     try:
         probes = [HttpClient(node.client_port) for node in etcd_cluster.nodes]
         for probe in probes:
-            # Each member hears of the alarm as it applies it.
+            # A member only learns about the alarm when it applies the log entry.
             wait_until(partial(is_out_of_space, probe), "every member knows of the alarm")
             assert probe.get("/health?exclude=NOSPACE")[0] == 200
             assert probe.get("/readyz")[0] == 200
@@ -292,7 +292,7 @@ cors = ["http://page.example"]
     with Cluster(tmp_path_factory.mktemp("http"), size=1, extra=extra) as cluster:
         node = cluster.nodes[0]
         both, metrics = HttpClient(http_port), HttpClient(metrics_port)
-        # The cluster serves by its native gateway; the other one may still be starting.
+        # The cluster's readiness check uses the native gateway, so the etcd gateway may still be starting.
         wait_until(partial(is_healthy, both), "the etcd gateway serves")
         assert both.good("/v3/kv/put", {"key": "YQ==", "value": "Yg=="})
         assert metrics.get("/readyz")[::2] == (200, b"ok\n")
@@ -303,7 +303,7 @@ cors = ["http://page.example"]
         client = EtcdClient(f"127.0.0.1:{node.client_port}")
         assert get(client, b"a").kvs[0].value == b"b"
         client.close()
-        # The port of gRPC has no HTTP/1.1 any more, and that of HTTP no gRPC.
+        # With separate listeners, the gRPC port no longer serves HTTP/1.1, and the HTTP port does not serve gRPC.
         with pytest.raises((http.client.HTTPException, ConnectionError)):
             HttpClient(node.client_port).get("/health")
         astray = EtcdClient(f"127.0.0.1:{http_port}")

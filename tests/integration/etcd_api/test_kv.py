@@ -1,4 +1,4 @@
-"""Keys, transactions and lists through gRPC, against three real members."""
+"""Tests keys, transactions and range reads over gRPC against three real members."""
 
 from __future__ import annotations
 
@@ -145,7 +145,7 @@ def test_a_request_that_is_too_large_is_refused_and_the_connection_stays(
 
 @pytest.fixture(scope="module")
 def big_list(etcd_cluster: Cluster) -> tuple[int, int]:
-    """Return how many keys of which size there are below kv/big/: more than is held at once."""
+    """Fill kv/big/ with more data than the server buffers, and return the key count and value size."""
     count, size = 48, 256 * 1024
     with_leader = EtcdClient(f"127.0.0.1:{etcd_cluster.leader().client_port}")
     for number in range(count):
@@ -191,7 +191,7 @@ def test_a_range_stream_has_its_header_in_the_last_message_only(
 
 
 def test_pages_at_a_pinned_revision_are_one_list(client: EtcdClient) -> None:
-    """The way kube-apiserver lists: pages with count, while others write."""
+    """List keys as kube-apiserver does, page by page with counts, while writes continue."""
     for number in range(25):
         put(client, b"kv/page/%02d" % number, b"1")
     first = get(client, b"kv/page/", b"kv/page0", limit=10)

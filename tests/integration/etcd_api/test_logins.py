@@ -1,4 +1,4 @@
-"""Turning authentication on and off, where a token goes, and what needs none."""
+"""Tests enabling and disabling authentication, how tokens are passed, and which calls need no token."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
 
 
 def page(scene: Scene, path: str) -> bytes:
-    """Return what a caller without a user sees."""
+    """Fetch an HTTP path without credentials and return the response body."""
     with scene.way(Json).connect(Who()) as connection:
         connection.request("GET", path)
         with connection.getresponse() as response:
@@ -88,11 +88,11 @@ def test_without_authentication_everybody_may_do_everything(scene: Scene, way: W
     before = auth_revision(anybody)
     anybody("Auth.AuthDisable", pb.AuthDisableRequest())
     assert auth_revision(anybody) == before
-    # etcdctl takes this answer, and no other, as leave to go on without a token.
+    # This is the only error after which etcdctl continues without a token.
     assert way.try_login("al", "wrong") == (OK if isinstance(way, Etcdctl) else OFF)
     anybody("Auth.AuthEnable", pb.AuthEnableRequest())
     assert auth_revision(scene.admin) == before
-    # Tokens of the time before are void.
+    # Tokens that were issued before authentication was disabled are no longer valid.
     assert way.put(al, b"bar") == (BAD_TOKEN if al.token else DENIED)
 
 
@@ -102,11 +102,11 @@ def test_authentication_begins_with_a_root(scene: Scene, way: Way) -> None:
     as_root(way)("Auth.AuthDisable", pb.AuthDisableRequest())
     anybody("Auth.UserDelete", pb.AuthUserDeleteRequest(name=ROOT))
     anybody("Auth.RoleDelete", pb.AuthRoleDeleteRequest(role=ROOT))
-    # The role root needs no record.
+    # The root role can be granted even if it has not been created.
     anybody("Auth.UserGrantRole", pb.AuthUserGrantRoleRequest(user=user.name, role=ROOT))
     assert way.ask(Who(), "Auth.AuthEnable", enable) == NO_ROOT
     anybody("Auth.UserAdd", pb.AuthUserAddRequest(name=ROOT, password=ROOT))
-    # etcdctl makes and grants the role by itself when it gets this answer.
+    # When etcdctl receives this error, it creates and grants the root role automatically.
     if not isinstance(way, Etcdctl):
         assert way.ask(Who(), "Auth.AuthEnable", enable) == NO_ROOT_ROLE
         anybody("Auth.UserGrantRole", pb.AuthUserGrantRoleRequest(user=ROOT, role=ROOT))
@@ -178,7 +178,7 @@ def test_a_web_socket_has_its_token_as_a_protocol(scene: Scene, header: str, rea
         assert http.client.parse_headers(heard)["Sec-WebSocket-Protocol"] == (
             None if reason else "Bearer"
         )
-        # A text frame whose mask is zero.
+        # Send a text frame with an all-zero mask.
         link.sendall(bytes([0x81, 0x80 | len(create), 0, 0, 0, 0]) + create)
         size = heard.read(2)[1]
         answer = json.loads(heard.read(size if size < 126 else int.from_bytes(heard.read(2))))
@@ -209,7 +209,7 @@ def test_a_session_belongs_to_the_user_who_logs_in(way: Native) -> None:
     with way.connect(Who()) as client:
         with pytest.raises(UserEmpty):
             client.put(b"foo", b"")
-        # Unlike `authenticate`, this leaves the client without password and token.
+        # Unlike `authenticate`, this call does not store the password or the token in the client.
         client.call_any(AuthenticateRequest("al", "al"))
         client.put(b"foo", b"")
 
@@ -241,7 +241,7 @@ def test_no_secret_is_written_down(scene: Scene, way: Way) -> None:
     assert way.put(user, b"foo") == DENIED
     shown = root("Maintenance.Snapshot", pb.SnapshotRequest()) + scene.node.log().encode()
     shown += page(scene, "/metrics") + page(scene, "/debug/vars")
-    # Members learn the key through the Raft log, so the data directory holds it.
+    # The key is replicated through the Raft log, so it is expected to appear in the data directory.
     key = token_key(scene.node)
     assert not [
         form

@@ -1,4 +1,4 @@
-"""One connection with a lot on it: a thousand streams beside a thousand calls, many large answers beside puts."""
+"""Loads a single connection with 1,000 streams and 1,000 calls, or with large responses and puts."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ OPTIONS: Final = [("grpc.use_local_subchannel_pool", 1), ("grpc.enable_retries",
 
 @pytest.fixture
 def alone(tmp_path: Path) -> Iterator[Cluster]:
-    """Yield a member that nobody else talks to, with ``max-concurrent-streams`` as it is."""
+    """Yield a member that has no other clients and uses the default ``max-concurrent-streams``."""
     with Cluster(tmp_path, 1) as cluster:
         yield cluster
 
@@ -34,7 +34,7 @@ def key_of(number: int) -> bytes:
 
 
 async def watch(channel: grpc.aio.Channel, number: int) -> Any:
-    """Open a stream of its own for one key; return it once the server has said that it watches."""
+    """Watch one key on a new stream, and return the stream once the server has confirmed the watch."""
     call: Any = channel.stream_stream(
         "/etcdserverpb.Watch/Watch",
         request_serializer=pb.WatchRequest.SerializeToString,
@@ -47,7 +47,7 @@ async def watch(channel: grpc.aio.Channel, number: int) -> Any:
 
 
 async def put(channel: grpc.aio.Channel, number: int) -> int:
-    """Put one key; return its revision."""
+    """Put one key and return its revision."""
     call: Any = channel.unary_unary(
         "/etcdserverpb.KV/Put",
         request_serializer=pb.PutRequest.SerializeToString,
@@ -60,7 +60,7 @@ async def put(channel: grpc.aio.Channel, number: int) -> int:
 
 
 async def watch_and_put(target: str, look: Callable[[], None]) -> tuple[list[int], list[int]]:
-    """Return the revisions that the puts were told, and those of the events, key by key."""
+    """Return the revisions from the put responses and from the watch events, both in key order."""
     numbers = range(STREAMS)
     async with grpc.aio.insecure_channel(target, options=OPTIONS) as channel:
         watches = await asyncio.gather(*(watch(channel, each) for each in numbers))
@@ -80,7 +80,7 @@ def test_a_thousand_streams_of_one_connection_are_served_beside_a_thousand_calls
     (node,) = alone.nodes
 
     def look() -> None:
-        """All are open at the same time, and came by one connection."""
+        """Check that all streams are open at the same time on a single connection."""
 
         def is_counted() -> bool:
             status = node.status()
@@ -102,7 +102,7 @@ VALUE_BYTES: Final = 50_000
 
 
 async def read_and_put(target: str) -> tuple[list[int], list[int]]:
-    """Return the sizes of the lists that were read, and the revisions of the puts in between."""
+    """Return the sizes of the range responses and the revisions of the concurrent puts."""
     options = [*OPTIONS, ("grpc.max_receive_message_length", -1)]
     async with grpc.aio.insecure_channel(target, options=options) as channel:
         call: Any = channel.unary_unary(
@@ -117,7 +117,7 @@ async def read_and_put(target: str) -> tuple[list[int], list[int]]:
 
 
 def test_large_answers_do_not_disturb_the_other_calls_of_their_connection(alone: Cluster) -> None:
-    """A hundred and fifty megabytes are on their way, far more than a connection may let wait."""
+    """The responses total 150 MB, which is far more than a connection is allowed to queue."""
     (node,) = alone.nodes
     client = EtcdClient(f"127.0.0.1:{node.client_port}")
     for number in range(VALUES):

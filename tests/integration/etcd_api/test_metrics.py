@@ -1,4 +1,4 @@
-"""/metrics of a real cluster: whatever is there moves when it should."""
+"""Checks that each metric in a real cluster's /metrics output changes when it should."""
 
 from __future__ import annotations
 
@@ -21,16 +21,17 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 _SAMPLE = re.compile(r"([a-z_][a-z0-9_]*)(\{[^}]*\})? (\S+)")
 
 OF_STANDBYS = {"zetcd_standby_phase", "zetcd_standby_following", "zetcd_standby_lag_seconds"}
-#: Only a store that fills has them; `tests/unit/actors/snapshot/test_space_watch.py` looks at them.
+#: These metrics only appear when the store is filling up. They are covered by
+#: `tests/unit/actors/snapshot/test_space_watch.py`.
 OF_FULL_STORES = {name for name in DEFINITIONS if name.startswith("zetcd_store_")}
 
-#: These are above 0 only when something goes wrong or is under way.
+#: These metrics are nonzero only if something has gone wrong or an operation is in progress.
 OF_TROUBLE = {
-    # `test_logins.py` looks at it: nobody logs in while authentication is off.
+    # There are no logins while authentication is disabled. Covered by `test_logins.py`.
     "zetcd_auth_logins_total",
-    # `test_audit.py` looks at it: there is none without an audit log.
+    # Only reported if the audit log is enabled. Covered by `test_audit.py`.
     "zetcd_audit_lines_total",
-    # `launcher/test_tls.py` looks at it: there is none without TLS.
+    # Only reported if TLS is enabled. Covered by `launcher/test_tls.py`.
     "zetcd_certificate_expiry_time_seconds",
     "zetcd_certificate_info",
     "zetcd_certificate_chain_info",
@@ -61,17 +62,17 @@ OF_TROUBLE = {
     "zetcd_repairs_last_day",
     "zetcd_scrub_findings_total",
     "zetcd_scrub_progress_ratio",
-    # `tests/unit/gateway/auth/test_limits.py` looks at it.
+    # Covered by `tests/unit/gateway/auth/test_limits.py`.
     "zetcd_limits_refused_total",
-    # `test_readiness.py` promotes a learner.
+    # Covered by `test_readiness.py`, which promotes a learner.
     "etcd_server_learner_promote_failures",
     "etcd_server_learner_promote_successes",
-    # A checkpoint takes more entries than a test of this kind makes.
+    # This test does not write enough entries to trigger a checkpoint.
     "etcd_debugging_snap_save_total_duration_seconds",
-    # The connections of this test are of two kinds.
+    # This test uses two kinds of connection.
     "zetcd_gateway_connections",
     *OF_STANDBYS,
-    # Nobody archives here, and nobody logs in.
+    # This test does not use archiving or logins.
     "zetcd_archive_lag_seconds",
     *OF_ARCHIVES,
     "zetcd_backup_failing_tasks",
@@ -79,7 +80,8 @@ OF_TROUBLE = {
     *OF_FULL_STORES,
 }
 
-#: Their labels say what went wrong, or nobody counts them here.
+#: These metrics have no series in this test, either because their labels describe a failure or because nothing reports
+#: them.
 WITHOUT_SERIES = {
     *OF_STANDBYS,
     *OF_FULL_STORES,
@@ -111,7 +113,7 @@ def scrape(client: HttpClient) -> Samples:
 
 
 def total(samples: Samples, name: str) -> float:
-    """Return the sum of a metric over its labels; of a histogram, what it has observed."""
+    """Return the sum of a metric across all labels. For a histogram, return the number of observations."""
     if DEFINITIONS[name].kind is Kind.HISTOGRAM:
         name += "_count"
     return sum(value for key, value in samples.items() if key.partition("{")[0] == name)
@@ -157,7 +159,7 @@ def test_every_metric_moves(etcd_cluster: Cluster) -> None:
             samples = scrape(http)
             return {name for name in DEFINITIONS if not total(samples, name)} - OF_TROUBLE
 
-        # Metrics are reported at intervals, and a lease takes its time to expire.
+        # Metrics are only reported periodically, and the lease needs time to expire.
         wait_until(lambda: not still(), "every metric has moved")
     names = {name.partition("{")[0] for name in scrape(http)}
     for name in OF_TROUBLE - WITHOUT_SERIES:
@@ -170,7 +172,7 @@ def test_every_metric_moves(etcd_cluster: Cluster) -> None:
 def test_counters_count(etcd_cluster: Cluster) -> None:
     follower = etcd_cluster.followers()[0]
     http, grpc = HttpClient(follower.client_port), EtcdClient(f"127.0.0.1:{follower.client_port}")
-    # What others have done before is reported up to half a second later.
+    # Wait for earlier activity to appear in the metrics, which can take up to half a second.
     revision = put(grpc, b"metrics/before", b"1").header.revision
     wait_until(
         lambda: scrape(http)["etcd_debugging_mvcc_current_revision"] >= revision, "it is reported"
@@ -189,7 +191,7 @@ def test_counters_count(etcd_cluster: Cluster) -> None:
     wait_until(by("etcd_debugging_mvcc_current_revision", 25), "revisions are shown")
     method = 'grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}'
     labels, handled = "{" + method, '{grpc_code="OK",' + method
-    # The gateway reports by itself: an earlier call may have been counted since.
+    # The gateway reports its metrics independently, so the increase may include an earlier call.
     wait_until(lambda: grown("grpc_server_started_total", labels) >= 25, "calls are counted")
     wait_until(lambda: grown("grpc_server_handled_total", handled) >= 25, "so are their ends")
     never = '{grpc_code="DataLoss",' + method

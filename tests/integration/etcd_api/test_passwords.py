@@ -1,4 +1,4 @@
-"""What bcrypt costs, and who waits for it."""
+"""Tests the cost of bcrypt and which requests have to wait for it."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ pytestmark = MARKS
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
-    """Yield a member with the default cost. It does not replace an actor that a test has stopped."""
+    """Yield a member that uses the default bcrypt cost and does not restart actors that a test suspends."""
     extra = "[supervisor]\nsilent-seconds-max = 3600\npassword-silent-seconds-max = 3600"
     with Scene(tmp_path_factory.mktemp("passwords"), extra=extra, cost=10).running() as scene:
         yield scene
@@ -52,7 +52,7 @@ def actor(scene: Scene) -> Iterator[psutil.Process]:
 
 @case(48)
 def test_every_refused_login_costs_the_same(way: Way, actor: psutil.Process) -> None:
-    """CPU time is compared, because a busy machine changes it little."""
+    """Compare CPU time, because it is barely affected by other load on the machine."""
     seconds = dict.fromkeys(("al", "nope", WITHOUT_PASSWORD), 0.0)
     for name in [*seconds] * 5:
         before = sum(actor.cpu_times()[:2])
@@ -72,7 +72,7 @@ def test_only_admins_have_a_password_hashed(way: Way, actor: psutil.Process) -> 
 
 @case(90)
 def test_puts_do_not_wait_for_logins(way: Way, actor: psutil.Process) -> None:
-    """bcrypt stands still, so a put that waited for it would never end."""
+    """The password actor is suspended, so a put that waited for bcrypt would never finish."""
     al = without_login(way, "al", caller(way, "al").token)
     count = len(rounds(10 if isinstance(way, Etcdctl) else 100, 100))
 

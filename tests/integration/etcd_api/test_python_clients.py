@@ -1,4 +1,4 @@
-"""etcd's Python clients against three members: etcd3 and aetcd by gRPC, etcd3gw by JSON."""
+"""Runs the Python clients etcd3 and aetcd (gRPC) and etcd3gw (JSON) against a three-member cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Leases, locks, elections, cluster, maintenance, auth and health through gRPC."""
+"""Tests the lease, lock, election, cluster, maintenance, auth and health services over gRPC."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def test_a_lock_goes_from_one_to_the_next(client: EtcdClient) -> None:
 
     key = take(first)
     assert key == b"lock/%x" % first
-    # The same lease already has it.
+    # Locking again succeeds, because the same lease already holds the lock.
     assert take(first) == key
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(take, second)
@@ -250,19 +250,20 @@ def test_health_and_users(client: EtcdClient) -> None:
     )
 
 
-#: Methods that answer only to what is said to them, or never by themselves.
+#: Streaming methods that only respond to client messages, or that would leave the test waiting indefinitely.
 _NOT_CALLED = {"Watch.Watch", "Lease.LeaseKeepAlive", "Election.Observe", "Health.Watch"}
 
 
 @pytest.mark.parametrize("name", sorted(set(METHODS) - _NOT_CALLED))
 def test_every_method_answers_an_empty_request_by_itself(client: EtcdClient, name: str) -> None:
-    """Nothing crashes, nothing hangs, and no method is missing as a service would be."""
+    """Check that no method crashes, hangs, or is reported as an unknown method or service."""
     request = empty_request(name)
     try:
         if METHODS[name].server_streaming:
             answers = list(client.stream(name, request, Message))
         else:
-            # A lock and an election without a name wait for whoever has them: until the deadline.
+            # Use a short deadline, because a lock or campaign request with an empty name blocks while another caller
+            # holds that name.
             seconds = 3.0 if name in {"Lock.Lock", "Election.Campaign"} else 60.0
             answers = [client.call(name, request, Message, timeout=seconds)]
     except grpc.RpcError as error:
@@ -328,7 +329,7 @@ def test_a_stream_that_needs_a_leader_is_cut_when_there_is_none(
 
 
 def put_until_it_succeeds(client: EtcdClient) -> list[str]:
-    """Return what the attempts before were refused with."""
+    """Retry a put until it succeeds, and return the error messages from the failed attempts."""
     refusals: list[str] = []
     while True:
         try:

@@ -1,4 +1,4 @@
-"""Simple tokens and JSON web tokens: which are believed, and when they end."""
+"""Tests which simple tokens and JSON web tokens are accepted, and when they become invalid."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ _SHORT_SECONDS = 3
 
 @pytest.fixture(scope="module")
 def keys(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return the directory with the keys of the issuer and of another one."""
+    """Return a directory that contains the keys of the trusted issuer and of a second issuer."""
     authority = Authority(tmp_path_factory.mktemp("issuers"))
     for name in ("issuer", "other"):
         authority.issue(name)
@@ -69,7 +69,7 @@ def keys(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def scenes(tmp_path_factory: pytest.TempPathFactory, keys: Path) -> Iterator[dict[str, Scene]]:
-    """Yield a member for each kind of tokens."""
+    """Yield one member for each token type."""
     with ExitStack() as stack:
 
         def started(option: str) -> Scene:
@@ -87,7 +87,7 @@ def scene(scenes: dict[str, Scene], kind: str) -> Scene:
 
 
 def claims_of(scene: Scene, user: str, **changes: object) -> dict[str, object]:
-    """Return good claims with changes; None removes one."""
+    """Return valid claims with the given overrides. A value of None removes the claim."""
     good = {"username": user, "revision": auth_revision(scene.admin), "exp": time.time() + 3600}
     return {name: value for name, value in (good | changes).items() if value is not None}
 
@@ -97,7 +97,7 @@ def signed(claims: dict[str, object], keys: Path, issuer: str = "issuer") -> str
 
 
 def wait_ended(scene: Scene, lease: int) -> None:
-    """Wait without a log-in and without the use of a token."""
+    """Wait for a lease to expire, without logging in or using a token."""
     question = pb.LeaseTimeToLiveRequest(ID=lease)
     wait_until(
         lambda: not scene.admin("Lease.LeaseTimeToLive", question).grantedTTL, "the lease ends"
@@ -141,11 +141,11 @@ def test_a_watch_outlives_its_token(tmp_path: Path) -> None:
         revision = scene.write(b"foo")
         for way in scene.ways():
             wait_until(partial(begins, way), "a watch begins before the token's end")
-        # To ask with a token would renew it. A lease that lasts longer shows that its time is over.
+        # Polling with the token would renew it. Instead, wait for a lease with a longer TTL to expire.
         wait_ended(
             scene, scene.admin("Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=_SHORT_SECONDS + 1)).ID
         )
-        # This makes the gateways authorize their watches again.
+        # Adding a role makes the gateways reauthorize their watches.
         scene.admin("Auth.RoleAdd", pb.AuthRoleAddRequest(name="other"))
         revision = scene.write(b"foo")
         for way, (al, watches) in watching.items():
@@ -214,7 +214,7 @@ def test_a_new_password_and_a_deletion_end_tokens(
     way: Way, changed: Status, deleted: Status
 ) -> None:
     def assert_shut_out(who: Who, status: Status) -> None:
-        # etcdctl keeps no token: each command logs in.
+        # etcdctl does not store tokens, so each command logs in again.
         assert {way.get(who, b"/pw"), way.put(who, b"/pw")} == {status if who.token else BAD_LOGIN}
         assert way.try_login(who.name, who.password) == BAD_LOGIN
 
@@ -226,7 +226,7 @@ def test_a_new_password_and_a_deletion_end_tokens(
     assert way.put(user, b"/pw") == OK
     root("Auth.UserDelete", pb.AuthUserDeleteRequest(name=user.name))
     assert_shut_out(user, deleted)
-    # Another user of the same name does not inherit the token.
+    # A new user with the same name does not inherit the token.
     root("Auth.UserAdd", pb.AuthUserAddRequest(name=user.name, password="3"))
     root("Auth.UserGrantRole", pb.AuthUserGrantRoleRequest(user=user.name, role=user.name))
     assert_shut_out(user, changed)
@@ -273,7 +273,7 @@ def test_which_web_tokens_are_believed(scene: Scene, way: Way, keys: Path) -> No
 def test_a_member_does_not_start_with_bad_options(
     tmp_path: Path, keys: Path, option: str, named: str
 ) -> None:
-    """No way has a part in this: nothing listens."""
+    """This test is independent of the client type, because the member never starts listening."""
     (node,) = Cluster(tmp_path, size=1, extra=f'auth-token = "{option.format(keys)}"').nodes
     code, said = node.run_refused()
     assert code == 3, said

@@ -1,4 +1,4 @@
-"""Watch streams through gRPC, against three real members."""
+"""Tests gRPC watch streams against three real members."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
 
 class Watch:
-    """A watch stream whose requests are sent when a test says so."""
+    """A watch stream that lets the test control when each request is sent."""
 
     def __init__(self, client: EtcdClient, metadata: Metadata = ()) -> None:
         self.requests: queue.SimpleQueue[pb.WatchRequest | None] = queue.SimpleQueue()
@@ -31,7 +31,7 @@ class Watch:
             yield request
 
     def create(self, key: bytes, range_end: bytes = b"", **more: int) -> pb.WatchResponse:
-        """Send a creation and return its answer; nothing else may come before it."""
+        """Send a create request and return its response, which must be the next message on the stream."""
         request = pb.WatchCreateRequest(key=key, range_end=range_end, **more)  # type: ignore[arg-type]
         self.requests.put(pb.WatchRequest(create_request=request))
         response = next(self.responses)
@@ -49,7 +49,7 @@ class Watch:
         return next(self.responses)
 
     def events(self, count: int) -> list[kv_pb2.Event]:
-        """Return the next events, over as many responses as they take."""
+        """Return the next ``count`` events, reading as many responses as necessary."""
         events: list[kv_pb2.Event] = []
         while len(events) < count:
             events.extend(self.next().events)
@@ -141,7 +141,7 @@ def test_a_compacted_start_is_cancelled_with_its_revision(watch: Watch, client: 
 
 
 def test_progress_is_told_for_the_whole_stream(watch: Watch, client: EtcdClient) -> None:
-    # Without a watcher there is nothing to be answered, then or later.
+    # A progress request on a stream with no watchers never gets a response, even after a watcher is created.
     watch.ask_progress()
     watch.create(b"w/progress")
     revision = put(client, b"w/elsewhere", b"1").header.revision

@@ -1,4 +1,4 @@
-"""Watches and keep-alives over WebSocket, asked by the one that Node.js has."""
+"""Tests watches and keep-alives over WebSocket, using the client that is built into Node.js."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
 
-#: Sends its first argument after the address, prints what it hears, and closes after so many messages.
+#: A script that takes a URL, a message and a count. It sends the message, prints each response, and closes the socket
+#: after that number of responses.
 _SCRIPT = """
 const [url, message, count] = process.argv.slice(1);
 const socket = new WebSocket(url);
@@ -36,7 +37,7 @@ socket.onerror = (event) => console.error(event.message);
 
 @pytest.fixture(scope="module")
 def node() -> list[str]:
-    """Return the command of a Node.js that knows WebSocket."""
+    """Return the command that runs Node.js with WebSocket support."""
     program = shutil.which("node")
     command = [program or "node", "--experimental-websocket"]
     if program is None or subprocess.run([*command, "-e", ""], check=False).returncode:
@@ -66,7 +67,7 @@ def test_a_watch_from_node(node: list[str], etcd_cluster: Cluster, client: EtcdC
     with asked(node, etcd_cluster, "/v3/watch", create, 3) as process:
         lines = heard(process)
         assert next(lines)["result"]["created"] is True
-        # Larger than a frame with a short length, and than one with 16 bits.
+        # The first value is too large for the short frame length, and the second is too large for the 16-bit length.
         for value in (b"x" * 300, b"y" * 100_000):
             revision = put(client, key, value).header.revision
             (event,) = next(lines)["result"]["events"]

@@ -1,4 +1,4 @@
-"""What a member says whose companions are gone: codes and texts are those of etcd 3.6.14."""
+"""Checks that a member that has lost quorum returns the same codes and messages as etcd 3.6.14."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ ADDED: Final = ["http://127.0.0.1:9"]
 PUT: Final = pb.RequestOp(request_put=pb.PutRequest(key=b"a"))
 GET: Final = pb.RequestOp(request_range=pb.RangeRequest(key=b"a"))
 
-#: What is asked, and how etcd ends it if the client sets no deadline.
+#: The calls to make, and the status that etcd returns for each if the client sets no deadline.
 WAITED: Final = (grpc.StatusCode.DEADLINE_EXCEEDED, "context deadline exceeded")
 TIMED_OUT: Final = (grpc.StatusCode.UNAVAILABLE, "etcdserver: request timed out")
 NO_LEADER: Final = (grpc.StatusCode.UNAVAILABLE, "etcdserver: no leader")
@@ -48,7 +48,7 @@ CALLS: Final[tuple[tuple[str, Message, tuple[grpc.StatusCode, str] | None], ...]
     ("Cluster.MemberList", pb.MemberListRequest(linearizable=True), TIMED_OUT),
     ("Cluster.MemberAdd", pb.MemberAddRequest(peerURLs=ADDED), UNHEALTHY),
 )
-#: Bodies of the endpoints; none of them waits.
+#: The expected status and body of each HTTP endpoint. None of these endpoints blocks.
 ENDPOINTS: Final = {
     "/version": (200, b'{"etcdserver":"3.6.14","etcdcluster":"3.6.0","storage":"3.6.0"}'),
     "/health": (503, b'{"health":"false","reason":"RAFT NO LEADER"}\n'),
@@ -67,7 +67,7 @@ ENDPOINTS: Final = {
 
 @pytest.fixture(scope="module")
 def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """Yield the address of one member of three, the only one that is left."""
+    """Yield the address of the only surviving member of a three-member cluster."""
     extra = '[gateway]\nrequest-timeout = "3s"\n'
     with Cluster(tmp_path_factory.mktemp("alone"), extra=extra) as cluster:
         survivor = cluster.followers()[0]
@@ -80,7 +80,7 @@ def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 
 def fetch(url: str) -> tuple[int, bytes]:
-    """Return status and body of an answer."""
+    """Fetch a URL and return the response status and body."""
     try:
         with urllib.request.urlopen(url, timeout=30) as answer:
             return answer.status, answer.read()
@@ -89,7 +89,7 @@ def fetch(url: str) -> tuple[int, bytes]:
 
 
 def ending(client: EtcdClient, name: str, request: Message) -> tuple[grpc.StatusCode, str] | None:
-    """Return how a call fails; None: it does not."""
+    """Make a call and return its error code and message, or None if it succeeds."""
     kind = GetMessageClass(METHODS[name].output_type)
     try:
         client.call(name, request, kind)

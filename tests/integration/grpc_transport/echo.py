@@ -1,8 +1,8 @@
-"""A generic echo service on the gRPC transport, for clients of every kind.
+"""A generic echo service for testing the gRPC transport with any client.
 
     python -m tests.integration.grpc_transport.echo [--port 0]
 
-Prints its port and serves until its input ends.
+The server prints its port and runs until its standard input is closed.
 """
 
 from __future__ import annotations
@@ -39,20 +39,20 @@ from zetcd.gateway.transport.grpc import (
 from zetcd.gateway.transport.grpc_server import GrpcServer, TakeOver
 
 UNARY: Final = Method("/echo.Echo/Unary")
-#: Ends with the status of ``code:text``.
+#: Fails with the status that the request specifies as ``code:text``.
 FAIL: Final = Method("/echo.Echo/Fail")
-#: Answers with the metadata it got, a line each.
+#: Responds with the request's metadata, one entry per line.
 METADATA: Final = Method("/echo.Echo/Metadata")
-#: Never answers.
+#: Never responds.
 NEVER: Final = Method("/echo.Echo/Never")
-#: Sends ``count size``: so many messages of such a size.
+#: Takes ``count size`` and streams that number of messages of the given size.
 SERVER_STREAM: Final = Method("/echo.Echo/ServerStream", server_streams=True)
 #: Sends one message of ``size`` bytes, in parts.
 HUGE: Final = Method("/echo.Echo/Huge")
-#: Answers with ``count bytes``.
+#: Responds with ``count bytes``, the number and total size of the messages received.
 CLIENT_STREAM: Final = Method("/echo.Echo/ClientStream", client_streams=True)
 BIDI: Final = Method("/echo.Echo/Bidi", client_streams=True, server_streams=True)
-#: Answers with how many calls have ended without an answer of the service: ``CANCELLED=1 …``.
+#: Responds with the number of calls that terminated before the service responded, in the form ``CANCELLED=1 …``.
 ENDINGS: Final = Method("/echo.Echo/Endings")
 
 METHODS: Final = (
@@ -62,14 +62,14 @@ PART_BYTES: Final = 64 * 1024
 
 
 class Echo:
-    """The service; keeps what each call still has to send as an iterator."""
+    """The echo service. It stores each call's remaining output as an iterator."""
 
     def __init__(self, transport: Transport) -> None:
         self.transport = transport
         self.endings: dict[str, int] = {}
         self.methods: dict[int, Method] = {}
         self.counts: dict[int, list[int]] = {}
-        #: Calls that stream: messages to come, and the one that found no room.
+        #: For each streaming call, the remaining messages and the message that did not fit in the send queue.
         self.sources: dict[int, Iterator[bytes]] = {}
         self.waiting: dict[int, bytes] = {}
 
@@ -126,7 +126,7 @@ class Echo:
             self.counts[token][0] += 1
             self.counts[token][1] += len(message)
         elif token in self.waiting:
-            # Held back as long as the client does not read: its window bounds what comes here.
+            # Buffer messages while the client is not reading. The flow-control window limits how much can accumulate.
             self.waiting[token] += b"|" + message
         elif self.transport.send(token, message) is Sent.FULL:
             self.waiting[token] = message
@@ -144,7 +144,7 @@ class Echo:
             self.sources[token] = iter(())
 
     def send_waiting(self, token: int) -> None:
-        """Send what a call has to send, as far as there is room."""
+        """Send a call's pending messages until the send queue is full."""
         is_huge = self.methods.get(token) is HUGE
         send = self.transport.send_part if is_huge else self.transport.send
         part = self.waiting.pop(token, None)
@@ -172,7 +172,7 @@ class Echo:
 
 
 def rpc_status(code: int, text: str) -> bytes:
-    """Return a ``google.rpc.Status`` with one detail of the type ``x``."""
+    """Return an encoded ``google.rpc.Status`` with one detail of type ``x``."""
     message = text.encode()
     assert len(message) < 128
     return bytes((0x08, code, 0x12, len(message))) + message + b"\x1a\x03\x0a\x01x"
@@ -186,7 +186,7 @@ def bound_socket(port: int = 0) -> socket.socket:
 
 
 class EchoThread:
-    """An echo server on a loop of its own thread; `run` lets its core be looked at."""
+    """An echo server whose event loop runs in a separate thread. Use `run` to inspect its core."""
 
     def __init__(
         self,
@@ -247,7 +247,7 @@ def make_server(
 
 
 async def serve(port: int) -> None:
-    """Serve until the input ends."""
+    """Serve requests until standard input is closed."""
     loop = asyncio.get_running_loop()
     _, server = make_server(loop)
     listener = bound_socket(port)

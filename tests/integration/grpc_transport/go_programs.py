@@ -1,4 +1,4 @@
-"""Go programs that prove the transport from outside: built once, or the reason why not."""
+"""Builds the Go programs that test the transport externally, or skips tests if they are unavailable."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from typing import Final
 import pytest
 
 CLIENT: Final = Path(__file__).parents[2] / "clients" / "grpc_transport"
-#: The newest version that a Go module proxy can serve (later tags lack the suffix Go wants).
+#: The newest version that a Go module proxy can serve. Later tags lack the suffix that Go requires.
 H2SPEC: Final = "github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible"
 BUILD_SECONDS_MAX: Final = 900
 
 
 def _directory() -> Path:
-    # Of this user and outside of the repository; Go's own cache makes building again cheap.
+    # Use a per-user directory outside the repository. Go's build cache makes rebuilding cheap.
     path = Path(tempfile.gettempdir()) / f"zetcd-go-programs-{os.getuid()}"
     path.mkdir(mode=0o700, exist_ok=True)
     return path
@@ -38,7 +38,7 @@ def _run_go(arguments: list[str], cwd: Path) -> None:
         timeout=BUILD_SECONDS_MAX,
     )
     if done.returncode:
-        # Without the network, Go cannot fetch what it has not fetched before.
+        # Without network access, Go can only use modules that it has already downloaded.
         unreachable = (
             "dial tcp",
             "i/o timeout",
@@ -53,7 +53,7 @@ def _run_go(arguments: list[str], cwd: Path) -> None:
 
 @cache
 def build_client() -> Path:
-    """Return the program of ``tests/clients/grpc_transport``."""
+    """Build ``tests/clients/grpc_transport`` and return the path of the executable."""
     program = _directory() / "grpc_transport"
     _run_go(["build", "-o", str(program), "."], CLIENT)
     return program
@@ -61,7 +61,7 @@ def build_client() -> Path:
 
 @cache
 def install_h2spec() -> Path:
-    """Return h2spec, one from the search path if there is one."""
+    """Return the path of h2spec, installing it unless it is already on the search path."""
     found = shutil.which("h2spec")
     if found is not None:
         return Path(found)

@@ -1,4 +1,4 @@
-"""grpc-go as a client, and h2spec, HTTP/2's conformance suite, against the transport."""
+"""Runs a grpc-go client and h2spec, the HTTP/2 conformance suite, against the transport."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def test_grpc_go_under_load_with_deadlines() -> None:
 @pytest.mark.parametrize("strictness", [[], ["--strict"]], ids=["lenient", "strict"])
 def test_h2spec_finds_nothing_wrong(strictness: list[str]) -> None:
     program = install_h2spec()
-    # With a limit of streams, the checks of that limit are made too.
+    # Set a stream limit so that h2spec also runs its tests for that limit.
     with EchoThread(TransportOptions(streams_max=100)) as server:
         done = subprocess.run(
             [program, "-h", "127.0.0.1", "-p", str(server.port), "-o", "20", *strictness],

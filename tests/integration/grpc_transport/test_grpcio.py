@@ -1,4 +1,4 @@
-"""Calls of every kind by grpcio, gRPC's C library, against the transport on real sockets."""
+"""Tests every type of call over real sockets, using grpcio (gRPC's C library) as the client."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def code_of(call: Callable[[], object]) -> tuple[grpc.StatusCode, str | None]:
 
 
 class Requests:
-    """An iterator of requests that a test feeds."""
+    """A request iterator to which the test can add messages."""
 
     def __init__(self) -> None:
         self._queue: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
@@ -157,7 +157,8 @@ def test_deadlines_end_calls_here_and_there(server: EchoThread, channel: grpc.Ch
     before = sum(server.echo.endings.values())
 
     def is_seen() -> bool:
-        # On a busy machine the call may come and go in one turn, unseen by the service.
+        # On a busy machine, the call may start and expire within one event loop iteration, so that the service never
+        # sees it.
         code, _ = code_of(lambda: unary(channel, "Never")(b"", timeout=0.2))
         assert code is grpc.StatusCode.DEADLINE_EXCEEDED
         unary(channel)(b"", timeout=PATIENCE)
@@ -171,7 +172,8 @@ def test_cancelled_calls_are_seen(server: EchoThread, channel: grpc.Channel) -> 
     before, open_before = endings.get("CANCELLED", 0), transport.stream_count
     futures = [unary(channel, "Never").future(b"", timeout=PATIENCE) for _ in range(100)]
     wait_until(lambda: transport.stream_count == open_before + 100)
-    # Opened is not yet handed to the application: a call more shows that its turn is over.
+    # An open stream may not have reached the application yet. One more call ensures that the event loop has dispatched
+    # all of them.
     unary(channel)(b"", timeout=PATIENCE)
     for future in futures:
         future.cancel()
@@ -195,7 +197,7 @@ def test_a_lost_client_ends_its_calls(server: EchoThread) -> None:
 
 
 def test_a_thousand_streams_at_once_are_all_served(server: EchoThread) -> None:
-    # The synchronous client has a thread for each stream, and a thousand of them starve the server's.
+    # The synchronous client uses one thread per stream, and a thousand threads would starve the server thread.
     async def converse() -> None:
         async with grpc.aio.insecure_channel(server.target) as channel:
             begin = channel.stream_stream("/echo.Echo/Bidi")
@@ -221,7 +223,7 @@ def test_a_hundred_large_messages_at_once_are_all_served(channel: grpc.Channel) 
 def test_a_slow_reader_holds_up_nobody_and_stays_bounded(
     server: EchoThread, channel: grpc.Channel
 ) -> None:
-    """A stream of 400 MB that is read late, and small calls on the same connection meanwhile."""
+    """Make small calls on a connection while a 400 MB stream on the same connection goes unread."""
     transport = server.echo.transport
     large = server_stream(channel)(b"4000 100000", timeout=PATIENCE * 2)
     assert len(next(large)) == 100_000
@@ -269,7 +271,7 @@ def test_stopping_lets_calls_end() -> None:
 
 @pytest.fixture
 def certificate(tmp_path: Path) -> tuple[Path, Path]:
-    """Return files with a certificate for 127.0.0.1 and its key."""
+    """Create a certificate for 127.0.0.1, and return the paths of the certificate and its key."""
     if shutil.which("openssl") is None:
         pytest.skip("openssl is not installed")
     chain, key = tmp_path / "chain.pem", tmp_path / "key.pem"
@@ -386,7 +388,7 @@ def test_a_client_that_reads_nothing_is_cut() -> None:
 
 
 def greedy_bytes() -> bytes:
-    """Return the start of a client that opens every window, asks for 100 MB, and is never heard of."""
+    """Return the bytes sent by a client that opens large windows, requests 100 MB and then goes silent."""
     return (
         PREFACE
         + pack_settings({SETTINGS_INITIAL_WINDOW_SIZE: 2**31 - 1})

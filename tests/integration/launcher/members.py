@@ -1,4 +1,4 @@
-"""Members started by `zetcd etcd`, as somebody would start etcd's."""
+"""Starts members with `zetcd etcd`, in the same way that a user would start etcd."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ READY = "ready to serve client requests"
 
 
 class Member:
-    """One process of `zetcd etcd` with its log, in a directory of its own."""
+    """A `zetcd etcd` process with its own directory and log file."""
 
     def __init__(
         self,
@@ -30,7 +30,7 @@ class Member:
         environment: Mapping[str, str] | None = None,
         prefix: Sequence[str] = (),
     ) -> None:
-        """Start it without a terminal and with almost no environment."""
+        """Start the process without a terminal and with a minimal environment."""
         directory.mkdir(parents=True, exist_ok=True)
         self.directory = directory
         self._log_path = directory / "log"
@@ -46,7 +46,7 @@ class Member:
             )
 
     def lines(self) -> list[dict[str, object]]:
-        """Return the log; every line must be JSON of zap's shape."""
+        """Return the parsed log, asserting that every line is JSON in zap's format."""
         lines = json_lines(self._log_path)
         assert all(list(line)[:4] == ["level", "ts", "caller", "msg"] for line in lines)
         return lines
@@ -55,7 +55,7 @@ class Member:
         return [str(line["msg"]) for line in self.lines()]
 
     def wait_for(self, message: str) -> None:
-        """Return once the log has ``message``."""
+        """Wait until ``message`` appears in the log."""
 
         def is_there() -> bool:
             code = self.process.poll()
@@ -69,7 +69,7 @@ class Member:
         return [own, *own.children(recursive=True)]
 
     def end(self, number: signal.Signals) -> int:
-        """Send a signal to the one process that was started; return once nothing is left of it."""
+        """Send a signal to the top-level process only, and wait until it and all its descendants have exited."""
         processes = self.processes()
         self.process.send_signal(number)
         code = self.process.wait(PATIENCE_SECONDS)
@@ -92,7 +92,7 @@ class Member:
 def cluster_arguments(
     scheme: str = "http", peer_scheme: str = "http", extra: Sequence[str] = (), size: int = 3
 ) -> tuple[list[list[str]], list[str]]:
-    """Return the flags of etcd's clustering guide for each member, and their client URLs."""
+    """Return each member's flags, as given in etcd's clustering guide, and the members' client URLs."""
     ports = free_ports(2 * size)
     peers = [f"{peer_scheme}://127.0.0.1:{port}" for port in ports[:size]]
     clients = [f"{scheme}://127.0.0.1:{port}" for port in ports[size:]]

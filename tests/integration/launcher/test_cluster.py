@@ -1,4 +1,4 @@
-"""Three members with the flags of etcd's clustering guide."""
+"""Tests a three-member cluster that is started with the flags from etcd's clustering guide."""
 
 from __future__ import annotations
 
@@ -54,10 +54,11 @@ def test_a_cluster_as_in_the_clustering_guide(tmp_path: Path) -> None:
         leader = ids.index(before.leader)
         others = [each for each in range(3) if each != leader]
 
-        # The signal itself ends the process, as etcd's; everything below it is gone.
+        # Like etcd, the process is terminated by the signal instead of exiting normally. All of its descendants exit
+        # too.
         assert members[leader].end(signal.SIGTERM) == -signal.SIGTERM
         assert members[leader].messages()[-1] == "closed etcd server"
-        # Leadership was handed over, not lost: the very next term.
+        # The leader transferred leadership before exiting, so the term increases by exactly one.
         for each in others:
             wait_until(
                 lambda each=each: (  # type: ignore[misc]
@@ -79,7 +80,7 @@ def test_variables_and_a_file(tmp_path: Path) -> None:
     with Member(tmp_path / "variables", [], environment) as member:
         member.wait_for("published local member to cluster through raft")
         assert (tmp_path / "variables" / "infra0.etcd").stat().st_mode & 0o777 == 0o700
-        # Actors get the environment as it was given.
+        # The actors inherit the original environment.
         actors = member.processes()[1:]
         assert actors
         assert all(each.environ()["ETCD_NAME"] == "infra0" for each in actors)

@@ -1,4 +1,4 @@
-"""The majority is lost, and somebody does what the users of etcd do: start a survivor with ``--force-new-cluster``."""
+"""Tests the usual etcd recovery from quorum loss: starting a survivor with ``--force-new-cluster``."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def everything(url: str) -> list[kv.KeyValue]:
 
 
 def watch_from(url: str, revision: int) -> pb.WatchResponse:
-    """Return what a watcher is told after "created"."""
+    """Return the first watch response after the "created" response."""
     request = pb.WatchRequest(create_request={"key": b"since", "start_revision": revision})
     with client_of(url) as client:
         stream = client.stream("Watch.Watch", iter([request]), pb.WatchResponse)
@@ -51,7 +51,7 @@ def names(url: str) -> list[str]:
 
 
 def start_again(directory: Path, arguments: Sequence[str]) -> Member:
-    """Start a member again, with a new log."""
+    """Restart a member with an empty log file."""
     (directory / "log").unlink()
     return Member(directory, arguments)
 
@@ -85,7 +85,7 @@ def test_a_survivor_goes_on_alone_and_takes_in_new_members(tmp_path: Path) -> No
         assert watch_from(urls[0], revision + 5).compact_revision == revision + BUMP_REVISION
         assert names(urls[0]) == ["infra0"]
 
-        # Who was lost and comes back is told that it is a member no more, and stops.
+        # When a lost member comes back, it learns that it has been removed and shuts down.
         with Member(directories[1], arguments[1]) as former:
             assert former.process.wait(PATIENCE_SECONDS) == 0
 
@@ -97,7 +97,7 @@ def test_a_survivor_goes_on_alone_and_takes_in_new_members(tmp_path: Path) -> No
         joining[joining.index("--initial-cluster") + 1] = f"infra0={peers[0]},infra3={peers[3]}"
         with Member(directories[3], joining) as added:
             added.wait_for(READY)
-            # The flag was forgotten in a unit file, and the machine starts again.
+            # Simulate a reboot with the flag accidentally left in the unit file.
             survivor.end(signal.SIGTERM)
             with start_again(directories[0], [*arguments[0], FLAG]) as again:
                 again.wait_for(IGNORED)
@@ -107,7 +107,7 @@ def test_a_survivor_goes_on_alone_and_takes_in_new_members(tmp_path: Path) -> No
 
 
 def test_a_directory_without_data_is_refused(tmp_path: Path) -> None:
-    """An empty store under a known address would be worse than none."""
+    """Serving an empty store at a known address would be worse than not starting at all."""
     (arguments,), _ = cluster_arguments(size=1)
     with Member(tmp_path / "infra0", [*arguments, FLAG]) as member:
         assert member.process.wait(PATIENCE_SECONDS) == 1

@@ -1,4 +1,4 @@
-"""Members on hosts as administrators have them: wrong clocks, start scripts and hardened units."""
+"""Tests members on realistic hosts, with incorrect clocks, startup scripts and hardened systemd units."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The command line of kubeadm's static pod starts a member, and a second control plane node joins it."""
+"""Starts a member with kubeadm's static pod command line, and then adds a second control plane node."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
 MANIFEST = Path(__file__).parents[2] / "testdata" / "launcher" / "kubeadm-etcd.yaml"
-#: Addresses of the nodes, all of them this machine.
+#: The node addresses. Both refer to this machine.
 FIRST, SECOND = "127.0.0.2", "127.0.0.3"
 
 
 class ControlPlaneNode:
-    """What kubeadm puts on a node: certificates, and the static pod."""
+    """The certificates and the static pod that kubeadm installs on a node."""
 
     def __init__(self, directory: Path, authority: Authority, name: str, address: str) -> None:
         self.directory = directory
@@ -52,7 +52,7 @@ class ControlPlaneNode:
         return f"https://{self.address}:{self.peer_port}"
 
     def arguments(self, *more: str) -> list[str]:
-        """Return the manifest's command line for this node; what is in ``more`` counts."""
+        """Return the manifest's command line for this node. Flags in ``more`` take precedence."""
         manifest = yaml.safe_load(MANIFEST.read_text())
         command = manifest["spec"]["containers"][0]["command"]
         assert command[0] == "etcd"
@@ -71,7 +71,7 @@ class ControlPlaneNode:
         return [*text.split("\n"), *more]
 
     def probe(self, path: str) -> int:
-        """Ask as the kubelet does; return the status."""
+        """Send an HTTP probe as the kubelet does, and return the status code."""
         url = f"http://127.0.0.1:{self.metrics_port}{path}"
         try:
             with urllib.request.urlopen(url) as answer:
@@ -83,7 +83,7 @@ class ControlPlaneNode:
 
     @contextlib.contextmanager
     def client(self) -> Iterator[EtcdClient]:
-        """Yield a client as ``etcdctl`` in the pod is one, with the certificate for health checks."""
+        """Yield a client that uses the health check certificate, as ``etcdctl`` does inside the pod."""
         names = ("ca.crt", "healthcheck-client.key", "healthcheck-client.crt")
         credentials = grpc.ssl_channel_credentials(
             *((self.pki / name).read_bytes() for name in names)
@@ -94,7 +94,7 @@ class ControlPlaneNode:
 
 
 def is_healthy(node: ControlPlaneNode) -> bool:
-    """Do what ``etcdctl endpoint health`` does."""
+    """Run the same check as ``etcdctl endpoint health``."""
     with node.client() as client:
         try:
             client.call("KV.Range", pb.RangeRequest(key=b"health"), pb.RangeResponse, timeout=5)
@@ -148,7 +148,8 @@ def promote(node: ControlPlaneNode, member: int) -> None:
                     timeout=5,
                 )
             except grpc.RpcError as error:
-                # It was, and the answer was lost; or it is not in sync yet, which says more.
+                # This exact message means that an earlier attempt succeeded but its response was lost. If the learner
+                # is not in sync yet, the message is longer.
                 return (
                     cast(grpc.Call, error).details()
                     == "etcdserver: can only promote a learner member"

@@ -1,4 +1,4 @@
-"""One member, with the flags, files and directories that people bring from etcd."""
+"""Tests a single member with the flags, files and directories that users carry over from etcd."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ FLAGS = [f"--{name}={value}" for name, value in ANY_PORTS.items()]
 
 
 def url_of(member: Member) -> str:
-    """Return where the log says that clients are served."""
+    """Return the client URL that the member reports in its log."""
     serving = "serving client traffic insecurely; this is strongly discouraged!"
     member.wait_for(serving)
     (line,) = [each for each in member.lines() if each["msg"] == serving]
@@ -128,7 +128,7 @@ def test_a_file_from_windows_is_read_in_a_locale_of_ascii(tmp_path: Path) -> Non
 
 
 def test_a_file_with_every_setting_of_etcds_sample_starts(tmp_path: Path) -> None:
-    """The sample leaves many keys empty, and asks for the proxy of an API that is gone."""
+    """etcd's sample file leaves many keys empty and includes proxy settings for an API that was removed."""
     empty = "data-dir wal-dir cors discovery discovery-proxy discovery-srv initial-cluster"
     tls = "{cert-file: , key-file: , trusted-ca-file: , client-cert-auth: false, auto-tls: false}"
     suites = "[TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384]"

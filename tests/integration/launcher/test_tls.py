@@ -1,4 +1,4 @@
-"""TLS on the client port of a real member: with and without certificates, revoked, renewed, self-made."""
+"""Tests TLS on a member's client port with valid, missing, revoked, renewed and self-signed certificates."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
 @dataclass(frozen=True)
 class Secured:
-    """A member whose clients must show a certificate."""
+    """A member that requires client certificates."""
 
     member: Member
     authority: Authority
@@ -108,7 +108,7 @@ def test_a_client_without_one_or_with_that_of_a_stranger_is_not(
 def test_zetcdctl_checks_and_is_checked(
     secured: Secured, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Its flags are etcdctl's, and each refusal says what is missing."""
+    """zetcdctl takes the same TLS flags as etcdctl, and each error message explains what is missing."""
     own = secured.authority.issue("ctl")
     stranger = Authority(tmp_path, "stranger")
     at = f"--endpoints=https://{secured.target}"
@@ -116,7 +116,7 @@ def test_zetcdctl_checks_and_is_checked(
     pair = [f"--cert={own.certificate}", f"--key={own.key}"]
     for flags, code, said in (
         ([at, cacert, *pair], 0, "OK"),
-        # Without a scheme the flags say that it is TLS.
+        # If the endpoint has no scheme, the certificate flags imply TLS.
         ([f"--endpoints={secured.target}", cacert, *pair], 0, "OK"),
         ([at, "--insecure-skip-tls-verify", *pair], 0, "OK"),
         ([at, cacert], 2, "--cert and --key"),
@@ -214,7 +214,8 @@ def test_certificates_are_revoked_and_renewed_while_it_runs(
     wait_until(is_refused, "a revoked certificate is refused")
     assert "rejected connection on client endpoint" in secured.member.messages()
 
-    # A certificate of another authority: whoever trusts only that one is served once it is read.
+    # Switch to a server certificate from another CA. Once it is reloaded, a client that trusts only that CA can
+    # connect.
     other = Authority(tmp_path, "next")
     server = other.issue("server", hosts=("localhost",), addresses=("127.0.0.1",))
     shutil.copy(server.key, secured.key)

@@ -1,4 +1,4 @@
-"""A cluster for the clients in ``clients/``, and each of them once it is built."""
+"""Fixtures that build the clients in ``clients/`` and provide a cluster for them."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def _why_unusable(command: Sequence[str]) -> str:
 
 @pytest.fixture
 def command(language: str) -> Sequence[str]:
-    """Return the command of a client's driver. Skips the test if the client's toolchain is missing."""
+    """Return the command that runs a client's driver, or skip the test if its toolchain is missing."""
     command = {"python": PYTHON, **clients_here()}[language]
     reason = _why_unusable(command)
     if reason.startswith("skipped"):

@@ -1,4 +1,4 @@
-"""The programs of ``examples/`` put, get and watch with a stock binding of ZeroMQ and MessagePack."""
+"""Checks that the programs in ``examples/`` put, get and watch with stock ZeroMQ and MessagePack bindings."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from tests.integration.cluster import wait_until
 from zetcd.client import Client
 
 ROOT = Path(__file__).parents[3]
-#: For each example: its interpreter, the arguments that load its bindings, and their Debian packages.
+#: Maps each example to its interpreter, the arguments that load its bindings, and the Debian packages that provide
+#: them.
 EXAMPLES = {
     "minimal.py": (sys.executable, ["-c", "import msgpack, zmq"], "python3-zmq python3-msgpack"),
     "minimal.rb": ("ruby", ["-rffi-rzmq", "-rmsgpack", "-e1"], "ruby-ffi-rzmq ruby-msgpack"),
@@ -23,7 +24,7 @@ EXAMPLES = {
         "php-cli php-zmq php-msgpack",
     ),
 }
-#: More responses than a stream's first credit allows.
+#: Enough changes to exhaust a watch stream's initial credit.
 CHANGES = 1100
 
 

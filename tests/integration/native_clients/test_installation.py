@@ -1,4 +1,6 @@
-"""A new user installs each client by its README, in a new project, and runs the example (`make test-install`).
+"""Installs each client in a new project by following its README, and runs the example.
+
+Run these tests with `make test-install`.
 
 The commands and examples are read from the READMEs. Only addresses and paths are replaced.
 """
@@ -41,7 +43,7 @@ _POM: Final = """<project><modelVersion>4.0.0</modelVersion>
 
 
 class Project:
-    """An empty folder, beside a clone in which nothing was built."""
+    """An empty project directory next to a fresh, unbuilt clone of the repository."""
 
     def __init__(self, language: str, folder: Path, origin: Path, endpoint: str) -> None:
         self.folder, self.clone = folder / "hello", folder / "zetcd"
@@ -53,7 +55,7 @@ class Project:
         self._readme = readme.replace("URL-OF-THIS-REPOSITORY", self.url)
 
     def block(self, kind: str) -> str:
-        """Return the README's first block of code of this kind."""
+        """Return the README's first code block in the given language."""
         return str(
             re.findall(rf"^```{kind}\b.*?\n(.*?)^```", self._readme, re.MULTILINE | re.DOTALL)[0]
         )
@@ -62,7 +64,7 @@ class Project:
         (self.folder / name).write_text(text)
 
     def run(self, script: str, **variables: str) -> list[str]:
-        """Run commands in the project; return the lines that they print."""
+        """Run a shell script in the project directory and return its output lines."""
         done = subprocess.run(
             ["/bin/sh", "-ec", script.replace(" && ", "\n")],
             cwd=self.folder,
@@ -76,7 +78,7 @@ class Project:
         return done.stdout.splitlines()
 
     def watch(self, command: list[str], key: bytes) -> list[str]:
-        """Run an example that watches for ever, and change the key; return its first two lines."""
+        """Run an example that watches indefinitely, modify the key, and return the first two output lines."""
         output = self.folder / "output"
         with (
             output.open("w") as file,
@@ -100,7 +102,7 @@ class Project:
 
 @pytest.fixture(scope="module")
 def origin(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return a repository whose branch main has the working tree."""
+    """Return a repository whose main branch contains the current working tree."""
     folder = tmp_path_factory.mktemp("origin") / "zetcd.git"
     git = shutil.which("git") or pytest.skip("git is not installed")
     subprocess.run([git, "init", "--quiet", "--bare", "--initial-branch=main", folder], check=True)
@@ -134,7 +136,8 @@ def test_python_from_the_url(project: Project) -> None:
 @pytest.mark.parametrize("line", [0, 1], ids=["url", "clone"])
 def test_go(project: Project, line: int) -> None:
     project.write("main.go", _GO % project.block("go"))
-    # Go takes no file:// URL. git turns the name into one, and may use no other protocol.
+    # Go does not accept file:// URLs, so configure git to rewrite the module URL to one, and forbid all other
+    # protocols.
     project.write(
         "gitconfig",
         f'[url "{project.url.removesuffix(".git")}"]\ninsteadOf = https://git.invalid/zetcd\n'

@@ -1,4 +1,4 @@
-"""Each client says why it gets no session at a real member, and follows a change of keys while it runs."""
+"""Checks that each client explains why it cannot open a session, and picks up rotated keys at runtime."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ pytestmark = [
     pytest.mark.timeout(900),
     pytest.mark.parametrize("language", clients_here()),
 ]
-#: Longer than a test may wait for an answer: no error below is a time-out.
+#: This exceeds the time that a test waits for a response, so none of the errors below can be a timeout.
 TIMEOUT_MS = 600_000
 
 
 def converse(command, *steps):
-    """Give a new driver commands, and call functions, in turn; return the answers to the commands."""
+    """Start a driver, run each step (a command or a function), and return the responses to the commands."""
 
     async def run():
         driver, answers = await Driver.start(command), []
@@ -71,7 +71,7 @@ def keys(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def encrypted(keys):
-    """Yield a member that has members.key, and lets in those of clients.pub."""
+    """Yield a member that uses members.key and accepts the clients listed in clients.pub."""
     extra = (
         f'native-key-file = "{keys}/members.key"\nnative-client-keys-file = "{keys}/clients.pub"\n'
     )
@@ -113,7 +113,7 @@ def test_a_running_client_follows_a_change_of_both_keys(command, encrypted, keys
     wait_until(lambda: serves(encrypted, servers, own), "the member knows the client")
 
     def change_keys():
-        """Follow docs/security.md."""
+        """Rotate the keys as described in docs/security.md."""
         listed = (keys / "clients.pub").read_text()
         (keys / "clients.pub").write_text(listed + (new / "own.pub").read_text())
         wait_until(lambda: serves(encrypted, servers, new / "own.key"), "it knows the new client")

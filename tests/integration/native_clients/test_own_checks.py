@@ -1,4 +1,4 @@
-"""Each client passes the tests and linters of its own ecosystem: ``clients/NAME/check test`` and ``check lint``."""
+"""Runs each client's own tests and linters, using ``clients/NAME/check test`` and ``check lint``."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The wheel of ``clients/python`` works without the server, and shares an environment with it safely."""
+"""Checks that the ``clients/python`` wheel works alone and can be installed alongside the server."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ import zetcd
 
 ROOT = Path(__file__).parents[3]
 PROJECT = ROOT / "clients/python"
-#: Prints which distribution serves the client, if any.
+#: A script that prints which distribution provides the client, if any.
 WHOSE = """
 import importlib.util
 try:
@@ -48,7 +48,7 @@ def build(project, target, folder):
 
 
 class Environment:
-    """A new virtual environment that finds the client's dependencies, and no other package."""
+    """A new virtual environment that contains only the client's dependencies."""
 
     def __init__(self, folder):
         self.folder, self.python = folder, folder / "bin/python"

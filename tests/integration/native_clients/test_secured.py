@@ -1,4 +1,4 @@
-"""Each client works with real members that require encryption and users, and is refused without its credentials."""
+"""Tests each client, with and without credentials, against members that require encryption and a login."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def keys(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("keys")
     for name in ("open", "strict", "alice", "stranger"):
         write_keys(folder, name)
-    # In the other order than the members: the first key that a client shows is wrong.
+    # List the keys in the opposite order from the members, so that the first key that a client tries is wrong.
     both = (folder / "strict.pub").read_text() + (folder / "open.pub").read_text()
     (folder / "members.pub").write_text(both)
     return folder
@@ -38,7 +38,10 @@ def keys(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def members(keys: Path) -> Iterator[list[str]]:
-    """Yield two members with a key each. The second one lets in alice's key only. alice may use a to b."""
+    """Yield the endpoints of two members, each with its own key.
+
+    The second member only accepts alice's key. The user alice has access to the key range from a to b.
+    """
     settings = {
         0: f'native-key-file = "{keys}/open.key"',
         1: f'native-key-file = "{keys}/strict.key"\nnative-client-keys-file = "{keys}/alice.pub"',
@@ -63,7 +66,7 @@ def members(keys: Path) -> Iterator[list[str]]:
 
 @pytest.fixture
 def ask(command: Sequence[str]) -> Iterator[Ask]:
-    """Yield a function that gives the driver a command and returns the answer."""
+    """Yield a function that sends a command to the driver and returns the response."""
 
     async def answer(do: str, **arguments: object) -> dict[str, Any]:
         return await asyncio.wait_for(driver.tell(do, **arguments), 120)
@@ -100,7 +103,7 @@ def test_a_password_or_a_key_names_the_user(
     ok(ask("open", endpoints=members[:1], user="alice", password="wrong", **usual))
     assert "authentication failed" in ask("get", key="a")["error"]["text"]
 
-    # A client that changed member and key together would always show the wrong key.
+    # A client that advanced to the next member and the next key together would always try the wrong key.
     login = {"user": "alice", "password": "sécret", "key_file": f"{keys}/alice.key"}
     ok(ask("open", endpoints=members, **login, **usual))
     ok(ask("get", key="a"))

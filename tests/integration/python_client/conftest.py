@@ -1,4 +1,4 @@
-"""Runs each test over both transports, against one member that the tests of a file share."""
+"""Runs each test over both transports. All tests in a file share a single member."""
 
 import pytest
 

@@ -16,7 +16,7 @@ ROOT = Path(__file__).parents[3]
 
 @contextlib.contextmanager
 def running(*arguments, pass_fds=(), **variables):
-    """Yield a Python process, and kill its process group afterwards."""
+    """Start and yield a Python process, and kill its process group on exit."""
     with subprocess.Popen(
         [sys.executable, *arguments],
         env=os.environ | variables,
@@ -34,7 +34,7 @@ def running(*arguments, pass_fds=(), **variables):
 
 @contextlib.contextmanager
 def gunicorn(file, **variables):
-    """Serve the application of ``file`` with four preloaded workers; yield a function that posts to it."""
+    """Serve the application in ``file`` with four preloaded workers, and yield a function that posts to it."""
 
     def post(path="/", body=b""):
         with contextlib.closing(

@@ -1,4 +1,4 @@
-"""The examples of the Python client do what their first lines say."""
+"""Checks that the Python client examples behave as their opening lines describe."""
 
 import json
 import signal

@@ -1,4 +1,4 @@
-"""Under Gunicorn with --preload, the checkers find no wrong answer while members are killed and paused."""
+"""Checks for incorrect responses under Gunicorn with --preload while members are killed and paused."""
 
 import itertools
 import pickle
@@ -27,13 +27,13 @@ PATHS = ("/NATIVE", "/WEB")
 
 
 class Load:
-    """Users that each make one request at a time, over either transport."""
+    """Simulates users that each make one request at a time over one of the two transports."""
 
     def __init__(self, post):
         self._post = post
         self.operations = []
         self.is_over = threading.Event()
-        #: When the last successful request of each worker and transport began.
+        #: The start time of the latest successful request, by worker and transport.
         self._served = {}
 
     def run(self, user):
@@ -77,7 +77,7 @@ def all_changes(client):
 @pytest.mark.parametrize("zetcd_cluster", [3], indirect=True)
 def test_no_answer_is_wrong_while_members_are_killed_and_paused(zetcd_cluster):
     cluster, leader = zetcd_cluster, zetcd_cluster.leader()
-    # The clients begin at the leader, and continue at the member that is paused next.
+    # The clients connect to the leader first, and then fail over to the member that will be paused next.
     members = sorted(cluster.members, key=lambda each: each != leader)
     native = ",".join(each.endpoint for each in members)
     web = ",".join(each.http_endpoint for each in members)

@@ -1,4 +1,4 @@
-"""An exception of a signal handler, raised in the middle of a turn, loses no event and blocks no call."""
+"""Checks that no event is lost and no call hangs if a signal handler raises inside the client's loop."""
 
 import contextlib
 import sys
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.integration
 
 @contextlib.contextmanager
 def interrupted_at(function):
-    """Raise `KeyboardInterrupt` when this thread enters a function, as a signal can."""
+    """Simulate a signal by raising `KeyboardInterrupt` when this thread enters the given function."""
 
     def interrupt(frame, event, _):
         if event == "call" and frame.f_code.co_name == function:
@@ -58,7 +58,8 @@ def test_a_fence_whose_answer_was_dropped_is_asked_again(shared):
 def test_the_write_of_another_thread_ends_although_its_answer_was_dropped(shared):
     def write():
         wait_until(lambda: client._waiters.polling, "the main thread to poll")
-        # The writer may read an answer itself, so it writes until the main thread has dropped one.
+        # The writer thread may read its own response, so keep writing until the main thread reads a response and drops
+        # it.
         while True:
             client.put("k", timeout=1)
 

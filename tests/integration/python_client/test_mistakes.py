@@ -1,4 +1,4 @@
-"""Both transports accept text, refuse the same mistakes, and report a refusal as one."""
+"""Checks that both transports accept strings, reject the same misuse, and report rejections correctly."""
 
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -121,7 +121,7 @@ def test_a_closed_client_raises_its_own_error(client):
 def test_a_rate_limit_is_reported_as_a_refusal(client, endpoints):
     prefix = endpoints.encode()
     client.call_any(LimitSetRequest(Limit(prefix=prefix, write_rate=1024)))
-    # With such long pauses, the first refusal is also the last.
+    # The retry delay is so long that the client gives up after the first rejection.
     options = replace(client.options, retry_pause=1000, retry_pause_max=1000)
     with Client(options=options) as hasty, pytest.raises(RateLimited):
         wait_until(lambda: not hasty.put(prefix, bytes(100_000)), "a refusal")

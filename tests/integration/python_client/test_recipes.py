@@ -1,4 +1,4 @@
-"""The cache, the registration and `update`, against zetcd over both transports and against etcd."""
+"""Tests the cache, registration and `update` recipes against zetcd (over both transports) and etcd."""
 
 import asyncio
 import queue
@@ -53,7 +53,7 @@ def test_a_cache_lists_in_pages_and_shows_whole_transactions(client):
 
 def test_a_cache_lists_again_after_a_compaction(client, endpoints):
     class Overtaken(Client):
-        """Lets a deletion and a compaction come between the first listing and its watch."""
+        """A client that injects a delete and a compaction between the initial list and the watch."""
 
         def watch_prefix(self, prefix, **options):
             if client.delete("c/old").deleted:
@@ -67,7 +67,7 @@ def test_a_cache_lists_again_after_a_compaction(client, endpoints):
 
 
 def test_cache_and_registration_survive_a_cluster_that_goes_back(zetcd_cluster):
-    """The cluster returns with its old id and an earlier revision, as after a restore without a revision bump."""
+    """The cluster restarts with the same id and a lower revision, as if restored without a revision bump."""
     (member,) = zetcd_cluster.members
     told = queue.Queue()
     with (

@@ -1,4 +1,4 @@
-"""Threads, signal handlers and forked children use one client."""
+"""Tests sharing one client among threads, signal handlers and forked child processes."""
 
 import asyncio
 import multiprocessing

@@ -1,4 +1,4 @@
-"""`zetcd.testing` serves the tests of an application, and leaves nothing behind."""
+"""Checks that `zetcd.testing` works in an application's tests and cleans up after itself."""
 
 import psutil
 import pytest

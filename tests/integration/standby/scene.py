@@ -1,10 +1,10 @@
-"""A real etcd of one or three members, with TLS and users if asked for, and a standby seeded from it.
+"""Runs a real etcd (one or three members, optionally with TLS and users) and a standby seeded from it.
 
     with Etcd(tmp_path / "etcd", size=3, is_secure=True) as etcd, Standby(tmp_path / "zetcd", etcd) as standby:
         etcd.client.put(b"k", b"v")
         standby.wait_caught_up()
 
-``$ZETCD_TEST_ETCD`` names another etcd than the pinned one: ``3.5``, ``3.6``, or the path of a program.
+To override the pinned etcd version, set ``$ZETCD_TEST_ETCD`` to ``3.5``, ``3.6`` or the path of an executable.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.standby.source import Source, SourceError, SourceOptions
 
 PASSWORD = "the password of root"
-#: What a cutover says on a busy machine, and what another run cures.
+#: Transient cutover errors that occur on a busy machine and go away on retry.
 PASSING = (
     "was abandoned",
     "The outcome is unknown",
@@ -52,7 +52,7 @@ def etcd_program():
 
 
 class Process:
-    """A program that a test starts and kills, with its log in a file."""
+    """A process that a test starts and kills. Its output is written to a log file."""
 
     def __init__(self, log_path):
         self.log_path = log_path
@@ -83,7 +83,7 @@ class Process:
 
 
 class EtcdMember(Process):
-    """Advertises `client_port`; listens there, or on `hidden_port` behind a standby."""
+    """An etcd member that advertises `client_port`, but listens on `hidden_port` when behind a standby."""
 
     def __init__(self, etcd, name):
         super().__init__(etcd.directory / f"{name}.log")
@@ -108,15 +108,15 @@ class EtcdMember(Process):
 
 
 class Origin:
-    """What a standby follows: `options` say how to reach it."""
+    """The source cluster that a standby replicates. `options` specifies how to connect to it."""
 
     options: SourceOptions
-    #: Settings with which a zetcd serves the same clients; they begin with a table.
+    #: The settings that let zetcd serve the same clients as the source. The text starts with a TOML table header.
     tls_settings = ""
     scheme = "http"
 
     def client_at(self, *urls, user=None, password=PASSWORD):
-        """Return a client with this source's certificates, by default as its root."""
+        """Return a client that uses this source's certificates and, by default, logs in as its root user."""
         user = self.options.user if user is None else user
         options = ClientOptions(
             timeout=20.0, tls=self.options.tls, user=user, password=password if user else ""
@@ -124,7 +124,7 @@ class Origin:
         return Client(urls or self.options.endpoints, options=options)
 
     def source_flags(self):
-        """Return the flags of ``zetcd standby`` that name it."""
+        """Return the ``zetcd standby`` flags that specify this source."""
         tls = self.options.tls
         flags = {
             "--from": ",".join(self.options.endpoints),
@@ -142,7 +142,7 @@ class Origin:
             return source.call("KV/Range", request, pb.RangeResponse, 20).header.revision
 
     def save(self, path):
-        """Write a snapshot file."""
+        """Save a snapshot of the source to a file."""
         with Source(self.options) as source, path.open("wb") as file:
             source.login(20)
             stream = source.stream(
@@ -153,7 +153,7 @@ class Origin:
 
 
 class Zetcd(Origin):
-    """A running `Cluster` as a source."""
+    """Wraps a running `Cluster` for use as a source."""
 
     def __init__(self, cluster):
         urls = [f"http://127.0.0.1:{each.client_port}" for each in cluster.nodes]
@@ -161,7 +161,10 @@ class Zetcd(Origin):
 
 
 class Etcd(Origin):
-    """A real etcd; a context manager. With ``is_secure`` it wants TLS, client certificates and a password."""
+    """A context manager that runs a real etcd cluster.
+
+    If ``is_secure`` is set, the cluster requires TLS, client certificates and a password.
+    """
 
     def __init__(self, directory: Path, size=1, *, is_secure=False, flags=()):
         self.directory, self.is_secure, self.flags = directory, is_secure, list(flags)
@@ -203,7 +206,7 @@ class Etcd(Origin):
                     client.role_add("root")
                     client.user_grant_role("root", "root")
                     client.auth_enable()
-            #: Logged in as root.
+            #: A client that is logged in as root.
             self.client = self.client_at()
         except BaseException:
             self.kill()
@@ -236,9 +239,10 @@ class Etcd(Origin):
 
 
 class Standby(Cluster):
-    """A zetcd cluster that is seeded from ``origin``, with a replicator beside each member; a context manager.
+    """A context manager that runs a zetcd cluster seeded from ``origin``, with one replicator per member.
 
-    Without ``with``: `seed`, start `nodes` and `replicators` as the test needs them, and `close`.
+    To use the class outside a ``with`` statement, call `seed`, start the `nodes` and `replicators` as needed, and
+    finally call `close`.
     """
 
     def __init__(self, directory: Path, origin: Origin, size=1, extra=""):
@@ -270,7 +274,7 @@ class Standby(Cluster):
         self._end()
 
     def seed(self, snapshot=None):
-        """Restore a snapshot, by default a new one, for every member."""
+        """Restore a snapshot on every member. By default, take a new snapshot of the source."""
         snapshot = snapshot or self.origin.save(self.directory / "seed.db")
         for node in self.nodes:
             arguments = ["snapshot", "restore", str(snapshot), "--standby", "--name", node.name]
@@ -279,7 +283,7 @@ class Standby(Cluster):
             assert zetcdutl([*arguments, "--initial-advertise-peer-urls", node.peer_url]) == 0
 
     def command(self, name, *flags, number=0):
-        """Return the command line of ``zetcd standby NAME`` beside one member; later flags win."""
+        """Return the ``zetcd standby NAME`` command line for one member. Later flags override earlier ones."""
         config = str(self.nodes[number].config_path)
         start = [sys.executable, "-m", "zetcd", "standby", name, config]
         return [*start, *self.origin.source_flags(), *flags]
@@ -291,7 +295,7 @@ class Standby(Cluster):
         return f"{self.origin.scheme}://127.0.0.1:{node.client_port}"
 
     def leader(self):
-        """Return the member that leads; its supervisor says so without a user."""
+        """Return the leader, using the supervisors' status because it requires no login."""
         found = []
 
         def is_known():
@@ -302,7 +306,7 @@ class Standby(Cluster):
         return found[0]
 
     def revision_of(self, node):
-        """Return the revision that a member has, 0 if it does not answer."""
+        """Return a member's current revision, or 0 if the member does not respond."""
         node.assert_running()
         try:
             with self.client_of(node, 2.0) as client:
@@ -311,7 +315,7 @@ class Standby(Cluster):
             return 0
 
     def client_of(self, node, seconds=PATIENCE_SECONDS, **login):
-        """Return a client at a port of the member that is never passed through."""
+        """Return a client that connects to the member on a port that is never forwarded to the source."""
         given = self.origin.options
         login = login or {"user": given.user, "password": given.password}
         if urls := node.config.standby.listen_urls:
@@ -319,11 +323,11 @@ class Standby(Cluster):
         return Client(node.endpoint, timeout=seconds, **login)
 
     def client(self, number=0):
-        """Return a client of one member, as root if the source has users."""
+        """Return a client for one member, logged in as root if the source has users."""
         return self.client_of(self.nodes[number])
 
     def wait_caught_up(self, revision=0):
-        """Return once every running member has ``revision``, by default the source's."""
+        """Wait until every running member reaches ``revision``, which defaults to the source's revision."""
         revision = revision or self.origin.revision()
         for node in self.running:
             wait_until(
@@ -332,7 +336,7 @@ class Standby(Cluster):
             )
 
     def pass_through(self):
-        """Put each member in front of the etcd member with its number, one machine at a time."""
+        """Put each member in front of the corresponding etcd member, one machine at a time."""
         for node, member in zip(self.nodes, self.origin.members, strict=True):
             node.stop()
             _put_in_front(node, member)
@@ -340,7 +344,10 @@ class Standby(Cluster):
             wait_until(lambda node=node: self.revision_of(node) > 0, f"{node.name} serves")
 
     def start_passing(self):
-        """Without ``with``: seed, and start every member in front of its etcd member at once."""
+        """Seed the members and start them all at once in front of their etcd members.
+
+        Use this method instead of a ``with`` statement.
+        """
         self.seed()
         for number, member in enumerate(self.origin.members):
             _put_in_front(self.nodes[number], member)
@@ -350,7 +357,7 @@ class Standby(Cluster):
         self.wait_following()
 
     def wait_following(self):
-        """Return once the verdict finds nothing wrong with members and replicators."""
+        """Wait until the verdict reports no problems with the members or the replicators."""
 
         def follows():
             status = self.nodes[0].status()
@@ -371,7 +378,7 @@ def _put_in_front(node, member):
     text = text.replace(f':{node.client_port}"', f':{member.client_port}"')
     text += f'\n[standby]\npass-to = "127.0.0.1:{member.hidden_port}"\n'
     if member.etcd.is_secure:
-        # The check refuses a native port, which would demand no certificate.
+        # The cutover check rejects a native port, because that port would not require a certificate.
         text += f'listen-urls = ["https://127.0.0.1:{node.client_port}"]\n'
         text += "[gateway]\nnative-processes = 0\n"
     node.config_path.write_text(text)

@@ -1,4 +1,7 @@
-"""A standby admits nobody whom its source refuses, and the check names what a source of zetcd has against a cutover."""
+"""Checks that a standby rejects every client that its source rejects.
+
+Also verifies that the cutover check reports any problems on a zetcd source that block a cutover.
+"""
 
 from __future__ import annotations
 

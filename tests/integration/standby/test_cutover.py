@@ -1,6 +1,6 @@
-"""What keeps a cutover from starting or ending, and two zetcd clusters that exchange their roles.
+"""Tests the conditions that block a cutover, and a role swap between two zetcd clusters.
 
-The commands run in this process, so that a test can act between two of their steps.
+The commands run in the test process, so that a test can intervene between steps.
 """
 
 from __future__ import annotations
@@ -36,7 +36,10 @@ STANDBY = (sys.executable, "-m", "zetcd", "standby")
 
 
 def cut_over(config, options, *, check=False, after=("", None)):
-    """Return what a cutover says. ``after``: the beginning of a line, and what happens when it is shown."""
+    """Run a cutover and return its output.
+
+    ``after`` is a prefix and a callback. The callback runs when a line with that prefix is printed.
+    """
     lines = []
 
     def say(line):
@@ -53,7 +56,7 @@ def cut_over(config, options, *, check=False, after=("", None)):
 
 
 def expect(text, *arguments, **options):
-    """Repeat a cutover that a busy machine has kept from saying ``text``."""
+    """Assert that a cutover prints ``text``, retrying on transient errors caused by a busy machine."""
     for _ in range(20):
         said = cut_over(*arguments, **options)
         if text in said or not any(each in said for each in PASSING):
@@ -131,7 +134,7 @@ def the_check_lists_all(etcd, config, direct, fence, monkeypatch):
     with socket.create_connection(("127.0.0.1", old.hidden_port)) as connection:
         stranger = subprocess.Popen(["cat"], stdin=subprocess.PIPE, pass_fds=[connection.fileno()])
     with stranger, monkeypatch.context() as patch:
-        # As if it were a full etcd 3.5.
+        # Make the source look like an etcd 3.5 whose store is full.
         patch.setattr(readiness, "_WEAK_FENCE", ("3.",))
         patch.setattr(readiness, "_NEAR_QUOTA", 0.0)
         said = cut_over(other, etcd.options)
@@ -154,7 +157,7 @@ def config_with(config, **files):
 
 
 def hold(member, fence):
-    """Do what a command does first; return its attempt."""
+    """Request a hold, as the cutover command does first, and return the attempt number."""
     attempt = member.ask(SwitchRequest(), PATIENCE_SECONDS).record.attempt + 1
     member.ask(SwitchRequest(SwitchAction.HOLD, attempt, fence.peer), PATIENCE_SECONDS)
     return attempt
@@ -168,7 +171,7 @@ def wait_open(member):
 
 
 def a_dead_command_is_cleared_away(member, fence):
-    """Its alarm arrives when the replicator has abandoned its hold."""
+    """Simulate a dead cutover command whose alarm arrives after the replicator has abandoned the hold."""
     attempt = hold(member, fence)
     wait_open(member)
     fence.send(attempt, PATIENCE_SECONDS)
@@ -205,7 +208,8 @@ def test_two_clusters_exchange_their_roles_and_one_is_lost(tmp_path):
         replicator.run(*STANDBY, "run", first.config_path, *Zetcd(west).source_flags())
         with Client(first.endpoint, timeout=PATIENCE_SECONDS) as a, west.client() as b:
             lease = a.lease_grant(600).id
-            # The last comparison needs several pages, during which the old primary may close the connection.
+            # Make the final comparison span several pages, since the old primary may close the connection between
+            # pages.
             for number in range(120):
                 a.put(b"filler/%d" % number, bytes(20_000))
             revision = a.put(b"lock", b"east", lease=lease).header.revision
@@ -232,7 +236,8 @@ def test_two_clusters_exchange_their_roles_and_one_is_lost(tmp_path):
 
             replicator.kill()
             with closing(MemberSocket(first.config)) as member, Source(from_west) as source:
-                # A cutover to the west has got so far when the regions lose each other.
+                # Simulate a cutover to the west region that is interrupted at this point by a partition between the
+                # regions.
                 wait_until(
                     lambda: (
                         (found := second.status())
@@ -285,7 +290,7 @@ def a_disaster_tells_everybody(node, client, source, lease, revision):
     assert client.call_any(LeaseKeepAliveRequest(lease)).ttl <= 0
     assert client.put(b"key", b"alone").header.revision > FORCED_REVISIONS
     with closing(MemberSocket(node.config)) as member:
-        # No replicator has reported the source as lost, so the promotion has no claim.
+        # No replicator has reported the source as lost, so the promotion does not claim precedence over it.
         assert member.ask(SwitchRequest(), PATIENCE_SECONDS).record.attempt < FORCED_REVISIONS
     lines = []
     promote(node.config, lines.append, loses_writes=True)

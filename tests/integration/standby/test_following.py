@@ -1,4 +1,4 @@
-"""A standby follows a real etcd, and says why when it cannot."""
+"""Checks that a standby replicates a real etcd, and reports the reason if it cannot."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def logs_in(node, user, password):
 
 
 def takes(etcd, puts):
-    """On a busy machine, etcd may let a write time out."""
+    """Return whether etcd accepts the puts. On a busy machine, a write may time out."""
     try:
         call(etcd, "KV/Put", pb.PutResponse, *puts)
     except SourceError:
@@ -79,7 +79,7 @@ def test_three_members_with_tls_and_users_are_followed(tmp_path):
         grants = [pb.LeaseGrantRequest(ID=each, TTL=600 + each) for each in (1, 2, 3)]
         call(etcd, "Lease/LeaseGrant", pb.LeaseGrantResponse, *grants)
         etcd.client.put(b"/a", b"1", lease=1)
-        # Their deletion is one revision of several fragments.
+        # Deleting these keys creates a single revision that is delivered in several fragments.
         large = [pb.PutRequest(key=b"/%d" % n + bytes(200_000), lease=2) for n in range(12)]
         wait_until(lambda: takes(etcd, large), "etcd has the large keys")
         call(etcd, "Lease/LeaseRevoke", pb.LeaseRevokeResponse, pb.LeaseRevokeRequest(ID=2))
@@ -114,7 +114,7 @@ def test_the_buffer_outlasts_a_compaction_and_a_source_that_does_not_fit_is_name
         try:
             standby.start_replicator()
             wait_until(lambda: "watching" in replicator.log(), "the replicator buffers")
-            # etcd syncs new watchers every 100 ms. A compaction before that would cancel this one.
+            # etcd syncs new watchers every 100 ms. Compacting any sooner would cancel the replicator's watcher.
             synced = "\netcd_debugging_mvcc_slow_watcher_total 0\n"
             wait_until(lambda: synced in metrics(member), "etcd has synced the watcher")
             etcd.client.put(b"/a", b"1")
@@ -142,7 +142,7 @@ def test_the_buffer_outlasts_a_compaction_and_a_source_that_does_not_fit_is_name
             run_again()
             wait_finding(standby, "standby-source-compacted")
 
-            # The same cluster id, and other changes under the same revisions.
+            # Recreate the source with the same cluster id but different changes at the same revisions.
             replicator.kill()
             member.kill()
             shutil.rmtree(member.data_dir)

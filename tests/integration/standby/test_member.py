@@ -1,4 +1,4 @@
-"""What the members of a standby and of its source do for clients, through a cutover and back."""
+"""Tests how a standby and its source handle clients during a cutover and a switch back."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def call_once(port, request):
 
 
 def done(member, request):
-    """Return the state after a request on the local socket, once the member has executed it."""
+    """Send a request on the local socket until the member executes it, and return the resulting state."""
     found = []
 
     def is_executed():
@@ -62,7 +62,7 @@ def done(member, request):
         return found[-1].outcome is not Outcome.UNKNOWN
 
     wait_until(is_executed, f"{request} is executed")
-    # After an unknown outcome, a repeat is refused if the first one was executed.
+    # A retry after an unknown outcome is rejected if the first attempt was in fact executed.
     assert found[-1].outcome is Outcome.DONE or len(found) > 1, found[-1].reason
     return found[-1]
 
@@ -130,7 +130,7 @@ def test_clients_reach_one_cluster_through_a_cutover_and_a_forced_promotion(scen
         assert response.refusal == ""
         return response
 
-    # Following: clients are the source's, and more than the sockets hold gets through.
+    # While the standby is following, it forwards clients to the source, even if their data exceeds the socket buffers.
     value = bytes(range(256)) * 4096
     passed.lease_grant(300, LEASE)
     passed.put(b"a", value, lease=LEASE)
@@ -146,7 +146,7 @@ def test_clients_reach_one_cluster_through_a_cutover_and_a_forced_promotion(scen
     assert http_status(first.client_port, "/readyz") == 200
     assert own.call(SwitchRequest(SwitchAction.FORCE, 0, source_id), SwitchResponse).refusal
 
-    # An abandoned attempt: whoever has waited reaches the source.
+    # When a cutover attempt is abandoned, the waiting clients are forwarded to the source.
     hold(member, 1, source_id)
     waiting = pool.submit(call_once, first.client_port, PutRequest(b"b"))
     done(member, SwitchRequest(SwitchAction.ABANDON, 1, source_id))
@@ -155,7 +155,7 @@ def test_clients_reach_one_cluster_through_a_cutover_and_a_forced_promotion(scen
     waiting.result()
     replay_put(member, source_id, at_source.get(b"b"))
 
-    # The cutover. A member that starts again during the hold passes nothing.
+    # Perform the cutover. A member that restarts during the hold must not forward any traffic.
     hold(member, 2, source_id)
     second.kill()
     second.start()

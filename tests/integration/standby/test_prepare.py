@@ -1,4 +1,4 @@
-"""Moves a real etcd that has settings of its own, by typing only what ``zetcd standby prepare`` prints."""
+"""Migrates a real etcd with custom settings, using only the commands that ``zetcd standby prepare`` prints."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
 
 ZETCD = (sys.executable, "-m", "zetcd")
 NAMES = ("a", "b")
-#: Each etcd has two ports, and the standby's follow them.
+#: Each etcd member uses two ports, and the standby's ports come after those.
 OFFSET = 2 * len(NAMES)
 
 
@@ -36,7 +36,7 @@ def commands(said):
 
 
 class Machine:
-    """One member of etcd, and the directory of the standby's member beside it."""
+    """One etcd member, together with the directory of the standby member that runs alongside it."""
 
     def __init__(self, stack, directory, name, port, flags):
         self.directory, self.url = directory / name, f"https://127.0.0.1:{port}"
@@ -67,7 +67,7 @@ class Machine:
         return ["standby", "prepare", "--dir", str(self.directory), *flags]
 
     def follow(self, command):
-        """Type a command, start what it asks for, and continue as it says; return the last output."""
+        """Run a command, then the services and follow-up commands that it prints. Return the final output."""
         code, said = typed(*ZETCD, *command)
         print(said)
         assert code == 0, said
@@ -83,7 +83,7 @@ class Machine:
 
 
 def secure(directory):
-    """Return etcd's flags, with relative paths, and the certificates of a client and of a revoked one."""
+    """Return etcd's TLS flags (with relative paths), a valid client certificate and a revoked one."""
     clients, peers = Authority(directory, "server-ca"), Authority(directory, "peer-ca")
     flags = ["--client-crl-file=revoked.crl"]
     for prefix, name, authority in (("", "server", clients), ("peer-", "peer", peers)):
@@ -137,7 +137,7 @@ def test_an_etcd_with_raised_limits_a_crl_and_peer_certificates_moves(tmp_path):
 
         for machine, step in [(each, each.follow(each.first_command())) for each in machines]:
             url = re.search(r"listen-client-urls to (\S+),", step)[1]
-            # The suggested port may belong to another test.
+            # The suggested port may be in use by another test.
             url = f"{url.rpartition(':')[0]}:{free_base_port(1)}"
             machine.start_etcd(url)
             wait_until(lambda url=url: call(url, tls, put(b"k")), "etcd serves")

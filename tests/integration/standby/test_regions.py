@@ -1,4 +1,7 @@
-"""A zetcd and its standby, each with a replicator: disasters, rehearsals, distance and ageing certificates."""
+"""Tests disasters, rehearsals, network latency and aging certificates across two regions.
+
+One region runs a zetcd primary and the other runs its standby. Each has a replicator.
+"""
 
 from __future__ import annotations
 
@@ -84,7 +87,7 @@ def test_neither_a_rehearsal_nor_an_empty_standby_stops_the_primary(tmp_path):
         wait_source_lost(other)
         assert typed(*STANDBY, "promote", other.config_path, "--lose-writes", "--rehearsal")[0] == 0
         primary.start()
-        # A replicator that stops a cluster holds it before it reports the conflict.
+        # If a replicator were going to stop the cluster, it would put it on hold before reporting the conflict.
         wait_critical("two-primaries", primary, other)
         assert put(primary)
 
@@ -111,7 +114,7 @@ def archives_and_proves(node, place):
 
 
 def secured(cluster, server, tls):
-    """Return a cluster with the certificate ``server`` as a source, for a client with ``tls``."""
+    """Return a source for a cluster that presents the ``server`` certificate. Clients connect with ``tls``."""
     origin = Zetcd(cluster)
     origin.scheme = "https"
     urls = tuple(each.replace("http:", "https:") for each in origin.options.endpoints)
@@ -177,7 +180,7 @@ def users_are_copied_without_a_snapshot(primary, standby, audit):
 
 
 def entries_for_leased_puts(directory, count):
-    """Return how many log entries a distant standby needs for puts that each bring a new lease."""
+    """Return how many log entries a high-latency standby uses to replicate puts that each have a new lease."""
     with Network() as network:
         far = network.machine()
         with Cluster(directory / "east", 1, machines=[far]) as east:

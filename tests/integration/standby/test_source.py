@@ -1,4 +1,4 @@
-"""The client of a source, at a real etcd with TLS and users."""
+"""Tests the source client against a real etcd with TLS and authentication."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_calls_log_in_again_and_leave_a_member_that_is_gone(tmp_path):
                 source.login()
             assert lost.value.code == Code.UNAVAILABLE
             source.calls("KV/Put", [pb.PutRequest(key=each) for each in keys], pb.PutResponse, 20)
-            # This makes its token invalid.
+            # Changing the password invalidates the source client's token.
             etcd.client.user_change_password("root", etcd.options.password)
             requests = [pb.RangeRequest(key=each) for each in keys]
             found = source.calls("KV/Range", requests, pb.RangeResponse, 20)

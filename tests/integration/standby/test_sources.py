@@ -1,4 +1,7 @@
-"""An encrypted standby follows each kind of source and takes its place, or says why not (`make test-sources`)."""
+"""Checks that an encrypted standby replicates and replaces each type of source, or reports why it cannot.
+
+Run these tests with `make test-sources`.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ SECRET = b"a value that no file may show"
 
 @pytest.fixture
 def encrypted(tmp_path, monkeypatch):
-    """The setting of a member with a disk key; restores have the key too."""
+    """Return the settings that enable disk encryption, and make the same key available to restores."""
     file = tmp_path / "disk.keys"
     file.write_bytes(base64.b64encode(b"k" * 32))
     monkeypatch.setenv(KEY_FILE_VARIABLE, str(file))
@@ -34,7 +37,7 @@ def encrypted(tmp_path, monkeypatch):
 
 
 def cut_over(standby, text, *, check=False):
-    """Return what the command says, once that has ``text``."""
+    """Run the cutover command until its output contains ``text``, and return that output."""
     return expect(text, standby.nodes[0].config, standby.origin.options, check=check)
 
 
@@ -60,7 +63,7 @@ def logs_in(standby, user, password):
 
 
 def follow(standby):
-    """Make a change of each kind, and wait until the standby has it; return the lease of the key ``/a``."""
+    """Make one change of each kind and wait for it to replicate. Return the lease of the key ``/a``."""
     (node,) = standby.nodes
     with standby.origin.client_at() as client:
         lease, revoked = client.lease_grant(600).id, client.lease_grant(700).id
@@ -107,7 +110,7 @@ def test_only_an_etcd_whose_fence_is_weak_is_refused_near_its_quota(tmp_path):
     quota = 16 * 1024 * 1024
     with Etcd(tmp_path / "etcd", flags=[f"--quota-backend-bytes={quota}"]) as etcd:
         while (status := etcd.client.status()).db_size < 0.91 * quota:
-            # A compaction commits, so that the size is up to date.
+            # Compaction forces a commit, which brings the reported size up to date.
             put = etcd.client.put(os.urandom(8), bytes(200_000))
             etcd.client.compact(put.header.revision, physical=True)
         with Standby(tmp_path / "zetcd", etcd) as standby:

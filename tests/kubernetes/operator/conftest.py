@@ -1,4 +1,4 @@
-"""The fixtures of the operator's stories. Each story ends with the check of the invariants."""
+"""Fixtures for the operator tests. The operator's invariants are checked at the end of each test."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.kubernetes.rig.downloads import locked
 
 @pytest.fixture
 def definitions(rig, request):
-    """Install the definitions. A story that changes them runs while no other story of the operator does."""
+    """Install the CRDs. A test that changes them does not run concurrently with other operator tests."""
     is_shared = "earlier_definitions" not in request.fixturenames
     with locked(rig.directory / "definitions.lock", is_shared=is_shared):
         install_definitions(rig)
@@ -17,7 +17,7 @@ def definitions(rig, request):
 
 @pytest.fixture
 def new_operator(definitions, tmp_path):  # noqa: ARG001
-    """Return a function that makes an operator for a namespace; it is not started yet."""
+    """Yield a function that creates an operator for a namespace without starting it."""
     made = []
 
     def make(namespace):

@@ -1,4 +1,4 @@
-"""An operator and an EtcdCluster in the namespace of a story."""
+"""Helpers for running an operator and an EtcdCluster in a test's namespace."""
 
 import json
 import shlex
@@ -11,11 +11,11 @@ from tests.kubernetes.rig.programs import PROJECT
 from tests.kubernetes.rig.waiting import until
 from zetcd import __version__
 
-#: Another version for the spec, which restarts the members with the same image.
+#: A different version to set in the spec. Setting it restarts the members with the same image.
 NEXT_VERSION = f"{__version__.rpartition('.')[0]}.99"
-#: The waits of the rules, so that stories are short.
+#: Short delays for the operator's rules, so that the tests run quickly.
 WAITS = {"settle": "3s", "overlap": "2s", "resync": "5s"}
-#: Three nodes of a small machine take many such members.
+#: Small resource requests, so that many members fit on three nodes that share a small machine.
 SMALL = {"resources": {"requests": {"cpu": "10m", "memory": "64Mi"}}}
 
 
@@ -32,7 +32,7 @@ def install_chart(namespace, **values):
 
 
 class Operator:
-    """`zetcd operator` of this tree as a process beside the nodes, with only the permissions that the chart gives."""
+    """Runs this source tree's `zetcd operator` outside the nodes, with only the chart's permissions."""
 
     def __init__(self, namespace, scratch):
         install_chart(namespace, replicas=0)
@@ -67,7 +67,7 @@ class Operator:
 
 
 class Managed:
-    """The resource `main`."""
+    """A handle for the EtcdCluster resource named `main`."""
 
     def __init__(self, namespace, image, scratch):
         self.namespace, self._image = namespace, image
@@ -89,13 +89,13 @@ class Managed:
         )
 
     def type(self, text):
-        """Run the first kubectl command in a text of the operator, and return its output."""
+        """Run the first kubectl command that appears in a message from the operator, and return its output."""
         command = text[text.index("kubectl ") :].partition(" To ")[0]
         return self.namespace.rig.run(*shlex.split(command)).stdout
 
     @property
     def status(self):
-        """The status, if it is about the present spec."""
+        """The resource's status, or an empty dict if the status does not reflect the current spec."""
         found = self.namespace.get("zetcd", "main")
         status = found.get("status", {})
         return status if status.get("observedGeneration") == found["metadata"]["generation"] else {}
@@ -122,10 +122,10 @@ class Managed:
         return self.await_status(has_it, f"the condition {kind} to be {reason}")
 
     def await_ready(self, condition=lambda _: True):
-        """Wait until status and pods agree that all is well, and the pods by name meet ``condition``."""
+        """Wait until the status and all pods are ready, and the pods (keyed by name) satisfy ``condition``."""
 
         def is_well(status):
-            # A step that has failed leaves the state of the last report, which may be about an earlier spec.
+            # After a failed step, the status still shows the previous state, which may refer to an earlier spec.
             if status["state"] != "Ready" or "this step has failed" in status.get("next", ""):
                 return False
             pods = {name: pod for name, pod in self.pods().items() if is_ready(pod)}
@@ -161,7 +161,10 @@ class Managed:
         return self.kubectl("exec", min(self.members()), "--", "zetcdctl", *options, *arguments)
 
     def mark(self, name):
-        """Name the present state, and wait until it is archived. A member is ready before its archive has begun."""
+        """Create a named mark for the current state and wait until it is archived.
+
+        A member becomes ready before archiving starts, so wait for the archive to exist first.
+        """
         inside = ("exec", min(self.members()), "--container=backup", "--", "zetcd", "backup")
         cluster = self.await_status(lambda status: "clusterId" in status, "the id")["clusterId"]
         until(lambda: cluster in self.kubectl(*inside, "list", "/backup/prod"), "the archive")
@@ -179,7 +182,7 @@ class Managed:
             )
 
     def survive(self, client, event, action, condition=lambda _: True):
-        """Do something, and wait until all is well again. Times are printed, not asserted."""
+        """Run an action and wait for the cluster to recover. Timings are printed but not asserted."""
         began = time.time()
         action()
         status = self.await_ready(condition)

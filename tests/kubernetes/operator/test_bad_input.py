@@ -1,4 +1,4 @@
-"""Wrong specs, edits by hand, and many resources at once."""
+"""Tests the operator with invalid specs, manual edits and large numbers of resources."""
 
 import base64
 import json
@@ -16,7 +16,7 @@ from zetcd import __version__
 pytestmark = pytest.mark.kubernetes
 
 S3 = {"to": "s3://bucket/prod"}
-#: A change of an accepted spec, and what the apiserver says.
+#: Invalid changes to a valid spec, each with the error that the apiserver should return.
 REFUSED = [
     ({"replicas": 2}, "write 1, 3, 5 or 7"),
     ({"version": "latest"}, "write a version such as 0.3.0"),
@@ -160,7 +160,7 @@ def test_all_pods_at_once_a_missing_disk_key_an_unreachable_archive_and_a_dead_s
         }
     )
     backup = {"to": "s3://bucket/prod", "every": BACKUP["every"], "credentials": {"name": "s3"}}
-    # No cluster is founded while its archive cannot be read.
+    # Add the backup later, because a cluster is not bootstrapped while its archive is unreadable.
     client = started(main, writer, encryption={"keys": {"name": "disk"}})
     main.survive(client, "backup added", lambda: main.edit(backup=backup))
     (backed_up,) = (each for each in main.status["conditions"] if each["type"] == "BackedUp")
@@ -179,7 +179,7 @@ def test_all_pods_at_once_a_missing_disk_key_an_unreachable_archive_and_a_dead_s
     print(main.kubectl("get", "zetcd"))
     main.survive(client, "key put back", lambda: set_key(1))
 
-    # The operator is frozen meanwhile, so that it finds no pod at all.
+    # Suspend the operator during the deletion, so that it finds no pods at all when it resumes.
     frozen = psutil.Process(operator.pid)
     frozen.send_signal(signal.SIGSTOP)
     try:
@@ -195,7 +195,7 @@ def test_all_pods_at_once_a_missing_disk_key_an_unreachable_archive_and_a_dead_s
 def test_200_resources_fit_into_200_mb_and_an_idle_pass_writes_nothing(
     main, namespace, new_operator
 ):
-    """They are hibernated: a small machine cannot run their 600 members."""
+    """The clusters are hibernated, because a small machine cannot run 600 members."""
     namespace.apply(*(main.resource(f"many-{number}", hibernated=True) for number in range(200)))
     operator = new_operator(namespace)
     operator.start(resync="30s")

@@ -1,4 +1,4 @@
-"""TLS, users, limits, encrypted disks, an encrypted archive and the native protocol, all at once."""
+"""Tests TLS, users, limits, disk encryption, archive encryption and the native protocol together."""
 
 import re
 
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.kubernetes
 
 
 def create_secrets(namespace, directory):
-    """Make the keys as the manual does; return the part of the spec that names them."""
+    """Create the keys as described in the manual, and return the spec fields that refer to them."""
     run = namespace.rig.run
     (directory / "keys").write_text(run("openssl", "rand", "-base64", "32").stdout)
     recipient = re.search(r"age1\w+", run("zetcd", "backup", "key", directory / "identity").stdout)

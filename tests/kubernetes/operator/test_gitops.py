@@ -1,4 +1,4 @@
-"""Tools replace, delete, create and copy a resource, and the operator keeps serving the newest data."""
+"""Checks that the latest data is still served when tools replace, delete, create or copy the resource."""
 
 import json
 
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.kubernetes
 
 
 def exported(source):
-    """Return an object as tools save it."""
+    """Return an object in the form in which tools export it."""
     kept = {k: v for k, v in source["metadata"].items() if k in ("name", "labels", "annotations")}
     return {key: source[key] for key in ("apiVersion", "kind", "spec")} | {"metadata": kept}
 

@@ -1,4 +1,4 @@
-"""The operator creates, repairs, updates and scales a cluster, while a client writes."""
+"""Checks that the operator creates, repairs, updates and scales a cluster while a client is writing."""
 
 from datetime import datetime
 
@@ -72,7 +72,7 @@ def test_a_lost_pod_a_lost_volume_an_upgrade_and_a_new_authority(main, writer):
     old, authority = main.uids(), (main.tls() / "ca.crt").read_text()
 
     def has_only_the_new_one(_):
-        # The client loads its files again, as the manual asks.
+        # The client reloads its TLS files, as the manual requires.
         trusted = (main.tls() / "ca.crt").read_text()
         return authority not in trusted
 
@@ -140,7 +140,7 @@ def test_two_operators_from_the_chart_and_one_dies_while_a_member_joins(
     assert holder() != first
     assert sorted(main.members()) == ["main-0", "main-1", "main-2"]
 
-    # Neither another operator nor none at all restarts a member.
+    # Neither replacing the operator nor removing it restarts any member.
     old = main.uids()
     namespace.helm("uninstall", "operator", "--wait")
     client.await_writes()

@@ -1,4 +1,4 @@
-"""What the operator depends on is silent for a while: the name server, or the apiserver."""
+"""Tests the operator while the DNS server or the apiserver is temporarily unresponsive."""
 
 import pytest
 
@@ -13,14 +13,15 @@ def test_a_silent_name_server_and_an_apiserver_that_answers_late(main, operator,
     old, leader = main.uids(), main.status["leader"]
     with frozen("lan", "coredns"):
         client.await_writes(100)
-        # Only a pass that has reached the members reports Ready for the new generation.
+        # Ready is only reported for the new generation if a reconciliation pass has reached the members.
         main.edit(replaceAfter="20m")
         assert main.await_ready()["leader"] == leader
 
     main.edit(replicas=5)
     until(lambda: "main-3" in main.pods(), "the first learner", interval=0.2)
     with frozen("control1", "kube-apiserver"):
-        # By then the lease has expired, and each unanswered call waits in the apiserver's socket.
+        # After three timeouts, the lease has expired and the timed-out calls are still queued in the apiserver's
+        # socket.
         until(
             lambda: operator.log.read_text().count("cannot renew the lease") >= 3, "three timeouts"
         )

@@ -1,4 +1,4 @@
-"""The operator under what platforms do: assigned user ids, a quota, another issuer, sidecars and webhooks."""
+"""Tests the operator with platform-assigned user ids, a quota, an external issuer, sidecars and webhooks."""
 
 import sys
 
@@ -17,7 +17,7 @@ LIMITED = {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"cpu": "2", 
 
 
 def provide_certificates(namespace, directory):
-    """Make the three Secrets; return `spec.tls`."""
+    """Create the three Secrets and return the value for `spec.tls`."""
     members, clients = Authority(directory, "members"), Authority(directory, "clients")
     hosts = (f"*.main-members.{namespace.name}.svc", f"main.{namespace.name}.svc")
     for use, authority in {"peer": members, "server": clients, "client": clients}.items():

@@ -1,4 +1,4 @@
-"""The operator gets data back: from the archive, from kept volumes, from a survivor and from a snapshot."""
+"""Checks that the operator recovers data from the archive, retained volumes, a survivor or a snapshot."""
 
 import json
 import time
@@ -74,7 +74,7 @@ def test_two_restores_to_a_second_and_their_undo(main, namespace, writer):
 
 
 def lose_quorum(main):
-    """Delete the volumes of all followers; return the choices of the archive and of the survivor."""
+    """Delete all followers' volumes, and return the two recovery choices: the archive and the survivor."""
     survivor = main.status["leader"]
     main.delete_volumes(*(set(main.members()) - {survivor}))
     status = main.await_status(
@@ -125,7 +125,8 @@ def test_two_lost_quorums_a_deleted_resource_and_a_lost_namespace(
     new_operator(elsewhere).start()
     again = new_main(elsewhere)
     again.create(backup=BACKUP, restore={"id": "disaster"})
-    # Each lost quorum has begun another cluster in the archive, and the order names none.
+    # Each recovery from quorum loss added a new cluster to the archive, and the restore request does not specify which
+    # one to use.
     again.type(again.await_state("Stuck", "may be an outdated request")["next"])
     again.await_ready()
     client.tls = again.tls()

@@ -1,4 +1,4 @@
-"""Definitions, operator and members of the previous release are upgraded and rolled back, while a client writes."""
+"""Upgrades the CRDs, operator and members from the previous release under load, and rolls them back."""
 
 import json
 from functools import partial
@@ -25,7 +25,7 @@ def earlier_definitions(rig, definitions, previous):  # noqa: ARG001
 
 
 def install_operator(main, charts, image):
-    """Install that operator, and wait until it has written the status again."""
+    """Install the given operator version, and wait until it has rewritten the status."""
     repository, _, tag = image.rpartition(":")
     values = {"ownNamespaceOnly": True, "replicas": 1, "waits": WAITS}
     values["image"] = {"repository": repository, "tag": tag}
@@ -42,7 +42,7 @@ def install_operator(main, charts, image):
 
 
 def versions_of(main):
-    """Return the versions of the programs that run, as the members name them."""
+    """Return the versions that the running members report."""
     members = json.loads(main.zetcdctl("status", "--write-out=json"))["members"]
     return {each["version"] for each in members}
 
@@ -107,7 +107,7 @@ def test_members_of_0_3_0_go_up_within_their_quota(
     for version, members in images.items():
         main.survive(client, f"to {version}", partial(main.edit, version=version, image=members))
         assert versions_of(main) == {version}
-    # The chart and the operator name their pods alike.
+    # The chart and the operator use the same pod names.
     pods = Release(namespace, image)
     assert [pods.metric(each, "zetcd_store_in_memory") for each in main.pods()] == [1, 1, 1]
     client.check(main.endpoints)

@@ -1,6 +1,6 @@
-"""Records every change of a story's pods and claims, and judges the operator's invariants 1 to 4.
+"""Records every change to a test's pods and claims, and checks the operator's invariants 1 to 4.
 
-Of the others, 5 is the writer's check, and 6 has a story of its own.
+Invariant 5 is checked by the writer, and invariant 6 has its own test.
 """
 
 import json
@@ -11,7 +11,7 @@ from threading import Event, Thread
 from tests.kubernetes.rig.namespace import is_ready
 from tests.logs import json_lines
 
-#: In which the operator must reach the spec.
+#: Maximum number of steps that the operator may take to converge on the spec.
 _STEPS_MAX = 40
 
 
@@ -19,7 +19,7 @@ class Witness:
     def __init__(self, namespace, scratch):
         self._namespace = namespace
         self._files = {kind: scratch / f"{namespace.name}.{kind}" for kind in ("pods", "pvc")}
-        #: What the story has done itself, or has ordered: claims by name, and ranges of resource versions.
+        #: Disruptions that the test caused or requested, recorded as claim names and ranges of resource versions.
         self.deleted_claims = set()
         self._excused = []
         self._counted_steps = set()
@@ -30,7 +30,7 @@ class Witness:
             thread.start()
 
     def _watch(self, kind):
-        """An apiserver ends a watch now and then."""
+        """Watch one kind of resource, reconnecting whenever the apiserver closes the watch."""
         command = ("kubectl", "get", kind, f"--namespace={self._namespace.name}", "--watch")
         options = ("--selector=zetcd.dev/cluster=main", "--output-watch-events", "--output=json")
         while not self._stopped.is_set():
@@ -55,7 +55,7 @@ class Witness:
         self._excused.append(range(first, self._version() + 1))
 
     def events(self):
-        """Return version, type and object of every change, in the order of the store."""
+        """Return the resource version, type and object of every change, sorted by resource version."""
         lines = [each for file in self._files.values() for each in json_lines(file)]
         found = [each for each in lines if each["type"] != "ERROR"]
         events = [
@@ -64,11 +64,12 @@ class Witness:
         return sorted(events, key=lambda each: each[0])
 
     def seconds_until_made_again(self):
-        """Return the time from the end of the last deleted pod to the creation of the next one, to the second."""
+        """Return the time from the exit of the last deleted pod to the creation of the next, in whole seconds."""
         pods = [(change, e["metadata"]) for _, change, e in self.events() if e["kind"] == "Pod"]
         gone = [each for change, each in pods if change == "DELETED"][-1]
         made = [each for change, each in pods if change == "ADDED"][-1]
-        # The kubelet deletes a pod that has ended without a grace period, which sets this time to the present.
+        # Once a pod has terminated, the kubelet deletes it with no grace period, which resets this timestamp to the
+        # current time.
         ended = datetime.fromisoformat(gone["deletionTimestamp"])
         return (datetime.fromisoformat(made["creationTimestamp"]) - ended).total_seconds()
 
@@ -78,7 +79,7 @@ class Witness:
             each.join()
 
     def check_steps(self):
-        """Count the operator's steps since the cluster was last ready. It writes an event for each."""
+        """Check how many steps the operator took since the cluster was last ready. Each step emits one event."""
         selector = "--field-selector=source=zetcd-operator"
         steps = set(self._namespace.kubectl("get", "events", selector, "--output=name").split())
         count, self._counted_steps = len(steps - self._counted_steps), steps

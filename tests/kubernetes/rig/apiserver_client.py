@@ -1,4 +1,4 @@
-"""The same as `writing_client.py`, for apiservers: a key is a ConfigMap, and its revision the resourceVersion."""
+"""The apiserver version of `writing_client.py`. Keys are ConfigMaps and revisions are resourceVersions."""
 
 import http.client
 import itertools

@@ -1,4 +1,4 @@
-"""A machine's own cgroups, below those of the process that made them."""
+"""Manages each simulated machine's cgroups, which are nested under those of the creating process."""
 
 import errno
 import re
@@ -22,7 +22,7 @@ CONTROLLERS = (
 
 
 def own_cgroups():
-    """Return this process's directory in each hierarchy of version 1 that is mounted by itself."""
+    """Return this process's directory in each separately mounted cgroup v1 hierarchy."""
     found = re.findall(
         r"^\d+:(?:name=)?(\w+):/(.*)$", Path("/proc/self/cgroup").read_text(), re.MULTILINE
     )
@@ -31,14 +31,14 @@ def own_cgroups():
 
 def make_cgroup(directory):
     directory.mkdir(exist_ok=True)
-    # A new cpuset takes no process until it has processors and memory.
+    # Processes cannot join a new cpuset until it has been assigned CPUs and memory nodes.
     for name in ("cpuset.cpus", "cpuset.mems"):
         if (directory / name).exists():
             (directory / name).write_text((directory.parent / name).read_text())
 
 
 def remove_cgroup(directory):
-    """Remove it with all below it; the kernel takes a moment to let go of ended processes."""
+    """Remove a cgroup recursively, retrying until the kernel has released its exited processes."""
     until(lambda: _try_to_remove(directory), f"the cgroup {directory} to be empty", interval=0.1)
 
 

@@ -1,7 +1,7 @@
-"""A Kubernetes that kubeadm sets up on the rig's machines. Its store is zetcd.
+"""Uses kubeadm to set up a Kubernetes cluster, backed by zetcd, on the rig's machines.
 
-DIRECTORY/          what is downloaded and built, which stays
-DIRECTORY/NAME/     a running cluster: disks, logs and admin.conf; its machines see it as /rig
+DIRECTORY/          downloads and build output, which are preserved between runs
+DIRECTORY/NAME/     a running cluster's disks, logs and admin.conf; mounted at /rig on its machines
 """
 
 import json
@@ -22,16 +22,16 @@ from tests.kubernetes.rig.volumes import provide_volumes
 from tests.kubernetes.rig.waiting import SECONDS, until
 
 NODES = ("node1", "node2", "node3")
-#: kubeadm's section ``etcd``, for each of the two stores.
+#: The ``etcd`` section of the kubeadm configuration, with one variant for zetcd and one for etcd.
 ZETCD = {"local": {"imageRepository": REGISTRY, "imageTag": KUBEADM_TAG}}
 ETCD = {"local": {"imageRepository": REGISTRY, "imageTag": ETCD_TAG}}
 _HOST_PROGRAMS = ("unshare", "nsenter", "setpriv", "ip", "apt-get", "dpkg", "micromamba")
-#: Only the program's own mount namespace sees the rig's name server.
+#: Switches to the rig's DNS server, but only inside the program's own mount namespace.
 _WITH_NAMES = 'mount --bind "$0" /etc/resolv.conf; exec "$@"'
 
 
 def obstacle():
-    """Return why the rig cannot run here; empty = it can."""
+    """Return why the rig cannot run on this machine, or an empty string if it can."""
     if os.geteuid():
         return "the rig needs root"
     if missing := [each for each in _HOST_PROGRAMS if not shutil.which(each)]:
@@ -47,20 +47,20 @@ class Rig:
         self.directory = self._downloads / name
         self.images = Images(self._downloads)
         self._machines = {}
-        #: The images of a control-plane node, each with the names that it gets there.
+        #: The images for a control plane node, each with the names under which it is imported.
         self._control_images = {}
 
-    # --- life -------------------------------------------------------------------------------------
+    # --- lifecycle --------------------------------------------------------------------------------
 
     @property
     def is_kept(self):
-        """Whether it outlives the process that started it."""
+        """Whether the rig keeps running after the process that started it exits."""
         return (self.directory / "kept").exists()
 
     def start(self, *, etcd=None, nodes=NODES, is_kept=False):
-        """Start a control plane and ``nodes``. Call `remove` afterwards, also if this fails.
+        """Start a control plane and ``nodes``. Always call `remove` afterward, even if startup fails.
 
-        With ``etcd``, the paths of etcd's programs by their names, the store is etcd.
+        To use etcd as the store, pass ``etcd``, a mapping from etcd's program names to their paths.
         """
         download(self._downloads)
         self.remove()
@@ -80,7 +80,7 @@ class Rig:
         provide_volumes(self)
 
     def remove(self):
-        """End all its processes, and remove its cgroups and disks. Only its logs stay."""
+        """Kill all of the rig's processes and remove its cgroups and disks, leaving only the logs."""
         with locked(self.directory.with_suffix(".lock")):
             self._remove()
 
@@ -117,12 +117,12 @@ class Rig:
         return machine
 
     def join(self, *names):
-        """Add nodes, all at once."""
+        """Add the given nodes in parallel."""
         machines = [self._boot_node(name) for name in names]
         all_at_once(self._join, machines)
 
     def join_control_plane(self, name):
-        """Add a node with an apiserver and a member of the store; its keys are copied by hand."""
+        """Add a control plane node with an apiserver and a store member, copying its keys manually."""
         machine = self._boot_control(name)
         keys = "{ca,front-proxy-ca,etcd/ca}.{crt,key} sa.{pub,key}"
         pack = f"cd /etc/kubernetes/pki; tar -cf /rig/keys.tar {keys}"
@@ -149,7 +149,7 @@ class Rig:
         return [self.machine(name) for name in NODES if (self.directory / name).exists()]
 
     def restart_node(self, name):
-        """Boot a node that was halted. It registers again if Kubernetes has forgotten it."""
+        """Boot a halted node. The node registers itself again if it was deleted from Kubernetes."""
         self._boot_node(name).start_service("proxy", *settings.KUBE_PROXY)
         self.await_node(name)
 
@@ -182,15 +182,15 @@ class Rig:
         return machine
 
     def set_dns_seconds(self, seconds):
-        """Let answers of the name server be this old. kubeadm's default is 30."""
+        """Set how long DNS responses may be cached, in seconds. kubeadm's default is 30."""
         (self.directory / "Corefile").write_text(settings.corefile(seconds))
-        # CoreDNS reloads on this signal. The machine sees only its own processes.
+        # SIGUSR1 makes CoreDNS reload its configuration. pidof only finds processes on this simulated machine.
         self.machine("lan").run("sh", "-c", "kill -USR1 $(pidof coredns)", check=False)
 
     # --- images -----------------------------------------------------------------------------------
 
     def load_image(self, name=None):
-        """Give the nodes an image, and return its name; by default, that of the sources as they are now."""
+        """Load an image onto the nodes and return its name. By default, build one from the current sources."""
         name = name or self.images.zetcd()[0]
         all_at_once(lambda node: self._import(node, name), self._running_nodes())
         return name
@@ -210,7 +210,7 @@ class Rig:
         for alias in aliases:
             machine.run(*images, "tag", "--force", name, alias)
 
-    # --- programs of the host, in the rig's network -------------------------------------------------
+    # --- running host programs in the rig's network -------------------------------------------------
 
     def inside(self, *command):
         """Return the command line that runs ``command`` in the rig's network, with kubectl and helm."""
@@ -240,5 +240,5 @@ class Rig:
 
     def apply(self, *objects, namespace="default"):
         content = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        # Validation by kubectl would download the whole OpenAPI document.
+        # Skip kubectl's validation, because it would download the whole OpenAPI document.
         self.kubectl("apply", f"--namespace={namespace}", "--validate=false", "-f-", stdin=content)

@@ -1,4 +1,4 @@
-"""A volume on a real block device, which a story can stall."""
+"""Provides a volume that is backed by a real block device, so that a test can stall it."""
 
 import os
 from contextlib import contextmanager
@@ -9,13 +9,13 @@ from tests.kubernetes.rig.volumes import new_volume
 
 @contextmanager
 def device_volume(namespace, claim, directory, node="node1"):
-    """Give a new `Device`, which is the volume of the claim that will have this name."""
+    """Yield a new `Device` whose volume is reserved for a future claim with the given name."""
     rig = namespace.rig
     machine, volume = rig.machine(node), new_volume(rig, node)
     volume["spec"]["claimRef"] = {"namespace": namespace.name, "name": claim}
     path, special = volume["spec"]["local"]["path"], f"/dev/{volume['metadata']['name']}"
     with Device(directory) as device:
-        # A machine sees neither the devices nor the mounts of the host.
+        # A simulated machine cannot see the host's devices or mounts.
         number = device.path.stat().st_dev
         machine.run("mknod", special, "b", os.major(number), os.minor(number))
         machine.run("mount", special, path)

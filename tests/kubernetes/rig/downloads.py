@@ -1,8 +1,8 @@
-"""Fetches the rig's programs into its directory, once. Nothing is installed on the host.
+"""Downloads the rig's programs into its directory once, without installing anything on the host.
 
 tools/     Kubernetes, helm and CoreDNS, from conda-forge
-machine/   Debian with a container runtime: the root of every machine
-base/      a minimal Debian, in place of the image debian:12-slim
+machine/   Debian with a container runtime, used as every machine's root file system
+base/      a minimal Debian system that substitutes for the debian:12-slim image
 """
 
 import fcntl
@@ -27,7 +27,7 @@ _ROOTS = {
 
 @contextmanager
 def locked(file, *, is_shared=False):
-    """Keep out the other processes that use this rig, or only those that want it for themselves."""
+    """Hold an exclusive or shared file lock to coordinate with other processes that use this rig."""
     file.parent.mkdir(parents=True, exist_ok=True)
     with file.open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX)
@@ -35,7 +35,7 @@ def locked(file, *, is_shared=False):
 
 
 def download(directory):
-    """Fetch what is missing."""
+    """Download any missing components."""
     with locked(directory / "downloads.lock"), ThreadPoolExecutor() as pool:
         if not (directory / "debootstrap").exists():
             run("apt-get", "download", "debootstrap", cwd=directory)
@@ -60,7 +60,7 @@ def _install_tools(target):
 
 
 def _bootstrap(target):
-    """Install a Debian. Its mounts, and whatever a package starts, end with the namespaces."""
+    """Install Debian inside temporary namespaces, so that no mounts or processes are left behind."""
     usr = target.parent / "debootstrap/usr"
     run(
         *("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"),

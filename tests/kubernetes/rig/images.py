@@ -1,6 +1,7 @@
-"""Builds images with buildah, on a machine of its own, into archives that nodes import.
+"""Builds images with buildah on a dedicated machine, and saves them as archives for the nodes to import.
 
-zetcd's images come from `make image`, uncompiled unless ZETCD_RIG_COMPILE is 1. Their tag is a digest of the sources.
+The zetcd images are built with `make image` and tagged with a digest of the sources. The code is not compiled unless
+ZETCD_RIG_COMPILE is 1.
 """
 
 import hashlib
@@ -15,7 +16,7 @@ from zetcd import __version__
 from zetcd.common.version import API_VERSION
 
 REGISTRY = "localhost"
-#: What `make image` calls them.
+#: The image names and tags that `make image` uses.
 RELEASE_NAME = f"{REGISTRY}/zetcd:{__version__}"
 KUBEADM_TAG = f"{API_VERSION}-zetcd.{__version__}"
 ETCD_TAG = f"{API_VERSION}-0"
@@ -23,7 +24,7 @@ PAUSE = f"{REGISTRY}/pause:1"
 _BASE = f"{REGISTRY}/debian:12"
 _SOURCES = ("deploy/Containerfile", "*.toml", "*.lock", "*.py", "zetcd/**/*.*")
 _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
-#: Archives of zetcd that are kept.
+#: Number of zetcd image archives to retain.
 _ARCHIVES_KEPT = 8
 
 
@@ -56,7 +57,7 @@ class Images:
         return list(names.values())
 
     def etcd(self, programs):
-        """Return an image with etcd's programs, in place of the one that kubeadm pulls."""
+        """Build an image that contains etcd's programs, to replace the one that kubeadm would pull."""
         name = f"{REGISTRY}/etcd:{ETCD_TAG}"
         self._base()
         binds = {f"/{each}": (path, "ro") for each, path in programs.items()}
@@ -64,7 +65,7 @@ class Images:
         return name
 
     def zetcd(self):
-        """Return the image of the sources as they are now, and its variant for kubeadm."""
+        """Build an image from the current sources, and return its name and the name of its kubeadm variant."""
         compiles = _compiles()
         digest = hashlib.sha256(compiles.encode())
         for file in sorted(file for each in _SOURCES for file in PROJECT.glob(each)):
@@ -85,7 +86,7 @@ class Images:
         return plain, variant
 
     def released(self, release, sources):
-        """Return the image of a release, from the directory with its sources."""
+        """Build a release's image from its source directory, and return the image name."""
         name = f"{REGISTRY}/zetcd:{release}"
         self._base()
         script = f"make -C /project image COMPILE={_compiles()} BASE={_BASE}"
@@ -93,12 +94,12 @@ class Images:
         return name
 
     def export(self, name):
-        """Write the archive of an image that is built already."""
+        """Write the archive for an image that has already been built."""
         self._build(name, "")
         return name
 
     def _base(self):
-        """Stand in for Debian's image. pip in it trusts the authorities that the host trusts."""
+        """Build a substitute for the Debian base image, in which pip trusts the same CAs as the host."""
         self._build(
             _BASE,
             f"""container=$(buildah from scratch); root=$(buildah mount "$container")
@@ -119,7 +120,7 @@ class Images:
         )
 
     def _build(self, name, script, binds=None):
-        """Run a script that makes the image ``name``, unless its archive exists."""
+        """Run a script that builds the image ``name``, unless the image's archive already exists."""
         archive = self.archive(name)
         with locked(self.directory / "lock"):
             if (self.directory / Path(archive).name).exists():

@@ -1,7 +1,7 @@
-"""Machines made of namespaces: each has its own network, mounts, processes, host name and cgroups.
+"""Simulates machines with namespaces. Each has its own network, mounts, processes, host name and cgroups.
 
-All that is known of a machine is in its directory, so that several processes can use one rig.
-Its disk is an overlay on the downloaded Debian, and stays from one boot to the next.
+All of a machine's state is stored in its directory, so that several processes can share one rig. A machine's disk is an
+overlay on the downloaded Debian system and persists across reboots.
 """
 
 import hashlib
@@ -20,9 +20,9 @@ from tests.kubernetes.rig.waiting import until
 
 _FIRST_PROCESS = Path(__file__).with_name("first_process.py")
 _ENVIRONMENT = ("env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/tools/bin")
-#: Puts the shell into the cgroups before "--", then runs the rest.
+#: A script that joins the cgroups listed before "--" and then runs the remaining arguments as a command.
 _JOIN = 'while [ "$1" != -- ]; do echo $$ > "$1/cgroup.procs"; shift; done; shift; exec "$@"'
-#: Ends a machine with the thread that started it, also if that is killed.
+#: Kills a machine when the thread that started it exits or is killed.
 _DIE_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
 
 
@@ -34,7 +34,7 @@ class Machine:
         self._unshare = None
 
     def boot(self, binds, *, is_kept):
-        """Start it with a network of its own. Unless ``is_kept``, it ends with the calling thread."""
+        """Boot the machine with its own network. Unless ``is_kept`` is set, it dies with the calling thread."""
         self._make_cgroups()
         command = self._start_command(["catatonit", "-P"], binds, has_network=True)
         prefix = ("setsid", "--fork") if is_kept else _DIE_WITH_PARENT
@@ -50,11 +50,11 @@ class Machine:
         until(self.pid, f"{self.name} to boot; see {self._log('boot')}", interval=0.2)
 
     def run_once(self, command, binds):
-        """Run a command as the only work of this machine, on the host's network."""
+        """Start the machine just to run one command, using the host's network."""
         return run(*_DIE_WITH_PARENT, *self._start_command(command, binds, has_network=False))
 
     def halt(self):
-        """Cut its power. All its processes and mounts end with the first process."""
+        """Simulate a power cut. Killing the init process removes all of the machine's processes and mounts."""
         for pid in self._pids():
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
@@ -65,7 +65,7 @@ class Machine:
         (self.disk / "cgroups.json").unlink(missing_ok=True)
 
     def pid(self):
-        """Return the host's id of its first process; None = it has not booted."""
+        """Return the host pid of the machine's init process, or None if the machine has not booted."""
         for pid in self._pids():
             with suppress(OSError):
                 if Path(f"/proc/{pid}/comm").read_text() == "catatonit\n":
@@ -76,7 +76,7 @@ class Machine:
         return run(*self.entered(*command), **options)
 
     def start_service(self, name, *command):
-        """Run a command until the machine halts, and again whenever it ends."""
+        """Run a command in the background until the machine halts, restarting it whenever it exits."""
         forever = 'while :; do "$@"; sleep 1; done'
         with self._log(name).open("a") as log:
             subprocess.run(
@@ -108,7 +108,7 @@ class Machine:
         }
         for name, text in files.items():
             (self.disk / "upper/etc" / name).write_text(f"{text}\n")
-        # An overlay cannot be the upper layer of containers.
+        # Use a bind mount for /var/lib, because a container's upper layer cannot itself be on an overlay.
         own = {"/var/lib": (self.disk / "lib", "rw"), "/tools": (self._downloads / "tools", "ro")}
         plan = {
             "disk": self.disk,
@@ -141,7 +141,7 @@ class Machine:
         return ["sh", "-ec", _JOIN, "sh", *self._cgroups().values(), "--", *map(str, command)]
 
     def _pids(self):
-        """Return its processes, without those of containers, which have cgroups below."""
+        """Return the machine's pids, excluding container processes, which are in nested cgroups."""
         try:
             return list(map(int, Path(self._cgroups()["pids"], "cgroup.procs").read_text().split()))
         except (KeyError, FileNotFoundError):

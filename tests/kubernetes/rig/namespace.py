@@ -1,4 +1,4 @@
-"""A Kubernetes namespace of one story, under the Pod Security level "restricted"."""
+"""Provides a per-test Kubernetes namespace with the "restricted" Pod Security level."""
 
 import base64
 import json
@@ -45,7 +45,7 @@ class Namespace:
         )
 
     def tls_files(self, secret):
-        """Return a directory with the files of a Secret."""
+        """Write a Secret's files to a directory and return its path."""
         directory = self._scratch / secret
         directory.mkdir(parents=True, exist_ok=True)
         for name, content in self.get("secret", secret)["data"].items():
@@ -53,7 +53,7 @@ class Namespace:
         return directory
 
     def describe(self):
-        """Return what helps to understand a failure."""
+        """Return diagnostic output for debugging a failed test."""
         parts = [self.kubectl("get", "pods,pvc,events", "--output=wide", check=False)]
         for pod in self.list("pods"):
             name = pod["metadata"]["name"]
@@ -63,6 +63,6 @@ class Namespace:
 
 
 def is_ready(pod):
-    """Return whether a pod is ready, and is not being deleted."""
+    """Return whether a pod is ready and is not being deleted."""
     conditions = {each["type"]: each["status"] for each in pod["status"].get("conditions", ())}
     return conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]

@@ -1,11 +1,11 @@
-"""The rig's network: one bridge, static routes, and no way out.
+"""Sets up the rig's network, which has one bridge, static routes and no external connectivity.
 
-The machine ``lan`` has the bridge and the name server. Tests run their programs in its network.
+The ``lan`` machine hosts the bridge and the DNS server. Tests run their programs in its network namespace.
 """
 
 from tests.kubernetes.rig.programs import run
 
-#: The last number of each machine's address. Its pods have that as their third number.
+#: The last byte of each machine's IP address. It is also the third byte of the addresses of that machine's pods.
 _NUMBERS = {
     "lan": 1,
     **{f"control{each}": 10 + each for each in (1, 2, 3)},
@@ -24,19 +24,20 @@ def pods_of(name):
 
 
 def plug_in(machine, lan):
-    """Give a machine that has just booted its address and its routes."""
+    """Configure the address and routes of a newly booted machine."""
     name = machine.name
     if name == lan.name:
         lan.run("ip", "link", "add", "eth0", "address", "02:00:00:00:00:01", "type", "bridge")
     else:
-        # The link of its last boot may not be gone yet.
+        # The link from the machine's previous boot may still exist.
         lan.run("ip", "link", "delete", name, check=False)
         pair = ("type", "veth", "peer", "name", "eth0", "netns", machine.pid())
         run("nsenter", f"--target={lan.pid()}", "--net", "ip", "link", "add", name, *pair)
         lan.run("ip", "link", "set", name, "master", "eth0", "up")
     commands = [
         "link set lo up",
-        # The same at every boot, or the others would send to the old one for a while.
+        # Use the same MAC address on every boot. Otherwise, the other machines would keep sending to the old address
+        # for a while.
         f"link set eth0 address 02:00:00:00:00:{_NUMBERS[name]:02x} up",
         f"address add {address_of(name)}/24 dev eth0",
         f"route add {SERVICES} dev eth0",

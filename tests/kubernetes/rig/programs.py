@@ -1,4 +1,4 @@
-"""Runs programs, with their output in the error if they fail."""
+"""Runs programs and includes their output in the error if they fail."""
 
 import shlex
 import subprocess
@@ -20,7 +20,10 @@ def run(*arguments, stdin=None, check=True, **options):
 
 
 def all_at_once(function, machines):
-    """Call ``function`` with each machine. An interruption does not wait for the calls: they end with the machines."""
+    """Call ``function`` for all machines in parallel.
+
+    If interrupted, do not wait for the pending calls, since they finish when the machines are stopped.
+    """
     pool = ThreadPoolExecutor()
     try:
         list(pool.map(function, machines))

@@ -1,6 +1,7 @@
 """The configuration of containerd, kubeadm, the kubelet and CoreDNS on the rig's machines.
 
-Most of it keeps them from changing the host, or from asking for what a container lacks (CAP_SYS_RESOURCE).
+Most of these settings prevent the programs from modifying the host or from requiring CAP_SYS_RESOURCE, which is not
+available in a container.
 """
 
 import json
@@ -19,14 +20,14 @@ disable_apparmor = true
 disable_hugetlb_controller = true
 cni.bin_dir = "/usr/lib/cni"
 """
-#: What kubeadm's systemd unit does. kubeadm writes these files.
+#: Starts the kubelet in the same way as kubeadm's systemd unit, using the files that kubeadm writes.
 KUBELET = """
 cd /var/lib/kubelet 2>/dev/null && [ -e config.yaml ] && [ -e kubeadm-flags.env ] || exit
 . ./kubeadm-flags.env
 exec kubelet --config config.yaml --kubeconfig /etc/kubernetes/kubelet.conf \\
   --bootstrap-kubeconfig /etc/kubernetes/bootstrap-kubelet.conf $KUBELET_KUBEADM_ARGS
 """
-#: The zeros keep it from tuning the host's connection tracking.
+#: The zero values prevent kube-proxy from changing the host's connection tracking settings.
 KUBE_PROXY = (
     *("kube-proxy", "--kubeconfig=/rig/admin.conf", f"--cluster-cidr={PODS}"),
     *("--proxy-mode=iptables", "--iptables-localhost-nodeports=false", "--oom-score-adj=0"),
@@ -36,7 +37,7 @@ KUBE_PROXY = (
 _API = "kubeadm.k8s.io/v1beta4"
 _ENDPOINT = f"{address_of('control1')}:6443"
 _TOKEN = "zetcd0.0000000000000rig"
-#: An overloaded machine needs longer than kubeadm expects.
+#: kubeadm's default timeouts are too short for an overloaded machine.
 _TIMEOUTS = dict.fromkeys(("etcdAPICall", "kubernetesAPICall", "kubeletHealthCheck"), "10m")
 _KUBELET_CONFIGURATION = {
     "apiVersion": "kubelet.config.k8s.io/v1beta1",
@@ -44,13 +45,13 @@ _KUBELET_CONFIGURATION = {
     "cgroupDriver": "cgroupfs",
     "failCgroupV1": False,
     "failSwapOn": False,
-    # Compare the host's kernel settings, never write them.
+    # Only verify the host's kernel settings, and never modify them.
     "protectKernelDefaults": True,
     "oomScoreAdj": 0,
     "maxOpenFiles": 4096,
     "clusterDNS": [address_of("lan")],
     "resolvConf": "",
-    # An image that is collected cannot be pulled again.
+    # Disable image garbage collection, because a deleted image cannot be pulled again.
     "imageGCHighThresholdPercent": 100,
     "evictionHard": {"memory.available": "100Mi"},
 }
@@ -63,7 +64,7 @@ def pod_network(name):
 
 
 def corefile(seconds):
-    """Return a name server that forwards nothing, and whose answers may be ``seconds`` old."""
+    """Return a CoreDNS configuration that never forwards queries and caches responses for ``seconds``."""
     return f""".:53 {{
       bind {address_of("lan")}
       errors
@@ -77,7 +78,7 @@ def corefile(seconds):
 
 
 def kubeadm_init(version, etcd):
-    """Return the file for `kubeadm init`; ``etcd`` is its section of that name."""
+    """Return the configuration file for `kubeadm init`, using ``etcd`` as its etcd section."""
     alone = {"extraArgs": [{"name": "leader-elect", "value": "false"}]}
     init = _node("InitConfiguration", "control1") | {
         "localAPIEndpoint": {"advertiseAddress": address_of("control1")},
@@ -87,7 +88,7 @@ def kubeadm_init(version, etcd):
     cluster = {
         "apiVersion": _API,
         "kind": "ClusterConfiguration",
-        # Or kubeadm asks the internet.
+        # Without an explicit version, kubeadm would look one up on the internet.
         "kubernetesVersion": version,
         "imageRepository": REGISTRY,
         "controlPlaneEndpoint": _ENDPOINT,
@@ -115,7 +116,7 @@ def _node(kind, name):
     }
     registration = {
         "imagePullPolicy": "Never",
-        # The machines have no systemd, and do not see the kernel's configuration.
+        # The machines do not run systemd and cannot read the kernel configuration.
         "ignorePreflightErrors": ["all"],
         "kubeletExtraArgs": [{"name": flag, "value": value} for flag, value in flags.items()],
     }

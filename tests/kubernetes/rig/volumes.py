@@ -1,7 +1,7 @@
-"""Stands in for a provisioner: keeps some empty volumes ready, and removes released ones.
+"""A minimal volume provisioner that maintains a pool of empty volumes and deletes released ones.
 
-local    the default class: a directory of one node, like its own disk
-shared   a directory that all nodes see, like a network file system; for archives
+local    the default class; a directory on one node that acts as a local disk
+shared   a directory visible to all nodes, like a network file system; used for archives
 """
 
 import secrets
@@ -10,7 +10,7 @@ from collections import Counter
 
 from tests.kubernetes.rig.downloads import locked
 
-#: Volumes that are ready on each node, and shared ones.
+#: Number of spare volumes to maintain on each node and in the shared class.
 _SPARE = 12
 _SHARED = "shared"
 

@@ -1,4 +1,4 @@
-"""A client that writes all through a story, and the check that no acknowledged write is lost."""
+"""Runs a client that writes throughout a test, and checks that no acknowledged write is lost."""
 
 import itertools
 import json
@@ -14,13 +14,13 @@ from tests.logs import json_lines
 class Write(NamedTuple):
     key: str
     revision: int
-    #: When it was acknowledged, in seconds since 1970.
+    #: The Unix time at which the write was acknowledged, in seconds.
     time: float
 
 
 class Writer:
     def __init__(self, rig, scratch, endpoints, tls=None, program="writing_client"):
-        """Start to write; ``tls`` is a directory with ca.crt, tls.crt and tls.key."""
+        """Start writing. ``tls`` is a directory that contains ca.crt, tls.crt and tls.key."""
         self._rig = rig
         self._program = (sys.executable, "-m", f"tests.kubernetes.rig.{program}")
         self._endpoints = tuple(endpoints)
@@ -36,7 +36,7 @@ class Writer:
         return [Write(*line) for line in json_lines(self._output)]
 
     def await_writes(self, count=5):
-        """Wait until this many more writes are acknowledged."""
+        """Wait until ``count`` more writes have been acknowledged."""
         wanted = len(self.acknowledged) + count
 
         def has_written():
@@ -46,7 +46,7 @@ class Writer:
         until(has_written, f"{count} acknowledged writes", interval=0.2)
 
     def longest_pause(self, since=0.0):
-        """Return the most seconds between two acknowledged writes, after the time ``since``."""
+        """Return the longest gap between acknowledged writes after the time ``since``, in seconds."""
         pairs = itertools.pairwise(each.time for each in self.acknowledged)
         return max(after - before for before, after in pairs if after >= since)
 
@@ -55,11 +55,11 @@ class Writer:
         assert self._process.wait() == 0, "the writer has failed"
 
     def missing(self, endpoints=None):
-        """Return the acknowledged writes that any of the members lacks, or has at another revision."""
+        """Return the acknowledged writes that are missing or have a different revision on any member."""
         return self._missing(self.acknowledged, self._read(endpoints))
 
     def check(self, endpoints=None):
-        """Stop, and assert that the members are equal and have every acknowledged write."""
+        """Stop writing, and assert that all members have the same data, including every acknowledged write."""
         self.stop()
         writes, members = self.acknowledged, self._read(endpoints)
         assert writes, "no write was acknowledged"

@@ -1,7 +1,9 @@
-"""The program of a `Writer`, which runs in the rig's network: ``write|read PREFIX TLS-DIRECTORY ENDPOINT...``.
+"""The program that a `Writer` runs in the rig's network.
 
-``write`` puts ten new keys a second until its input ends, and prints a line of JSON for each acknowledged one.
-``read`` prints what each member has, and its hash at a common revision.
+Its arguments are ``write|read PREFIX TLS-DIRECTORY ENDPOINT...``.
+
+``write`` puts ten new keys per second until its standard input is closed, and prints a JSON line for each acknowledged
+put. ``read`` prints each member's keys and its hash at a common revision.
 """
 
 import itertools

@@ -1,4 +1,4 @@
-"""What members say about the cluster: one leader in a term, its members, equal hashes, no damage."""
+"""Checks that members report one leader per term, the correct membership, equal hashes and no corruption."""
 
 from __future__ import annotations
 
@@ -15,14 +15,17 @@ from zetcd.messages.cluster import (
     StatusRequest,
 )
 
-#: The requests whose answers are checked here.
+#: The request types whose responses this module checks.
 CLUSTER_REQUESTS: Final = (AlarmRequest, HashKVRequest, MemberListRequest, StatusRequest)
 
 
 def check_cluster_facts(
     operations: Sequence[Operation], members: Collection[NodeID]
 ) -> Iterator[str]:
-    """Yield answers that contradict ``members``, or one another. No fault changes the members."""
+    """Yield a violation for each response that contradicts ``members`` or another response.
+
+    None of the faults changes the cluster membership.
+    """
     leaders: dict[int, NodeID] = {}
     hashes: dict[tuple[int, int], int] = {}
     for operation in operations:

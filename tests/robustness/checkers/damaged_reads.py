@@ -1,6 +1,7 @@
-"""What a member may read from a store whose damage it has not found yet: keys may be missing or older.
+"""Identifies reads that miss keys or return old values because the store has undetected damage.
 
-The index has no checksums. Each value that is returned must still be one that its key has had.
+Such reads are possible because the index has no checksums. Even so, every returned value must be one that the key had
+at some point.
 """
 
 from __future__ import annotations
@@ -16,7 +17,10 @@ from zetcd.messages.kv import RangeRequest
 def incomplete_reads(
     timeline: Timeline, damaged: Sequence[tuple[str, float, float]]
 ) -> list[Operation]:
-    """Return the wrong reads that this explains; ``damaged`` has a member, and from when to when."""
+    """Return the incorrect reads that can be attributed to undetected store damage.
+
+    Each item in ``damaged`` is a tuple of member name, start time and end time.
+    """
     return [
         each
         for each in timeline.operations

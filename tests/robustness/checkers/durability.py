@@ -1,7 +1,8 @@
-"""Every revision has a cause: no write is lost, done twice, done after its fence, or invented.
+"""Checks that no write is lost, applied twice, applied after its fence, or made up by the server.
 
-A revision that no answer claims was made by a write whose outcome is unknown, by the end of a lease, or by
-the server for a Lock or Campaign. Which of them it can have been, the model says.
+Every revision must have a cause. A revision that no response accounts for must come from a write with an unknown
+outcome, from a lease expiry, or from the server acting for a Lock or Campaign call. The model determines which of these
+causes are possible.
 """
 
 from __future__ import annotations
@@ -21,26 +22,26 @@ from zetcd.messages.lease import LeaseRevokeRequest
 
 
 class Cause(Enum):
-    """What can have made a revision."""
+    """A possible cause of a revision."""
 
     REQUEST = "a request"
     EXPIRY = "the expiry of a lease"
-    #: Lock or Campaign has put its key.
+    #: A Lock or Campaign call created its key.
     QUEUED = "a call that queues"
-    #: The server has deleted the key of a Lock or Campaign that got no answer.
+    #: The server deleted the key of a Lock or Campaign call that received no response.
     WITHDRAWN = "an abandoned call"
 
 
 @dataclass(slots=True)
 class Origins:
-    """The possible causes of each revision, and what is wrong with them."""
+    """The possible causes of each revision, and any violations found while identifying them."""
 
     causes: dict[Revision, set[Cause]] = field(default_factory=dict)
     violations: list[str] = field(default_factory=list)
 
 
 def origins_of(timeline: Timeline) -> Origins:
-    """Find what made each revision."""
+    """Determine the possible causes of each revision."""
     return _Search(timeline).run()
 
 
@@ -49,7 +50,7 @@ class _Search:
         self._timeline = timeline
         self._origins = Origins()
         self._answered: dict[Revision, list[Operation]] = {}
-        #: Writes without an answer that are not known to have made a revision yet.
+        #: Writes that received no response and have not yet been matched to a revision.
         self._unknown: list[Operation] = []
         self._claims: dict[bytes, list[Operation]] = {}
         self._writers: dict[bytes, Operation] = {}
@@ -86,7 +87,7 @@ class _Search:
                 yield f"{owner} was acknowledged at revision {revision}, which is {events}"
         if not events:
             return
-        # An answer that has only a header does not say whether it changed anything.
+        # A header-only response does not indicate whether the request changed anything.
         silent = [each for each in answered if result_of(each.response) is None]
         if owners or any(makes(each.request, timeline, revision) for each in silent):
             self._origins.causes[revision] = {Cause.REQUEST}
@@ -105,7 +106,10 @@ class _Search:
             yield f"nothing explains revision {revision}{self._writer_text(events)}: {events}"
 
     def _suspects(self, revision: Revision, events: tuple[Event, ...]) -> list[Operation]:
-        """Return the writes without an answer that are worth a try: a new value names its writer."""
+        """Return the writes with an unknown outcome that may have created a revision.
+
+        A new value uniquely identifies the write that stored it.
+        """
         before = self._timeline.state_at(revision - 1)
         for event in events:
             writer, old = self._writers.get(event.kv.value), before.get(event.kv.key)
@@ -146,7 +150,10 @@ class _Search:
 
 
 def _fences(timeline: Timeline) -> dict[Operation, Revision]:
-    """Return the last revision that each fenced write may make: that of its client's next answer."""
+    """Return the highest revision that each fenced write is allowed to create.
+
+    The limit is the revision of the next response that the same client received.
+    """
     fences: dict[Operation, Revision] = {}
     waiting: dict[int, list[Operation]] = {}
     for each in timeline.operations:

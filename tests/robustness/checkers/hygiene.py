@@ -1,4 +1,4 @@
-"""What a fault must not leave behind: processes, descriptors, memory, secrets, defects."""
+"""Checks for leaked processes, file descriptors and memory, and for secrets or internal errors in logs."""
 
 from __future__ import annotations
 
@@ -6,31 +6,32 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
-#: Every value that the load writes contains it; so nothing that clients store is in a log.
+#: A marker included in every value that the workload writes, used to verify that client data is never logged.
 SECRET: Final = "s3cr3t"
-#: A defect of zetcd, whatever caused it.
+#: Matches log lines that indicate a bug in zetcd, regardless of the injected fault.
 _DEFECT: Final = re.compile(r"InvariantViolation|AssertionError|Traceback \(most recent")
-#: Descriptors above the baseline that mean nothing: 5 %, and some for connections being replaced.
+#: Tolerated growth in file descriptors: 5% of the baseline, plus a few for connections that are being replaced.
 _FDS_SHARE: Final = 1.05
 _FDS_MORE: Final = 8
-#: Memory above the baseline that a round's own traffic explains: LMDB pages, the tail of the log.
+#: Tolerated memory growth, which allows for the LMDB pages and recent log entries that the round's own traffic adds.
 _RSS_SHARE: Final = 1.3
 _RSS_MORE_BYTES: Final = 64 * 1024 * 1024
 
 
 class Footprint(NamedTuple):
-    """What one process occupies."""
+    """The resource usage of one process."""
 
     fds: int
     rss_bytes: int
-    #: The release that it runs. Releases differ in their sockets, so their descriptors are not compared.
+    #: The release that the process is running. Descriptor counts are not compared across releases, because different
+    #: releases open different sockets.
     version: str = ""
 
 
 def check_footprints(
     name: str, before: Mapping[str, Footprint], after: Mapping[str, Footprint]
 ) -> Iterator[str]:
-    """Yield actors of member ``name`` that occupy more than before the fault, and missing ones."""
+    """Report the actors of member ``name`` that are missing or use more resources than before the fault."""
     for actor, old in before.items():
         new = after.get(actor)
         if new is None:
@@ -43,7 +44,7 @@ def check_footprints(
 
 
 def check_log(name: str, text: str) -> Iterator[str]:
-    """Yield secrets and defects in the log of member ``name``."""
+    """Yield a violation for each secret or internal error in the log of member ``name``."""
     for number, line in enumerate(text.splitlines(), 1):
         if SECRET in line:
             yield f"line {number} of the log of {name} holds a value of a client"

@@ -1,4 +1,4 @@
-"""leases: none ends before its last confirmed time, only clients renew one, and none stays for ever."""
+"""Checks that leases never expire early, are renewed only by clients, and do eventually expire."""
 
 from __future__ import annotations
 
@@ -23,23 +23,25 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveRequest,
 )
 
-#: The requests whose answers are checked here and nowhere else.
+#: The request types whose responses are checked only by this module.
 LEASE_REQUESTS: Final = (LeaseGrantRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest)
-#: Three questions about two leases that take longer than this do not compare them.
+#: Two leases are compared only if the three TTL queries complete within this time.
 _COMPARISON_SECONDS_MAX: Final = 1.0
-#: By so much an older lease may seem to outlast a younger one: those seconds, rounding, and an election.
+#: The margin by which an older lease may appear to outlast a newer one. It allows for the duration of the queries,
+#: rounding and an election.
 _SLACK_SECONDS: Final = 3
 
 
 @dataclass(slots=True)
 class _Lease:
-    """What the clients know of a lease that was granted once."""
+    """The clients' view of a lease that was granted exactly once."""
 
     grant: Operation
     #: The grant and every confirmed renewal.
     confirmed: list[Operation] = field(default_factory=list)
     is_renewed: bool = False
-    #: When a revocation was first asked for, whatever came of it, and when one was answered.
+    #: The time of the first revoke request, regardless of its outcome, and the time at which a revocation was
+    #: acknowledged.
     revoking: float = math.inf
     revoked: float = math.inf
 
@@ -48,13 +50,16 @@ class _Lease:
         return int(self.grant.response.ttl)
 
     def promised_until(self, moment: float) -> float:
-        """Return the end of the time that was confirmed by ``moment``; it begins when the client asked."""
+        """Return the earliest allowed expiry time, based on the responses received by ``moment``.
+
+        The TTL is counted from the time at which the client sent its request.
+        """
         ends = (each.invoked + self.ttl for each in self.confirmed if each.returned <= moment)
         return min(self.revoking, max(ends, default=-math.inf))
 
     def outlives(self, operation: Operation) -> bool:
-        """Say whether it was surely there during all of an operation."""
-        # That of a put with a time to live also ends with its key.
+        """Return whether the lease is certain to have existed throughout an operation."""
+        # A lease created by a put with a TTL also disappears when its key does.
         is_plain = isinstance(self.grant.request, LeaseGrantRequest)
         return is_plain and operation.returned < self.promised_until(operation.invoked)
 
@@ -86,7 +91,7 @@ def _leases_of(operations: Sequence[Operation]) -> dict[LeaseID, _Lease]:
 def check_leases(
     timeline: Timeline, origins: Origins, first_seen: Mapping[Revision, float]
 ) -> Iterator[str]:
-    """Yield leases that ended early, that the server renewed, and wrong answers about leases."""
+    """Report leases that expired early or were renewed by the server, and incorrect lease responses."""
     leases = _leases_of(timeline.operations)
     yield from _check_expiries(timeline, origins, first_seen, leases)
     yield from _check_renewals(timeline.operations, leases)
@@ -101,7 +106,7 @@ def _check_expiries(
     first_seen: Mapping[Revision, float],
     leases: Mapping[LeaseID, _Lease],
 ) -> Iterator[str]:
-    """A deletion happened at the latest when a watcher was told of it."""
+    """Report early expiries, using the first watch notification as an upper bound on the deletion time."""
     for revision, causes in origins.causes.items():
         if causes != {Cause.EXPIRY} or revision not in first_seen:
             continue
@@ -115,7 +120,7 @@ def _check_expiries(
 
 
 def _is_right(operation: Operation, timeline: Timeline, leases: Mapping[LeaseID, _Lease]) -> bool:
-    """Say whether an answer fits the leases that surely were there, and those that surely were gone."""
+    """Return whether a response is consistent with the leases that are known to exist or to be gone."""
     request, response = operation.request, operation.response
     if isinstance(operation.error, LeaseNotFound):
         named = [put.lease for put in operation.puts()] + [getattr(request, "lease", 0)]
@@ -169,7 +174,7 @@ def _is_list_right(operation: Operation, leases: Mapping[LeaseID, _Lease]) -> bo
 
 
 def _has_keys(operation: Operation, timeline: Timeline) -> bool:
-    """Say whether the listed keys were those of the lease at some moment of the call."""
+    """Return whether the listed keys match the lease's attached keys at some point during the call."""
     request, keys = operation.request, set(operation.response.keys)
     states = map(timeline.state_at, timeline.window(operation))
     if not request.keys:
@@ -182,10 +187,10 @@ def _has_keys(operation: Operation, timeline: Timeline) -> bool:
 def _check_renewals(
     operations: Sequence[Operation], leases: Mapping[LeaseID, _Lease]
 ) -> Iterator[str]:
-    """A lease that no client renews does not outlast a younger one of the same length.
+    """Check that a lease that is never renewed does not outlast a newer lease with the same TTL.
 
-    A new leader or a busy machine makes leases late, but both of them alike. So a client asks for the
-    younger lease, for the older one, and for the younger one again, and no clock decides.
+    A leader change or a busy machine delays expiry, but affects both leases equally. To avoid depending on a clock, a
+    client therefore queries the newer lease, then the older one, and then the newer one again.
     """
     asked: dict[int, list[Operation]] = {}
     for each in operations:
@@ -212,6 +217,6 @@ def _check_renewals(
 
 
 def check_all_gone(leases: Sequence[LeaseID], seconds: float) -> Iterator[str]:
-    """Yield if there are leases that nobody has renewed for long enough."""
+    """Yield a violation if any leases still exist after they should have expired."""
     if leases:
         yield f"{len(leases)} leases are still there after {seconds:.1f} s without renewal"

@@ -1,8 +1,8 @@
-"""Strict serializability: operations took effect one by one, each within its interval.
+"""Checks strict serializability: operations take effect one at a time, each between its call and return.
 
-etcd's revisions give the order away, so it is checked and not searched: the store's history says what
-each revision did, and every answer must be the model's at its revision. A refusal has no revision: it
-must be the model's at some revision between the beginning and the end of its call.
+etcd's revisions reveal the order of operations, so there is no need to search for one. The store's history shows what
+each revision changed, and every response must match the model at its revision. An error has no revision, so it must
+match the model at some revision between the start and the end of the call.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ from zetcd.messages.cluster import HashKVRequest, SnapshotReadRequest
 from zetcd.messages.kv import CompactionRequest, KeyValue
 from zetcd.messages.lease import LeaseLeasesRequest
 
-#: Final refusals that no revision explains: those of leases have their own checker, and disks may be full.
+#: Non-retryable errors that do not depend on the revision. Lease errors have their own checker, and a disk may be full.
 _NOT_OF_KEYS: Final = (LeaseNotFound, LeaseExist, NoSpace, DefragmentFailed, SnapshotUnavailable)
 
 
 def check_linearizability(timeline: Timeline) -> Iterator[str]:
-    """Yield what cannot be explained by one order of all operations."""
+    """Yield a violation for each result that is inconsistent with a total order of all operations."""
     for operation in timeline.operations:
         if operation.is_ok:
             yield from _check_order(operation, timeline)
@@ -49,10 +49,10 @@ def check_linearizability(timeline: Timeline) -> Iterator[str]:
 
 
 def _check_order(operation: Operation, timeline: Timeline) -> Iterator[str]:
-    """What began after an answer comes after it."""
+    """Check that an operation is ordered after every operation that completed before it started."""
     floor, revision = timeline.floor(operation.invoked), operation.revision
     is_promised = operation.is_ordered or (
-        # Without a quorum a member saves what it has: that may be all that is left.
+        # Without a quorum, a member serves a snapshot of its local data, since that may be the only copy left.
         isinstance(operation.request, SnapshotReadRequest)
         and timeline.had_quorum(operation.member, operation.invoked, operation.returned)
     )
@@ -60,11 +60,11 @@ def _check_order(operation: Operation, timeline: Timeline) -> Iterator[str]:
         yield f"stale: revision {revision} after {floor} had been answered; {operation}"
 
 
-# --- each answer is right at its revision -----------------------------------------------------------
+# --- each response must be correct at its revision --------------------------------------------------
 
 
 def _fits_keys(operation: Operation, timeline: Timeline) -> bool:
-    """Say whether the request has made its revision, or has found it and changed nothing."""
+    """Return whether the request either created the returned revision or observed it and changed nothing."""
     request, revision = operation.request, operation.revision
     result, compacted = result_of(operation.response), timeline.surely_compacted(operation)
     if not says_changed(operation.response):
@@ -80,7 +80,10 @@ def _fits_compaction(operation: Operation, timeline: Timeline) -> bool:
 
 
 def _fits_snapshot(operation: Operation, timeline: Timeline) -> bool:
-    """It has the keys of its revision, and all changes that no compaction may have removed."""
+    """Return whether a snapshot contains the correct keys for its revision.
+
+    It must also contain every change that no compaction could have removed.
+    """
     events, revision = operation.response.events, operation.revision
     state: State = {}
     advance(state, events)
@@ -111,7 +114,10 @@ def _fits_leaders(operation: Operation, timeline: Timeline) -> bool:
 
 
 def _fits_children(operation: Operation, timeline: Timeline) -> bool:
-    """A page is the beginning of the keys below its prefix; no separator is drawn."""
+    """Return whether a page lists the first keys under its prefix.
+
+    The workload never specifies a separator.
+    """
     request, response = operation.request, operation.response
     state = timeline.state_at(request.revision or operation.revision)
     keys = sorted(key for key in state if key.startswith(request.prefix))
@@ -120,7 +126,7 @@ def _fits_children(operation: Operation, timeline: Timeline) -> bool:
 
 
 def _fits_key_history(operation: Operation, timeline: Timeline) -> bool:
-    """Each listed change is the one before the last, from the answer's revision backwards."""
+    """Return whether the listed changes are consecutive, going backward from the response's revision."""
     key, revision = operation.request.key, operation.revision
     for change in operation.response.changes:
         kv = timeline.state_at(revision).get(key)
@@ -138,7 +144,10 @@ def listed_leases(operation: Operation) -> set[int]:
 
 
 def _fits_leases(operation: Operation, timeline: Timeline) -> bool:
-    """A whole list has the lease of every key. One that took several steps may lack what ended meanwhile."""
+    """Return whether a complete lease list includes the lease of every key.
+
+    A list that was built in several steps may omit leases that disappeared in the meantime.
+    """
     listed = listed_leases(operation)
     attached = _leases_of_keys(timeline.state_at(operation.revision))
     if len(listed) >= STEP_RECORDS:
@@ -150,7 +159,7 @@ def _leases_of_keys(state: State) -> set[int]:
     return {kv.lease for kv in state.values()} - {0}
 
 
-#: Says of each kind of request whether its answer is right at its revision.
+#: Maps each request type to a function that checks whether a response is correct at its revision.
 ANSWERS: Final[dict[type, Callable[[Operation, Timeline], bool]]] = {
     **dict.fromkeys(KEY_REQUESTS, _fits_keys),
     CompactionRequest: _fits_compaction,
@@ -164,7 +173,7 @@ ANSWERS: Final[dict[type, Callable[[Operation, Timeline], bool]]] = {
 }
 
 
-# --- a refusal that a client takes as final was true at some moment of the call ---------------------
+# --- a non-retryable error must have been correct at some point during the call ---------------------
 
 
 def _is_refusal_right(operation: Operation, timeline: Timeline) -> bool:
@@ -175,7 +184,8 @@ def _is_refusal_right(operation: Operation, timeline: Timeline) -> bool:
     if error is None or error.retry is not RetryClass.NEVER or isinstance(error, _NOT_OF_KEYS):
         return True
     if isinstance(request, Claim | Observe):
-        # Their leases expire and their watches are compacted. The caller has no lock then, which is safe.
+        # These calls can fail because a lease expires or a watch is compacted. That is safe, since the caller does not
+        # acquire the lock.
         return True
     compacted = timeline.maybe_compacted(operation.returned)
     if isinstance(request, CompactionRequest | ChildrenRequest | HashKVRequest):
@@ -187,7 +197,8 @@ def _is_refusal_right(operation: Operation, timeline: Timeline) -> bool:
         and operation.is_read
         and timeline.window(operation)[0] < compacted
     ):
-        # A read that takes several turns keeps its revision, which a compaction may overtake.
+        # A read that spans several event loop iterations uses a fixed revision, which may be compacted before the read
+        # finishes.
         return True
     return isinstance(request, KEY_REQUESTS) and any(
         execute(request, timeline, revision, compacted=each).refusal is type(error)

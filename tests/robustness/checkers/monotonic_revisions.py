@@ -1,4 +1,4 @@
-"""revisions: for one client at one member they never decrease."""
+"""Checks that the revisions that a client receives from a given member never decrease."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from zetcd.messages.cluster import SnapshotReadRequest
 def check_monotonic(
     operations: Sequence[Operation], forgetful: Container[str] = ()
 ) -> Iterator[str]:
-    """Yield every answer that went back behind an earlier one.
+    """Yield a violation for each response whose revision is lower than that of an earlier response.
 
-    A client asks one thing at a time, so its operations follow each other. A member in ``forgetful``
-    has lost power: its serializable reads may begin again further back, as they promise no more than
-    some state of the past.
+    Each client sends one request at a time, so its operations are sequential. The members in ``forgetful`` have lost
+    power. Their serializable reads may go back to an earlier revision, because such reads are only guaranteed to return
+    some past state.
     """
     last: dict[tuple[int, str, bool], Revision] = {}
     for operation in operations:
@@ -35,7 +35,8 @@ def check_monotonic(
         last[who] = max(last.get(who, 0), revision)
         if operation.is_serializable:
             continue
-        # What a member confirmed or read from a quorum, it has itself: it cannot go behind it.
+        # A member has applied every revision that it returns for a write or a quorum read, so later serializable reads
+        # cannot be older.
         local = (operation.client, operation.member, True)
         last[local] = max(last.get(local, 0), revision)
 
@@ -43,7 +44,10 @@ def check_monotonic(
 def check_caught_up(
     timeline: Timeline, watches: Sequence[WatchHistory], emptied: Mapping[str, float]
 ) -> Iterator[str]:
-    """Yield what members have shown before they had caught up; ``emptied`` says when each lost its disk."""
+    """Report data that a member served after losing its disk and before catching up.
+
+    ``emptied`` maps each such member to the time at which it lost its disk.
+    """
     for member, moment in emptied.items():
         floor = timeline.floor(moment)
         for each in timeline.operations:

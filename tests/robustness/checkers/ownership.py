@@ -1,7 +1,7 @@
-"""Locks and elections: a key that a call returned was the first of its queue, and stays its client's.
+"""Checks that the key returned by Lock or Campaign was first in its queue, and that the client retains it.
 
-Keys join a queue only at its end. So there are never two owners, if the key of an owner is deleted only by
-a client's request or with its lease.
+Keys are only ever added to the end of a queue. There can therefore never be two owners, as long as an owner's key is
+deleted only by a client request or together with its lease.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from zetcd.messages.kv import EventType, KeyValue
 
 
 def check_ownership(timeline: Timeline, origins: Origins) -> Iterator[str]:
-    """Yield each Lock and Campaign whose client was told wrongly that it is the owner."""
-    #: Of each key and its create revision, where the server took it back.
+    """Yield a violation for each Lock or Campaign call that incorrectly reported ownership to its client."""
+    #: Maps (key, create revision) to the revision at which the server withdrew the key.
     withdrawn: dict[tuple[bytes, Revision], Revision] = {}
     for revision, causes in origins.causes.items():
         event = timeline.changes[revision][0]
@@ -38,7 +38,7 @@ def check_ownership(timeline: Timeline, origins: Origins) -> Iterator[str]:
 
 
 def _owned(operation: Operation, timeline: Timeline) -> Iterator[KeyValue]:
-    """Yield the returned key at each revision of the call at which it was the first."""
+    """Yield the returned key once for each revision during the call at which it was first in the queue."""
     request, response = operation.request, operation.response
     for revision in timeline.window(operation):
         kv = first_in_queue(request.name, timeline.state_at(revision))

@@ -1,4 +1,4 @@
-"""A stopped member's disk: its log, executed anew, gives exactly its store."""
+"""Checks that replaying a stopped member's log reproduces its store exactly."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from zetcd.offline.check import CheckOptions, CheckResult, MemberPaths, check_me
 
 
 def check_replay(config: Config, scratch: Path) -> Iterator[str]:
-    """Yield what is corrupt, and what could not be compared: that is not equality.
+    """Yield a violation for each part of a member's data that is corrupt or could not be compared.
 
-    This is what ``zetcd check`` does.
+    This runs the same checks as ``zetcd check``.
     """
     report = check_member(MemberPaths.of_config(config), CheckOptions(scratch=scratch))
     for part in report.parts:

@@ -1,4 +1,4 @@
-"""Members being equal: their hashes of the history up to one revision."""
+"""Checks that all members have the same history hash at a given revision."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from zetcd.common.scalars import Revision
 
 
 def check_hashes(hashes: Mapping[str, int | None], revision: Revision) -> Iterator[str]:
-    """Yield if members differ, or if one did not answer: no comparison is no agreement."""
+    """Yield a violation if the hashes differ, or if a member did not respond and so cannot be compared."""
     silent = sorted(name for name, value in hashes.items() if value is None)
     if silent:
         yield f"no hash of revision {revision} from {', '.join(silent)}"

@@ -1,7 +1,8 @@
-"""What watches promise, against the history of the store.
+"""Checks the watch guarantees against the store's history.
 
-Ordered, unique, atomic per revision, gap-free from the first to the last revision seen, across
-reconnects and servers; and a response that says "complete up to here" is never ahead of its events.
+Events must be ordered, unique and delivered atomically per revision. There must be no gaps between the first and last
+revisions seen, even across reconnects to other servers. A response must never report progress beyond the events that
+have been delivered.
 """
 
 from __future__ import annotations
@@ -17,20 +18,20 @@ from zetcd.messages.watch import WatchFilter
 
 
 def check_watch(watch: WatchHistory, changes: Changes) -> Iterator[str]:
-    """Yield every promise that ``watch`` was not kept."""
+    """Yield a violation for each guarantee that was broken for ``watch``."""
     yield from _check_order(watch)
     yield from _check_content(watch, changes)
 
 
 def check_is_complete(watch: WatchHistory, revision: Revision) -> Iterator[str]:
-    """Yield if the watch has not come to ``revision``, and was not ended by the server either."""
+    """Yield a violation if the watch has not reached ``revision``, unless the server canceled it."""
     reached = max((record.revision for record in watch.records), default=0)
     if reached < revision and not watch.ended:
         yield f"{watch.name} came to revision {reached} only, and there are {revision}"
 
 
 def _check_order(watch: WatchHistory) -> Iterator[str]:
-    """Events ascend, no revision is in two responses, and bookmarks are where they say."""
+    """Check that events are in order, that no revision spans two responses, and that bookmarks are accurate."""
     last = watch.start_revision - 1
     bookmark = 0
     for record in watch.records:
@@ -49,7 +50,7 @@ def _check_order(watch: WatchHistory) -> Iterator[str]:
 
 
 def _check_content(watch: WatchHistory, changes: Changes) -> Iterator[str]:
-    """Exactly the store's events of the prefix, up to where the watcher is complete."""
+    """Check that the watcher received exactly the store's events for its prefix, up to its latest revision."""
     complete = max((record.revision for record in watch.records), default=0)
     expected = [
         _essence(event)
@@ -85,7 +86,7 @@ def _essence(event: Event) -> tuple[Revision, bytes, bytes, int, Revision, int]:
 
 
 def check_options(watch: WatchHistory, timeline: Timeline) -> Iterator[str]:
-    """Yield what is wrong with the start, the headers, the previous values or the end of a watch."""
+    """Check a watch's start revision, response headers, previous values and reason for ending."""
     request = watch.request
     floor = timeline.floor(watch.invoked)
     if (

@@ -1,4 +1,7 @@
-"""Seeded damage anywhere in the directories of up to all members, which the cluster must repair without a command."""
+"""Injects seeded random damage that the cluster must repair without manual intervention.
+
+The damage can affect any file on any number of members.
+"""
 
 from __future__ import annotations
 
@@ -30,21 +33,21 @@ batch-bytes-max = 4096
 [wal]
 segment-bytes = 262144
 """
-#: Encrypted runs keep the store on the disk, so that both of its places are damaged.
+#: Encrypted runs keep the store on disk, so that both store locations get tested.
 _ON_DISK: Final = '[apply]\nstore-location = "disk"\n'
-#: Keys that are written once, and that no client reads: only the scrubber comes across their damage.
+#: The number of keys that are written once and never read by the workload. Only the scrubber can detect damage to them.
 _COLD_KEYS: Final = 400
 _COLD_SIZES: Final = (10, 10, 10, 100, 100, 100, 100, 500, 3_000, 9_000)
-#: The patterns of each kind of file, and how often it is drawn. "" = all other files.
+#: Maps the glob pattern for each file type to its selection weight. The empty pattern stands for all other files.
 _TARGETS: Final = {"db/data.mdb": 9, "wal/*.wal": 4, "member/snap/*.checkpoint": 3, "": 4}
 _COPIES: Final = {"db/data.mdb": 2, "wal/*.wal": 4, "member/snap/*.checkpoint": 1}
 _POLL_SECONDS: Final = 0.5
 
-#: Damages a member's directory; returns the files and what has happened to each.
+#: A function that damages a member's directory and returns a description of the damage to each affected file.
 Harm = Callable[[Path, random.Random], dict[Path, str]]
 
 
-# --- what happens to a file --------------------------------------------------------------------------
+# --- ways to damage a file ---------------------------------------------------------------------------
 
 
 def _write(path: Path, offset: int, content: bytes) -> None:
@@ -75,7 +78,7 @@ def _zero(path: Path, used: int, rng: random.Random) -> str:
 
 
 def _misplace(path: Path, used: int, rng: random.Random) -> str:
-    """A block of the same file, or of a neighbour if this one has no other."""
+    """Overwrite a block with another block from the same file, or from a sibling file if there is none."""
     offset, size = _block(used, rng)
     neighbours = [each for each in _files(path.parent) if each != path and each.stat().st_size]
     source = path if used > 2 * size or not neighbours else rng.choice(neighbours)
@@ -112,17 +115,17 @@ def _is_small(path: Path) -> bool:
 
 
 def harm_content(path: Path, rng: random.Random) -> str:
-    """Damage a file, and keep its size."""
+    """Damage a file without changing its size."""
     return rng.choice([_flip, _zero, _misplace])(path, path.stat().st_size, rng)
 
 
 def harm_anything(directory: Path, rng: random.Random) -> dict[Path, str]:
-    """Damage one file, or two."""
+    """Damage one or two random files."""
     return _harm_files(directory, rng, rng.choice([1, 1, 1, 2]), _TARGETS)
 
 
 def _harm_one_copy(directory: Path, rng: random.Random) -> dict[Path, str]:
-    """Damage one file that a running member can repair without the others."""
+    """Damage one file that a running member can repair without help from its peers."""
     return _harm_files(directory, rng, 1, _COPIES)
 
 
@@ -135,7 +138,8 @@ def _harm_files(
         [harm] = rng.choices([_flip, _zero, _misplace, _cut, _remove], [3, 3, 3, 1, 1])
         parent = _store_parent(directory) if pattern.startswith("db/") else directory
         found = sorted(parent.glob(pattern)) if pattern else filter(_is_small, _files(directory))
-        # A running member replaces files. What is drawn next does not depend on what there is.
+        # A running member keeps replacing its files. Use a separate generator so that later random choices do not
+        # depend on which files exist.
         own = random.Random(rng.random())
         with contextlib.suppress(FileNotFoundError, IndexError):
             path = own.choice([each for each in found if each not in done])
@@ -145,7 +149,10 @@ def _harm_files(
 
 
 def harm_index(directory: Path, _rng: random.Random) -> dict[Path, str]:
-    """Flip one bit of a key in the index, so that the keys stay in order. Its entry begins with 0xFF."""
+    """Flip one bit of a key in the index, without changing the order of the keys.
+
+    The key is located by its index entry, which starts with 0xFF.
+    """
     path = _store_parent(directory) / "db" / "data.mdb"
     for match in re.finditer(rb"cold/0009(?=\xff\xff)", path.read_bytes()):
         _write(path, match.end() - 1, b";")
@@ -156,7 +163,7 @@ def harm_index(directory: Path, _rng: random.Random) -> dict[Path, str]:
 
 
 class BitRot(Fault):
-    """One cluster, and a round of damage and repair for each seed."""
+    """Runs one round of damage and repair per seed, all on the same cluster."""
 
     row = 15
     slowdown = 20
@@ -169,7 +176,11 @@ class BitRot(Fault):
         *,
         begins_with_index: bool = False,
     ) -> None:
-        """``key_file`` is written if the disks are to be encrypted; ``say`` is told of each round."""
+        """Configure the fault.
+
+        If ``key_file`` is given, a key is written to it and the disks are encrypted. ``say`` is called to report on
+        each round.
+        """
         self.name = "bit rot" + (", encrypted" if key_file else "")
         self._seeds, self._key_file, self._say = seeds, key_file, say
         self._begins_with_index = begins_with_index
@@ -182,7 +193,7 @@ class BitRot(Fault):
         return ArenaSetting(extra=f'encryption-key-file = "{self._key_file}"{_SETTINGS}{_ON_DISK}')
 
     def prepare(self, arena: Arena) -> None:
-        """Wait for checksums and encryption, and write values of all formats."""
+        """Wait until checksums and encryption are active, then write values in every storage format."""
         for node in arena.nodes:
             wait_until(lambda node=node: self._is_converted(node), f"{node.name} is converted")
         rng = random.Random(0)
@@ -224,7 +235,7 @@ class BitRot(Fault):
         *,
         others: Sequence[ArenaNode] = (),
     ) -> list[str]:
-        """Damage ``node``, and one file of each of the ``others``; return the parts that were found damaged."""
+        """Damage ``node`` and one file on each of ``others``, and return the parts reported as damaged."""
         began, logged = time.monotonic(), {each: len(each.log()) for each in (node, *others)}
         stage.forgetful.update(each.name for each in logged)
         if state == "stopped":
@@ -241,7 +252,7 @@ class BitRot(Fault):
             node.start()
         _wait_intact(stage, list(done), f"seed {seed}")
         if state == "running" and any(map(_is_small, done[node])):
-            # Most of those are read only at a start.
+            # Most of the small files are read only at startup.
             node.kill() if seed % 2 else node.stop()
             node.start()
             _wait_intact(stage, [node], f"the start after seed {seed}")
@@ -250,14 +261,14 @@ class BitRot(Fault):
                 stage.damaged_stores.append((each.name, began, time.monotonic()))
             self._check_cold_keys(each, seed)
         stage.load.compact()
-        # Not all lines are JSON: LMDB prints its failed assertions.
+        # The log cannot be parsed as JSON, because LMDB prints assertion failures as plain text.
         lines = "".join(each.log()[start:] for each, start in logged.items())
         found = re.findall(r'"event": "damage found".*?"part": "(\w+)"', lines)
         self._say(f"    found: {', '.join(found) or 'nothing'}; {time.monotonic() - began:.0f} s")
         return found
 
     def _strike(self, node: ArenaNode, harm: Harm, seed: int | str, label: str) -> list[Path]:
-        # It would give up at the fourth accident.
+        # Remove the traces of earlier repairs, or the member would give up on the fourth incident.
         for parent in (node.data_dir, Path(node.config.wal_dir)):
             shutil.rmtree(parent / "damaged", ignore_errors=True)
         done = harm(node.data_dir, random.Random(seed))
@@ -272,7 +283,7 @@ class BitRot(Fault):
 
 
 def _wait_intact(stage: Stage, nodes: list[ArenaNode], after: str) -> None:
-    """Wait until the members have scrubbed all their files without a finding, write, and the cluster is healthy."""
+    """Wait until the members have completed a clean scrub and accept writes, and the cluster is healthy."""
     since, deadline = time.time(), time.monotonic() + 2 * PATIENCE_SECONDS
     for node, writes in [(each, stage.load.writes_at(each.name)) for each in nodes]:
         while lacking := _lacking(stage, node, since, writes):

@@ -1,4 +1,4 @@
-"""Row 8: clocks that jump, with libfaketime."""
+"""Clock jumps, injected with libfaketime (row 8 of the fault table)."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final
 from tests.robustness.arena import ArenaSetting
 from tests.robustness.faults.fault import Fault, Stage
 
-#: Where Debian and Fedora put the library.
+#: The locations of libfaketime on Debian and Fedora.
 _LIBRARIES: Final = ("/usr/lib/*/faketime/libfaketime.so.1", "/usr/lib*/faketime/libfaketime.so.1")
 _JUMPED_SECONDS: Final = 2.5
 
@@ -19,18 +19,19 @@ def _library() -> str:
 
 
 class ClockJump(Fault):
-    """The clock of every member jumps, forth and back, or every second anew."""
+    """Makes every member's clock jump, either forward and back or once every second."""
 
     row = 8
 
     def __init__(self, what: str, offsets: tuple[str, ...], *, is_monotonic_too: bool) -> None:
-        """``offsets`` are those of libfaketime, one after the other."""
+        """Configure the fault with ``offsets``, a sequence of libfaketime offsets to apply in order."""
         kind = "both clocks" if is_monotonic_too else "wall clock"
         self.name = f"{kind}: {what}"
         self._offsets = offsets
         self._is_monotonic_too = is_monotonic_too
         if is_monotonic_too:
-            # Time-to-live is measured with the clock that jumps: no kernel has such a one.
+            # Skip the lease checks, because TTLs are measured with the monotonic clock. This fault makes that clock
+            # jump, which never happens on a real kernel.
             self.exempt = ("leases",)
         self._file = Path()
 
@@ -44,7 +45,7 @@ class ClockJump(Fault):
             "LD_PRELOAD": _library(),
             "FAKETIME_TIMESTAMP_FILE": str(self._file),
             "FAKETIME_NO_CACHE": "1",
-            # Shared memory of a parent would be inherited by forks and never freed.
+            # Otherwise, forked processes would inherit their parent's shared memory and it would never be freed.
             "FAKETIME_DISABLE_SHM": "1",
         }
         if not self._is_monotonic_too:

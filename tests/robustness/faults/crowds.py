@@ -1,4 +1,4 @@
-"""Rows 17 and 18: thousands of leases that end at once, and floods of watches."""
+"""Mass lease expiry and watch floods (rows 17 and 18 of the fault table)."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from zetcd.messages.lease import LeaseGrantRequest, LeaseGrantResponse
 
 _LEASES: Final = 10_000
 _TTL_SECONDS: Final = 8
-#: Leases end at most this long after their time, all together.
+#: All of the leases must be gone within this many seconds of their deadline.
 _EXPIRY_SECONDS_MAX: Final = 30.0
 _LEASE_PREFIX: Final = b"mass/"
 _FLOOD_PREFIX: Final = b"flood/"
@@ -41,7 +41,7 @@ _GROWTH_BYTES_MAX: Final = 64 * 1024 * 1024
 
 
 class MassExpiry(Fault):
-    """Ten thousand leases end in the same second, while the leader is killed."""
+    """Lets ten thousand leases expire in the same second, and optionally kills the leader at that time."""
 
     row = 17
 
@@ -90,7 +90,7 @@ class MassExpiry(Fault):
 
 
 def _grant_many(client: Client) -> None:
-    """Grant the leases, each with one key."""
+    """Grant the leases and attach one key to each."""
     for begin in range(0, _LEASES, 500):
         grants: list[UnaryRequest] = [LeaseGrantRequest(_TTL_SECONDS) for _ in range(500)]
         answers = client.call_many(grants)
@@ -107,14 +107,15 @@ def _grant_many(client: Client) -> None:
 
 
 class WatchFlood(Fault):
-    """Many watchers and writes, and clients that stand still for a long time."""
+    """Floods the cluster with watchers and writes while some clients are suspended for a long time."""
 
     row = 18
-    # Its watchers begin at the first revision, and its history makes snapshots large.
+    # The watchers start at the first revision, which rules out compaction, and the long history would make snapshots
+    # large.
     spared = (CompactionRequest, SnapshotReadRequest)
 
     def __init__(self, seconds: float) -> None:
-        """Let clients stand still for so many seconds."""
+        """Configure the fault to suspend the clients for ``seconds``."""
         self.seconds = seconds
         flood = f"{_WATCHERS} watchers x {_FLOOD_PUTS_PER_SECOND}/s"
         self.name = f"{flood}, {_STOPPED_CLIENTS} clients stopped for {seconds:g} s"
@@ -151,7 +152,10 @@ class WatchFlood(Fault):
         self._compare(stage, watches, output, last)
 
     def _compare(self, stage: Stage, watches: list[WatchHistory], output: Path, last: int) -> None:
-        """All watchers have seen the same: take one for the truth that the final check verifies."""
+        """Check that all watchers saw the same events.
+
+        One watcher serves as the reference, which the final check verifies.
+        """
         changes = changes_of(watches[0])
         for watch in [*watches, *_histories(output)]:
             found = [*check_watch(watch, changes), *check_is_complete(watch, last)]
@@ -183,7 +187,7 @@ async def _follow(endpoint: str, history: WatchHistory) -> None:
 
 
 def _flood(stage: Stage, endpoint: str, seconds: float) -> int:
-    """Put at a steady rate while the clients stand still; return how many puts."""
+    """Write at a steady rate while the clients are suspended, and return the number of puts."""
     count, began = 0, time.monotonic()
     with Client(endpoint, timeout=10.0) as client:
         while (passed := time.monotonic() - began) < seconds:
@@ -199,11 +203,11 @@ def _flood(stage: Stage, endpoint: str, seconds: float) -> int:
     return count
 
 
-# --- clients in a process of their own, which can be stopped ------------------------------------------
+# --- clients that run in a separate process so that they can be suspended -----------------------------
 
 
 class _Line(msgspec.Struct):
-    """One response of one client, as the process writes it."""
+    """One line of the client process's output, describing a single watch response."""
 
     client: int
     revision: int
@@ -254,7 +258,7 @@ def _histories(output: Path) -> list[WatchHistory]:
 
 
 def _client_process(endpoint: str, output: str) -> None:
-    """Be several clients, each with one watch, that write down what they are given."""
+    """Run several clients, each of which opens one watch and writes its responses to a file."""
     lock = threading.Lock()
     with Path(output).open("ab", buffering=0) as file:
 

@@ -1,4 +1,4 @@
-"""Rows 12 and 22: real block devices that are slow, stall, freeze, fail and lose their power."""
+"""Makes real block devices slow down, stall, freeze, fail or lose power (fault table rows 12 and 22)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ from tests.robustness.faults.fault import Fault, Stage
 
 _SMALL_SEGMENTS: Final = "[wal]\nsegment-bytes = 8388608\n"
 _WRITES_AFTER: Final = 5
-#: A member whose device fails has this long to exit by itself. One that has nothing to write need not notice.
+#: How long to wait for a member to exit after its device fails. A member that has nothing to write might not notice the
+#: failure.
 _EXIT_SECONDS: Final = 5.0
 TROUBLES: Final[dict[str, Callable[[Device], None]]] = {
     "100 ms for each request": lambda device: device.slow(0.1),
@@ -33,7 +34,7 @@ _ENDINGS: Final = ("recovery", "a kill", "a kill of wal", "EIO", "power loss", "
 
 
 class OnDevices(Fault):
-    """Gives each member a device for its data and its log output."""
+    """Base class for faults that put each member's data and log output on a dedicated block device."""
 
     def __init__(self, file_system: str = "ext4") -> None:
         self._file_system = file_system
@@ -70,7 +71,7 @@ class OnDevices(Fault):
 
 
 class PowerLoss(OnDevices):
-    """Processes, memory and unflushed writes are gone; then the members start again."""
+    """Simulates a power loss by discarding processes, memory and unflushed writes, then restarts the members."""
 
     row = 12
 
@@ -89,7 +90,7 @@ class PowerLoss(OnDevices):
 
 
 class Incident(NamedTuple):
-    """What happens to whose devices, for how long, and how it ends."""
+    """Describes a device problem: its type, the affected members, its duration and how it ends."""
 
     trouble: str
     who: str
@@ -101,14 +102,14 @@ class Incident(NamedTuple):
 
 
 def draw_incident(seed: int) -> Incident:
-    """Return the incident of a seed. Consecutive seeds go through all endings."""
+    """Generate an incident from a seed. Consecutive seeds cycle through all possible endings."""
     rng = random.Random(seed)
     trouble = rng.choice([*TROUBLES, "a stall", "a stall"])
     return Incident(trouble, rng.choice(_WHO), _ENDINGS[seed % len(_ENDINGS)], rng.uniform(1, 6))
 
 
 class DeviceTrouble(OnDevices):
-    """Incidents in turn. Every member must take writes again after each of them."""
+    """Injects a series of device incidents. After each one, every member must accept writes again."""
 
     row = 22
     slowdown = 2
@@ -158,7 +159,10 @@ class DeviceTrouble(OnDevices):
                 self._lose_power(stage, stage.arena.arena_nodes)
 
     def _kill(self, nodes: Sequence[ArenaNode], release: Callable[[Device], None]) -> None:
-        """Kill the members. A process that waits for its device ends only after ``release``."""
+        """Kill the members.
+
+        A process that is blocked on device I/O cannot exit until ``release`` is called.
+        """
         processes = kill_processes(nodes)
         for node in nodes:
             release(self._devices[node.name])
@@ -166,7 +170,7 @@ class DeviceTrouble(OnDevices):
             node.wait_exit(processes)
 
     def _fail(self, stage: Stage, nodes: Sequence[ArenaNode]) -> None:
-        """Fail the devices, then mount them again. A store in memory is left where it is."""
+        """Make the devices fail, then remount them. In-memory stores are left untouched."""
         for node in nodes:
             self._devices[node.name].fail()
         stage.wait(lambda: all(node.has_ended for node in nodes), _EXIT_SECONDS)

@@ -1,4 +1,4 @@
-"""Rows 9 to 11: disks that are full, that fail, and that are slow."""
+"""Full, failing and slow disks (rows 9 to 11 of the fault table)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ from tests.robustness.faults.syscalls import Injection, strace_missing
 from tests.robustness.history import Operation
 from zetcd.errors import ExitCode
 
-#: Small segments, so that a full disk shows when the next one is begun; they hold small requests only.
+#: Use small segments, because a full disk is noticed when the next segment is created. Requests must be limited to fit
+#: in these segments.
 _SMALL_SEGMENTS: Final = """
 max-request-bytes = 65536
 [gateway]
@@ -24,21 +25,21 @@ batch-bytes-max = 65536
 segment-bytes = 262144
 """
 _DISK_BYTES: Final = 32 * 1024 * 1024
-#: Seconds that a slow disk lasts.
+#: How long the disk remains slow, in seconds.
 _SLOW_SECONDS: Final = 8.0
 
 
 class DiskFull(Fault):
-    """The disk of one member fills up; then there is room again, and the member starts."""
+    """Fills up one member's disk, then frees the space and restarts the member."""
 
     row = 9
 
     def __init__(self, what: str, role: str) -> None:
-        """Prepare for ``log`` or ``store``."""
+        """Configure the fault. ``what`` selects the disk to fill, either ``log`` or ``store``."""
         self.what, self.role = what, role
         self.name = f"disk full: {what} of the {role}"
         self._mounts: list[Mount] = []
-        # The member says why it ends.
+        # The member logs the reason for its exit.
         self.expected_log = ("ENOSPC", "No space left on device", "DiskFailed", "Traceback (most")
 
     def missing(self) -> str:
@@ -70,7 +71,7 @@ class DiskFull(Fault):
             self._fill()
             return node.has_ended
 
-        # Pages that the store frees and asks for again would find room: keep filling.
+        # Keep filling the disk, or the store could reallocate the space of the pages that it frees.
         has_ended = stage.wait(is_full, 3 * RECOVERY_SECONDS_MAX)
         stage.expect(has_ended, "the member went on with a full disk")
         if not has_ended:
@@ -82,7 +83,7 @@ class DiskFull(Fault):
         stage.wait_writes(50, "at the members that have room")
 
     def _fill(self) -> None:
-        """Take all the room there is."""
+        """Use up all free space on the disk."""
         chunk = bytes(64 * 1024)
         with self._filler.open("ab", buffering=0) as file:
             while chunk:
@@ -101,7 +102,7 @@ class DiskFull(Fault):
 
 
 class FailingDisk(Fault):
-    """One write or sync of one actor fails with EIO; the member stops and says so."""
+    """Makes one of an actor's writes or syncs fail with EIO. The member must report the error and exit."""
 
     row = 10
 
@@ -136,7 +137,7 @@ class FailingDisk(Fault):
         self._check_silence(stage, node, failed_at)
 
     def _check_silence(self, stage: Stage, node: ArenaNode, failed_at: float) -> None:
-        """Complain of mutations that the member acknowledged a second or more after the error."""
+        """Report a violation if the member acknowledged writes sent more than a second after the disk error."""
 
         def is_late(operation: Operation) -> bool:
             is_here = operation.is_ok and operation.member == node.name and operation.is_mutation
@@ -156,7 +157,7 @@ class FailingDisk(Fault):
 
 
 class SlowDisk(Fault):
-    """Every fdatasync of one member's log takes longer for a while."""
+    """Temporarily delays every fdatasync call on a member's log."""
 
     row = 11
 
@@ -201,7 +202,7 @@ class SlowDisk(Fault):
 
 
 def _start_missing(stage: Stage) -> None:
-    """Start every member that has ended, and collect one that ends by itself meanwhile."""
+    """Restart all stopped members, first reaping any that have exited on their own."""
     for node in stage.arena.arena_nodes:
         if node.is_running and node.has_ended:
             assert node.process is not None

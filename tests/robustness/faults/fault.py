@@ -1,4 +1,4 @@
-"""What every fault has in common, and what a fault may use in its round."""
+"""Defines the base class for faults and the state that a fault can access during its round."""
 
 from __future__ import annotations
 
@@ -13,64 +13,67 @@ from tests.robustness.arena import Arena, ArenaNode, ArenaSetting
 from tests.robustness.history import Outcome
 from tests.robustness.load import Load
 
-#: Seconds within which service must be back; generous, because a busy machine is not a fault.
+#: The time limit for service to recover, in seconds. It is generous so that a busy machine does not cause a failure.
 RECOVERY_SECONDS_MAX = 30.0
 
 
 @dataclass(slots=True)
 class Stage:
-    """One round in progress."""
+    """The state of a running round."""
 
     arena: Arena
     load: Load
     rng: random.Random
     directory: Path
-    #: How many times the fault has really struck; a round with 0 shows nothing.
+    #: The number of times that the fault actually took effect. If it is 0, the round proves nothing.
     strikes: int = 0
-    #: What must hold beyond the checks of every round, and did not.
+    #: Failures of fault-specific checks, as opposed to the checks that run in every round.
     complaints: list[str] = field(default_factory=list)
-    #: Numbers for the table.
+    #: Measurements to show in the summary table.
     notes: list[str] = field(default_factory=list)
-    #: Members whose machine lost power: they may show an older state of the past.
+    #: Members whose machine lost power, and which may therefore serve older state than before.
     forgetful: set[str] = field(default_factory=set)
-    #: When members have started on an empty disk.
+    #: The time at which each wiped member was started on an empty disk.
     emptied: dict[str, float] = field(default_factory=dict)
-    #: Members whose store was damaged, and from when to when.
+    #: The periods during which a store was damaged, as (member, start time, end time).
     damaged_stores: list[tuple[str, float, float]] = field(default_factory=list)
-    #: Not 0: acknowledged writes from before this time may be lost, and no rule can prevent that.
+    #: If nonzero, writes acknowledged before this time are allowed to be lost, because no protocol could prevent it.
     history_begins: float = 0.0
 
     def forget_history(self) -> None:
-        """Check only the linearizable calls that begin from now on; no member may be running."""
+        """Restrict checking to linearizable calls that start from now on. All members must be stopped."""
         self.history_begins = time.monotonic()
 
     def expect(self, is_so: bool, what: str) -> None:
-        """Note a complaint unless ``is_so``."""
+        """Record a violation if ``is_so`` is false."""
         if not is_so:
             self.complaints.append(what)
 
     def note(self, text: str) -> None:
-        """Add a number to the table."""
+        """Add a measurement to the summary table."""
         self.notes.append(text)
 
     def hold(self, seconds: float) -> None:
-        """Let the load run against the fault for this long."""
+        """Let the workload run for the given time while the fault is active."""
         time.sleep(seconds)
         self.load.assert_well()
 
     def wait(self, condition: Callable[[], bool], seconds: float = RECOVERY_SECONDS_MAX) -> bool:
-        """Return whether ``condition`` came to hold within ``seconds``."""
+        """Wait up to ``seconds`` for ``condition`` to become true, and return whether it did."""
         return bool(waiting.poll(condition, seconds))
 
     def wait_writes(self, count: int, what: str, seconds: float = RECOVERY_SECONDS_MAX) -> float:
-        """Wait for ``count`` more acknowledged writes; return the seconds, complain without them."""
+        """Wait for ``count`` more writes to be acknowledged, and return the elapsed time in seconds.
+
+        A timeout is recorded as a violation.
+        """
         began, goal = time.monotonic(), len(self.load.counters.write_times) + count
         times = self.load.counters.write_times
         self.expect(self.wait(lambda: len(times) >= goal, seconds), f"no writes {what}")
         return time.monotonic() - began
 
     def expect_others_unharmed(self, victim: ArenaNode, since: float) -> None:
-        """Complain of mutations at other members that failed, though begun after ``since``."""
+        """Report a violation if a write sent after ``since`` failed on any member other than the victim."""
         failed = [
             operation
             for operation in list(self.load.history.operations)
@@ -90,46 +93,46 @@ class Stage:
 
 
 class Fault:
-    """One way to hurt a cluster; an object is used for one round.
+    """Base class for faults that can be injected into a cluster. Each instance is used for one round.
 
-    The round starts the cluster and the load, then calls `inject`, which returns when it has hurt
-    enough, then `heal`, which mends the cluster: all members run and nothing is injected any more.
+    After starting the cluster and the workload, the round calls `inject`, which returns once the fault has run its
+    course. It then calls `heal`, which must remove the fault and leave all members running.
     """
 
-    #: Row of the fault table in ``tests/robustness/README.md``.
+    #: The fault's row in the table in ``tests/robustness/README.md``.
     row: int = 0
-    #: Log lines that are the fault's own doing and no defect.
+    #: Log messages that the fault is expected to cause and that do not indicate a bug.
     expected_log: tuple[str, ...] = ()
-    #: Checkers, by name, that the fault takes the ground from; a note in the table says so.
+    #: The names of checkers to skip because the fault breaks their assumptions. This is noted in the summary table.
     exempt: tuple[str, ...] = ()
     name: str = ""
-    #: It shows little to the steady clients alone.
+    #: Whether the fault requires the varied clients because the steady clients alone would reveal little.
     needs_varied_clients: bool = False
-    #: Kinds of requests that the varied clients leave out in its rounds.
+    #: Request types that the varied clients do not send while this fault is being tested.
     spared: tuple[type, ...] = ()
-    #: The steady clients pause so many times longer.
+    #: A multiplier for the steady clients' pauses between requests.
     slowdown: int = 1
 
     def missing(self) -> str:
-        """Return what this machine lacks; "" = nothing."""
+        """Return a description of any prerequisite that this machine lacks, or "" if the fault can run."""
         return ""
 
     def setting(self, directory: Path) -> ArenaSetting:
-        """Return the cluster that the fault needs; may make mounts below ``directory``."""
+        """Return the cluster setup that the fault requires. This may create mounts under ``directory``."""
         return ArenaSetting()
 
     def prepare(self, arena: Arena) -> None:
-        """Bring the serving cluster into the state in which the load finds it."""
+        """Set up the running cluster's initial state before the workload starts."""
 
     def inject(self, stage: Stage) -> None:
-        """Hurt the cluster, under load."""
+        """Inject the fault while the workload is running."""
         raise NotImplementedError
 
     def heal(self, stage: Stage) -> None:
-        """Mend everything."""
+        """Remove the fault and restore normal operation."""
 
     def after_stop(self, stage: Stage) -> None:
-        """Look at, or hurt, the files of the members once they have stopped and were checked."""
+        """Inspect or damage the members' files after the members have been stopped and checked."""
 
     def clean_up(self) -> None:
-        """Give back what `setting` has made; called whatever happened."""
+        """Release the resources created by `setting`. This is called even if the round fails."""

@@ -1,7 +1,7 @@
-"""Rows 13 to 15: what a crash or a bad disk does to the log files of a stopped member.
+"""Damages a stopped member's log files as a crash or a bad disk would (fault table rows 13 to 15).
 
-The cluster is loaded and stopped; then the real log of one member is damaged in a copy, again and again,
-and recovered each time. What recovery returns is compared with what was there before.
+The cluster runs a workload and is then stopped. A copy of one member's real log is repeatedly damaged and recovered,
+and the recovered entries are compared with the original ones each time.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ from zetcd.runtime.files.log_scan import BatchFound, LogScan, SegmentBegin, Segm
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
-#: A segment of this size is read in a moment, and holds what a round writes.
+#: A segment of this size is quick to read, yet large enough for all of a round's writes.
 _SEGMENTS: Final = "[wal]\nsegment-bytes = 4194304\n"
 _TAIL_BYTES: Final = 64 * 1024
-#: Positions tried of each kind; every byte and every bit is left to the tests of the log itself.
+#: The number of positions to try for each type of damage. The log's own tests cover every byte and bit.
 _CUTS: Final = 120
 _SUBSET_SECTORS_MAX: Final = 8
 _SUBSETS: Final = 256
@@ -44,7 +44,7 @@ _STORE_FLIPS: Final = 12
 
 @dataclass(frozen=True, slots=True)
 class _Batch:
-    """Where one batch of the last segment is, and where the log ends with it."""
+    """The position of a batch in the last segment, and the last log index as of that batch."""
 
     offset: int
     end: int
@@ -52,7 +52,7 @@ class _Batch:
 
 
 class _LogCopy:
-    """The last segment of a copied log: damaged, recovered, and put back as it was."""
+    """A copy of a log whose last segment can be repeatedly damaged, recovered and restored."""
 
     def __init__(self, config: Config, directory: Path) -> None:
         shutil.copytree(config.wal_dir, directory)
@@ -77,7 +77,7 @@ class _LogCopy:
 
     @property
     def end(self) -> int:
-        """Where the last batch ends."""
+        """The end offset of the last batch."""
         return self.batches[-1].end
 
     @property
@@ -85,10 +85,10 @@ class _LogCopy:
         return self._original
 
     def recover(self) -> tuple[LogEntry, ...]:
-        """Recover as the member would; return every entry.
+        """Recover the log as a member would, and return all of its entries.
 
         Raises:
-            WalCorruption: the log is refused.
+            WalCorruption: recovery rejected the log as corrupt.
         """
         log = open_log(OSFileSystem(), str(self._directory), self._options)
         try:
@@ -97,30 +97,30 @@ class _LogCopy:
             log.close()
 
     def damage(self, content: bytes) -> None:
-        """Let the last segment have this content."""
+        """Replace the contents of the last segment."""
         self._path.write_bytes(content)
 
     def entries_up_to(self, index: int) -> tuple[LogEntry, ...]:
         return tuple(entry for entry in self._entries if entry.index <= index)
 
     def last_index_before(self, offset: int) -> int:
-        """Return where the log ends if only what is before ``offset`` is there."""
+        """Return the last log index that remains if the segment is truncated at ``offset``."""
         return max((each.last_index for each in self.batches if each.end <= offset), default=0)
 
 
 class _LogFault(Fault):
-    """What the faults of log files share."""
+    """Base class for faults that damage log files."""
 
     def setting(self, directory: Path) -> ArenaSetting:
         return ArenaSetting(extra=_SEGMENTS)
 
     def inject(self, stage: Stage) -> None:
-        """Nothing yet: the files are damaged after the end."""
+        """Just let the workload run. The files are damaged after the cluster has stopped."""
         stage.hold(1.0)
 
     def after_stop(self, stage: Stage) -> None:
         node = stage.rng.choice(stage.arena.arena_nodes)
-        # Hundreds of recoveries sync, which memory does at once.
+        # Use an in-memory file system, because each of the hundreds of recoveries performs a sync.
         memory = Path("/dev/shm")
         with tempfile.TemporaryDirectory(dir=memory if memory.is_dir() else None) as directory:
             copy = _LogCopy(node.config, Path(directory) / "log")
@@ -130,18 +130,18 @@ class _LogFault(Fault):
         stage.note(f"{stage.strikes} damaged logs of {len(copy.batches)} batches")
 
     def damage(self, copy: _LogCopy, stage: Stage) -> Iterator[str]:
-        """Damage the log in many ways; yield what recovery did wrong."""
+        """Damage the log in many different ways, and yield a violation for each incorrect recovery."""
         raise NotImplementedError
 
 
 class TornTail(_LogFault):
-    """The file ends within its last bytes: what was before is recovered, and nothing else."""
+    """Truncates the log near its end. Recovery must return exactly the data before the truncation point."""
 
     row = 13
     name = "torn log: cut anywhere in the last 64 KiB"
 
     def damage(self, copy: _LogCopy, stage: Stage) -> Iterator[str]:
-        # What precedes the first batch's end was durable before the segment had its name.
+        # The first batch cannot be torn, because it is synced before the segment gets its final name.
         low = max(copy.batches[0].end, copy.end - _TAIL_BYTES)
         cuts = sorted(stage.rng.sample(range(low, copy.end), min(_CUTS, copy.end - low)))
         last = copy.batches[-1]
@@ -153,7 +153,7 @@ class TornTail(_LogFault):
 
 
 class LostSectors(_LogFault):
-    """Any of the sectors of the last batches, written and not yet synced, is missing."""
+    """Drops arbitrary sectors from the last batches, as if they had been written but not yet synced."""
 
     row = 14
     name = "torn log: any subset of the last batch's sectors"
@@ -165,7 +165,7 @@ class LostSectors(_LogFault):
             yield from self._subsets(copy, batch, stage)
 
     def _subsets(self, copy: _LogCopy, batch: _Batch, stage: Stage) -> Iterator[str]:
-        """Let the log end with ``batch``, of which only some sectors have been written."""
+        """Test recovery from logs that end with ``batch``, with various subsets of its sectors missing."""
         first, last = batch.offset // SECTOR_BYTES, (batch.end - 1) // SECTOR_BYTES
         sectors = list(range(first, last + 1))
         shorter = copy.content[: batch.end].ljust(len(copy.content), b"\0")
@@ -184,14 +184,14 @@ class LostSectors(_LogFault):
 
 
 def _lost_sectors(sectors: list[int], number: int, rng: random.Random) -> list[int]:
-    """Return the subset of that number; of many sectors, any subset."""
+    """Return the sectors selected by the bits of ``number``, or a random subset if there are too many sectors."""
     if len(sectors) <= _SUBSET_SECTORS_MAX:
         return [each for bit, each in enumerate(sectors) if number >> bit & 1]
     return [each for each in sectors if rng.random() < 0.5] if number else []
 
 
 def _compare(copy: _LogCopy, what: str, last_index: int) -> Iterator[str]:
-    """Recover, and yield if the result is not the log up to ``last_index``."""
+    """Recover the log, and yield a violation unless it contains exactly the entries up to ``last_index``."""
     try:
         found = copy.recover()
     except WalCorruption as error:
@@ -203,7 +203,7 @@ def _compare(copy: _LogCopy, what: str, last_index: int) -> Iterator[str]:
 
 
 class FlippedBits(_LogFault):
-    """A bit of the log changes: it is noticed, and nothing that was committed is cut off."""
+    """Flips a bit in the log. The damage must be detected, and no committed entry may be truncated."""
 
     row = 15
     name = "log: flipped bits"
@@ -230,7 +230,7 @@ class FlippedBits(_LogFault):
         self._start_damaged(stage, node)
 
     def _start_damaged(self, stage: Stage, node: ArenaNode) -> None:
-        """A real member repairs its damaged log by itself."""
+        """Check that a real member repairs its damaged log automatically."""
         path = min(Path(node.config.wal_dir).glob("*.wal"))
         content = path.read_bytes()
         position = stage.rng.randrange(SEGMENT_HEADER_BYTES, SEGMENT_HEADER_BYTES + 2000)
@@ -250,13 +250,13 @@ def _flipped(content: bytes, position: int, bit: int) -> bytes:
 
 
 class FlippedStoreBits(Fault):
-    """A bit of a value in the store changes: a check of the stopped member notices."""
+    """Flips a bit in a stored value. An offline check of the member must detect the damage."""
 
     row = 15
     name = "store: flipped bits"
 
     def inject(self, stage: Stage) -> None:
-        """Nothing yet: the files are damaged after the end."""
+        """Just let the workload run. The files are damaged after the cluster has stopped."""
         stage.hold(1.0)
 
     def after_stop(self, stage: Stage) -> None:
@@ -271,7 +271,7 @@ class FlippedStoreBits(Fault):
             stage.strikes += 1
             is_noticed = bool([*check_replay(node.config, stage.directory / "scratch")])
             noticed += is_noticed
-            # A page that is free, or was left behind by a later version of itself, says nothing.
+            # A flip in a free or superseded page has no effect, so it does not have to be detected.
             is_other = _hash_of_store(node.config) != right
             stage.expect(is_noticed or not is_other, f"byte {position} is wrong, nobody noticed")
         path.write_bytes(content)
@@ -280,12 +280,12 @@ class FlippedStoreBits(Fault):
 
 
 def _places_of(text: bytes, content: bytes) -> list[int]:
-    """Return where ``text`` begins in ``content``."""
+    """Return the offsets of all occurrences of ``text`` in ``content``."""
     return [match.start() for match in re.finditer(re.escape(text), content)]
 
 
 def _hash_of_store(config: Config) -> int | None:
-    """Return the hash of the history in a stopped member's store; None = a value is damaged."""
+    """Return the history hash of a stopped member's store, or None if a value is corrupt."""
     store = LmdbBackend(Path(config.store_dir()), map_bytes=config.map_bytes(), readonly=True)
     try:
         hashing, result = HashKV(has_history=True), None

@@ -1,4 +1,4 @@
-"""A small tmpfs, which a fault can fill."""
+"""Provides small tmpfs mounts for faults to fill up."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ def _run(*command: str) -> None:
 
 
 class Mount:
-    """A mounted file system; `close` unmounts it, whoever still uses it."""
+    """A mounted file system. `close` unmounts it even if it is still in use."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
         path.mkdir(parents=True)
 
     def close(self) -> None:
-        """Unmount."""
+        """Unmount the file system."""
         if os.path.ismount(self.path):
             _run("umount", "--lazy", str(self.path))
 
 
 class Tmpfs(Mount):
-    """A file system in memory, of a given size."""
+    """An in-memory file system of a given size."""
 
     def __init__(self, path: Path, size_bytes: int) -> None:
         super().__init__(path)
@@ -34,7 +34,7 @@ class Tmpfs(Mount):
 
 
 def mount_missing() -> str:
-    """Return what is missing for mounts; "" = nothing."""
+    """Return the reason why file systems cannot be mounted, or "" if they can."""
     if os.geteuid() != 0:
         return "mounting needs root"
     with tempfile.TemporaryDirectory() as directory:

@@ -1,4 +1,7 @@
-"""Rows 5 and 7: cut, one-way, bridged and flapping networks; slow and lossy ones."""
+"""Network faults (rows 5 and 7 of the fault table).
+
+These include full, one-way, bridged and flapping partitions, as well as slow and lossy links.
+"""
 
 from __future__ import annotations
 
@@ -13,19 +16,20 @@ from tests.robustness.proxy import Link, Network
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 
-#: Seconds that a cut lasts: several election time-outs.
+#: The duration of a partition in seconds, long enough to span several election timeouts.
 _CUT_SECONDS: Final = 5.0
-#: Flaps, and seconds between them.
+#: The number of flaps, and the interval between them in seconds.
 _FLAPS: Final = 20
 _FLAP_SECONDS: Final = 0.2
-#: Seconds that a bad network lasts.
+#: How long the network remains degraded, in seconds.
 _BAD_SECONDS: Final = 6.0
-#: Elections after a cut has healed; pre-vote keeps those who were away from disturbing.
+#: The maximum number of elections after a partition heals. Pre-vote prevents rejoining members from disrupting the
+#: cluster.
 _ELECTIONS_MAX: Final = 2
 
 
 class _NetworkFault(Fault):
-    """What network faults share: members behind proxies, whose links heal at once."""
+    """Base class for network faults. Members communicate through proxies, whose links can be healed instantly."""
 
     def setting(self, directory: Path) -> ArenaSetting:
         return ArenaSetting(is_proxied=True)
@@ -43,12 +47,15 @@ class _NetworkFault(Fault):
 
 
 class Partition(_NetworkFault):
-    """A network that falls into parts and comes together again."""
+    """Partitions the network and then heals it."""
 
     row = 5
 
     def __init__(self, shape: str) -> None:
-        """Prepare ``leader alone``, ``leader is not heard``, ``leader hears nothing`` or ``bridge``."""
+        """Configure the shape of the partition.
+
+        The options are ``leader alone``, ``leader is not heard``, ``leader hears nothing`` and ``bridge``.
+        """
         self.shape = shape
         self.name = f"partition: {shape}"
         self._term = 0
@@ -81,11 +88,11 @@ class Partition(_NetworkFault):
         if self.shape == "leader hears nothing":
             return [network.link(each, leader) for each in followers]
         assert self.shape == "bridge", self.shape
-        # A follower reaches both sides; the leader and the other follower do not reach each other.
+        # Cut only the link between the leader and one follower. The other follower can still reach both of them.
         return network.both(leader, followers[1])
 
     def _is_refused(self, stage: Stage, endpoint: str) -> None:
-        """A leader without a majority must not answer a linearizable read, be it ever so old."""
+        """Check that a leader without a quorum never serves a linearizable read."""
         stage.hold(1.0)
         is_refused = False
         with Client(endpoint, timeout=1.0) as client:
@@ -97,7 +104,7 @@ class Partition(_NetworkFault):
 
 
 class Flapping(_NetworkFault):
-    """The leader's links are cut and mended again and again."""
+    """Repeatedly cuts and restores the leader's network links."""
 
     row = 5
     name = f"partition: leader flaps {_FLAPS} x {_FLAP_SECONDS * 1000:.0f} ms"
@@ -119,7 +126,7 @@ def _cut(links: Iterable[Link]) -> None:
 
 
 class BadNetwork(_NetworkFault):
-    """Every link delays, loses, doubles or re-orders messages, or closes connections."""
+    """Makes every link delay, drop, duplicate or reorder messages, or close connections."""
 
     row = 7
 

@@ -1,4 +1,4 @@
-"""Rows 1 to 4: processes that die, and processes that stand still."""
+"""Faults that kill or suspend processes (rows 1 to 4 of the fault table)."""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ from tests.robustness.faults.fault import RECOVERY_SECONDS_MAX, Fault, Stage
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 
-#: More deaths than a member puts up with would otherwise end it: rounds hurt it again and again.
+#: Raise the restart limit. Otherwise, killing actors repeatedly would make the member shut down.
 _PATIENT: Final = "[supervisor]\nrestarts-max = 100\n"
-#: Seconds of silence after which a supervisor replaces an actor, and some for it to notice.
+#: How long an actor may be unresponsive before the supervisor replaces it, plus a margin for detection, in seconds.
 _SILENT_SECONDS: Final = 5.0
-#: Most that the store may grow while a reader of it stands still.
+#: The maximum amount by which the store may grow while a reader is suspended.
 _GROWTH_BYTES_MAX: Final = 64 * 1024 * 1024
-#: Threads that keep a gateway reading.
+#: The number of threads that keep a gateway busy with reads.
 _READERS: Final = 2
 
 
 class KillActor(Fault):
-    """kill -9 of one actor of the leader or of a follower."""
+    """Sends SIGKILL to one actor on the leader or on a follower."""
 
     row = 1
 
@@ -60,7 +60,7 @@ class KillActor(Fault):
 
 
 class KillMember(Fault):
-    """kill -9 of a whole member, or of all at once; then they start again."""
+    """Kills one member or all members at once with SIGKILL, then restarts them."""
 
     row = 2
 
@@ -87,7 +87,7 @@ class KillMember(Fault):
 
 
 class StopActor(Fault):
-    """SIGSTOP of one actor for some time, then SIGCONT."""
+    """Suspends one actor with SIGSTOP and resumes it with SIGCONT after a given time."""
 
     row = 3
 
@@ -115,13 +115,13 @@ class StopActor(Fault):
 
 
 def _is_stopped(stage: Stage, pid: int) -> bool:
-    """Say whether a process that was sent SIGSTOP has come to stand still."""
+    """Return whether a process has actually stopped after being sent SIGSTOP."""
     process = psutil.Process(pid)
     return stage.wait(lambda: process.status() == psutil.STATUS_STOPPED, 1.0)
 
 
 def _continue(pid: int) -> None:
-    """Let a process go on, if it is still there."""
+    """Resume a process if it still exists."""
     try:
         os.kill(pid, signal.SIGCONT)
     except ProcessLookupError:
@@ -129,10 +129,10 @@ def _continue(pid: int) -> None:
 
 
 class StopReader(Fault):
-    """SIGSTOP of a process within a read transaction of LMDB, under writes, until it is replaced.
+    """Suspends a process inside an LMDB read transaction until it is replaced, while writes continue.
 
-    Pages that a reader may see cannot be used again: the store grows until the reader is gone and
-    somebody has cleared its slot.
+    LMDB cannot reuse pages that are still visible to a reader, so the store grows until the reader has exited and its
+    slot has been cleared.
     """
 
     row = 4
@@ -171,7 +171,7 @@ class StopReader(Fault):
 
 
 class _Readers:
-    """Threads that read the whole store again and again, so that its gateway mostly is in a transaction."""
+    """Threads that repeatedly read the entire store, so that the gateway is usually inside a transaction."""
 
     def __init__(self, endpoint: str) -> None:
         self._endpoint = endpoint
@@ -190,13 +190,13 @@ class _Readers:
     def _read(self) -> None:
         with Client(self._endpoint, timeout=1.0) as client:
             while not self._is_over.is_set():
-                # It stands still, or is gone: that is what they are there for.
+                # Errors are expected, because the gateway is deliberately suspended and then replaced.
                 with contextlib.suppress(ZetcdError):
                     client.get_prefix(b"", serializable=True)
 
 
 def _stop_in_transaction(stage: Stage, node: ArenaNode, pid: int) -> bool:
-    """Stop a process again and again until it stands still within a transaction."""
+    """Repeatedly suspend and resume a process until it is caught inside a transaction."""
     deadline = time.monotonic() + RECOVERY_SECONDS_MAX
     while time.monotonic() < deadline:
         os.kill(pid, signal.SIGSTOP)
@@ -208,7 +208,7 @@ def _stop_in_transaction(stage: Stage, node: ArenaNode, pid: int) -> bool:
 
 
 def _pids_in_transaction(node: ArenaNode) -> set[int]:
-    """Return the processes that hold a read transaction of a node's store."""
+    """Return the PIDs of the processes that have a read transaction open on a node's store."""
     environment = lmdb.open(str(store_to_open(node.config)), readonly=True, max_dbs=16, lock=True)
     try:
         text = environment.readers()

@@ -1,4 +1,4 @@
-"""Rows 6 and 16: a follower that needs a snapshot, and a stream that is hurt on its way."""
+"""Faults that force a snapshot transfer to a follower or disrupt one (rows 6 and 16 of the fault table)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from zetcd.client import Client
 from zetcd.errors import ZetcdError
 from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 
-#: A log that is released soon; small segments hold small requests only.
+#: Use small segments so that the log is compacted early. Requests must be limited to fit in these segments.
 _SMALL_SEGMENTS: Final = """
 max-request-bytes = 16384
 [gateway]
@@ -23,25 +23,27 @@ batch-bytes-max = 4096
 [wal]
 segment-bytes = 90112
 """
-#: A stream of many chunks that takes a second or two.
+#: Split the snapshot into many chunks and throttle it, so that a transfer takes a second or two.
 _SLOW_STREAM: Final = "chunk-bytes = 16384\nsend-bytes-per-second = 1048576\n"
-#: Streams that are hurt, one after the other; a receiver gives up after five, and is offered it again.
+#: The number of consecutive transfers to disrupt. A receiver gives up after five failures, and is then offered the
+#: snapshot again.
 _HURT_STREAMS: Final = 3
-#: Keys outside of the load's prefix, with values that do not shrink, so that the snapshot is long.
+#: Extra keys that make the snapshot large. They are outside the workload's prefix and have incompressible values.
 _BULK_KEYS: Final = 100
 _BULK_BYTES: Final = 12_000
-#: Lengthens the log, and not the store: a larger store would need more log before each checkpoint.
+#: A request that grows the log without growing the store. A larger store would increase the amount of log needed to
+#: trigger a checkpoint.
 _PADDING: Final = TxnRequest(failure=(PutRequest(b"bulk/never", bytes(_BULK_BYTES)),))
 
 
 class NeedsSnapshot(Fault):
-    """What both rows share: a follower whose next entry no other member has any more."""
+    """Base class for faults in which a follower needs a log entry that all other members have discarded."""
 
     def setting(self, directory: Path) -> ArenaSetting:
         return ArenaSetting(extra=_SMALL_SEGMENTS, snapshot=_SLOW_STREAM, has_snapshot_proxies=True)
 
     def release_logs(self, stage: Stage, follower: ArenaNode) -> None:
-        """Write until the logs of the others begin above what ``follower`` has."""
+        """Keep writing until the other members have compacted their logs past the last entry on ``follower``."""
         others = [node for node in stage.arena.arena_nodes if node is not follower]
         base = _last_index(others[0])
         with Client(others[0].endpoint) as client:
@@ -57,7 +59,7 @@ class NeedsSnapshot(Fault):
         stage.expect(stage.wait(is_released, 3 * RECOVERY_SECONDS_MAX), "no log was released")
 
     def wait_fetched(self, stage: Stage, follower: ArenaNode, count: int) -> None:
-        """Wait until ``follower`` has fetched ``count`` snapshots in its life."""
+        """Wait until ``follower`` has fetched a total of ``count`` snapshots."""
         has_it = stage.wait(
             lambda: events(follower, "snapshot fetched") >= count, 2 * RECOVERY_SECONDS_MAX
         )
@@ -65,7 +67,7 @@ class NeedsSnapshot(Fault):
 
 
 class Blackhole(NeedsSnapshot):
-    """Nothing reaches a follower, or leaves it, until the log that it needs is gone."""
+    """Drops all traffic to and from a follower until the log entries that it needs have been discarded."""
 
     row = 6
     name = "network: a follower hears nothing until it needs a snapshot"
@@ -84,12 +86,15 @@ class Blackhole(NeedsSnapshot):
 
 
 class HurtStream(NeedsSnapshot):
-    """The stream of a snapshot is cut, or a bit of it flips; the digest tells, and it is sent again."""
+    """Truncates a snapshot stream or flips a bit in it.
+
+    The digest check must detect the damage, and the snapshot must be sent again.
+    """
 
     row = 16
 
     def __init__(self, what: str) -> None:
-        """Prepare ``cut`` or ``altered``."""
+        """Configure the type of damage, either ``cut`` or ``altered``."""
         self.what = what
         self.name = f"snapshot stream: {what} at any byte"
 
@@ -119,7 +124,7 @@ class HurtStream(NeedsSnapshot):
 
 
 def _serves_old_state(stage: Stage, node: ArenaNode) -> bool:
-    """Say whether a member that waits for its snapshot answers from its own store."""
+    """Return whether a member serves reads from its local store while it is waiting for a snapshot."""
 
     def has_keys() -> bool:
         try:
@@ -132,7 +137,7 @@ def _serves_old_state(stage: Stage, node: ArenaNode) -> bool:
 
 
 def events(node: ArenaNode, name: str) -> int:
-    """Return how many lines of the log are of one event."""
+    """Count the occurrences of an event in a node's log output."""
     lines = (
         json.loads(line) for line in whole_lines(node.log_path).splitlines() if line.startswith("{")
     )

@@ -1,4 +1,4 @@
-"""Rows 19 to 21: members whose store or disk is not what it was."""
+"""Faults that rebuild, wipe or roll back a member's store or disk (rows 19 to 21 of the fault table)."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ from zetcd.errors import ZetcdError
 from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.messages.kv import CompactionRequest, TxnRequest
 
-#: In front of a command that runs today's programs, where the released ones are the rule.
+#: A command prefix that runs the current code in a cluster that otherwise runs a released version.
 TODAY: Final = ["env", "-u", "PYTHONPATH"]
 _PATIENT: Final = "[supervisor]\nrestarts-max = 100\n"
 _CRASHES: Final = 3
-#: Transactions of a hundred puts that make a replay long.
+#: The number of transactions, of 100 puts each, that are written to make log replay slow.
 _BULK_TXNS: Final = 200
-#: Seconds for which clients try a member that must not serve them.
+#: How long clients keep sending requests to a member that must not serve them, in seconds.
 _EXPOSED_SECONDS: Final = 3.0
 
 
 class _StoreFault(Fault):
-    """What these faults share: varied clients, and members that all run in the end."""
+    """Base class for store faults, which use the varied clients and restart all stopped members at the end."""
 
     needs_varied_clients = True
 
@@ -43,7 +43,7 @@ class _StoreFault(Fault):
                 node.start()
 
     def choose(self, stage: Stage) -> ArenaNode:
-        """Return any member; the clients turn to it."""
+        """Pick a random member, direct the clients to it, and return it."""
         node = stage.rng.choice(stage.arena.arena_nodes)
         stage.forgetful.add(node.name)
         stage.load.focus(node.name)
@@ -51,7 +51,7 @@ class _StoreFault(Fault):
 
 
 class RebuiltStore(_StoreFault):
-    """A reader of the store dies of SIGSEGV, so the member builds it again while its gateways run."""
+    """Crashes a store reader with SIGSEGV, so that the member rebuilds its store while its gateways run."""
 
     row = 19
     name = "SIGSEGV of a reader: the store is rebuilt under the gateways"
@@ -62,7 +62,7 @@ class RebuiltStore(_StoreFault):
 
     def inject(self, stage: Stage) -> None:
         node = self.choose(stage)
-        # Its gateways remember how far they were.
+        # The gateways remember the latest revision that they served, so reads must not go back in time.
         stage.forgetful.clear()
         stage.load.focus(node.name, is_pressing=True)
         for _ in range(_CRASHES):
@@ -76,15 +76,18 @@ class RebuiltStore(_StoreFault):
 
 
 class LongReplay(_StoreFault):
-    """A member without a checkpoint loses its store, as after a power loss, and replays a long log."""
+    """Forces a long log replay by removing the store of a member that has no checkpoint.
+
+    A power loss would have the same effect.
+    """
 
     row = 19
 
     def __init__(self, release: str = "") -> None:
-        """With ``release``, that version founds the cluster and writes most of the log."""
+        """If ``release`` is given, use that version to bootstrap the cluster and write most of the log."""
         self._revision = RELEASES[release] if release else ""
         self.name = "long replay" + (f" in a cluster upgraded from {release}" if release else "")
-        # A snapshot of the bulk takes seconds of every member.
+        # With this much data, a snapshot would keep any member busy for seconds.
         self.spared = (SnapshotReadRequest,)
 
     def missing(self) -> str:
@@ -99,7 +102,7 @@ class LongReplay(_StoreFault):
         return setting
 
     def prepare(self, arena: Arena) -> None:
-        """Write the bulk, and upgrade."""
+        """Write the bulk data, then upgrade the cluster if it is running an older release."""
         with Client(arena.endpoints, timeout=60.0) as client:
             for number in range(_BULK_TXNS):
                 puts = tuple(put(b"bulk/%d/%d" % (number, each)) for each in range(100))
@@ -132,7 +135,7 @@ def _has_fence(node: Node) -> bool:
 
 
 class EmptyDisk(_StoreFault):
-    """A member starts on an empty disk, beside the others or while they are down."""
+    """Starts a member on an empty disk, while the other members are either running or down."""
 
     row = 20
 
@@ -164,11 +167,12 @@ def _start_empty(stage: Stage, node: ArenaNode) -> None:
 
 
 class ReturningDisk(_StoreFault):
-    """A member's former disk comes back, and lacks writes that the member has acknowledged since.
+    """Restores a member's old disk, which is missing writes that the member acknowledged later.
 
-    Of the other two members only the *keeper* has those writes. If it is away when the disk returns, a
-    superseded log must not vote. An old copy of the current log cannot be recognized then, and the writes
-    are lost: what remains to be checked is that no answer is wrong afterwards, not even the keeper's.
+    Only one of the other two members, called the *keeper*, has those writes. If the keeper is down when the disk is
+    restored, a member with a superseded log must not vote. An old copy of the current log cannot be detected in that
+    situation, so the writes are lost. In that case, the test checks only that no member, including the keeper, returns
+    an incorrect response afterward.
     """
 
     row = 21
@@ -195,7 +199,7 @@ class ReturningDisk(_StoreFault):
         arena.wait_serving()
         stage.expect(stage.wait(lambda: _all_vote(keeper)), f"{node.name} was not admitted")
         absent.kill()
-        # The others must not pass the keeper's log before it is back.
+        # Write enough that the other members' logs cannot overtake the keeper's before it is restarted.
         count = 400 if self._may_lose else 30
         for _ in range(count // 10):
             stage.wait_writes(10, "at two members")
@@ -213,7 +217,7 @@ class ReturningDisk(_StoreFault):
         self._expose(stage, keeper, absent)
 
     def _expose(self, stage: Stage, keeper: ArenaNode, absent: ArenaNode) -> None:
-        """Give the two members time to elect one of them, and then let the keeper meet them."""
+        """Give the other two members time to elect a leader, then let the keeper rejoin them."""
         goal = stage.load.writes_at(absent.name) + 1
         stage.wait(lambda: absent.status() is not None)
         stage.wait(lambda: stage.load.writes_at(absent.name) >= goal, 2 * _EXPOSED_SECONDS)
@@ -222,7 +226,7 @@ class ReturningDisk(_StoreFault):
             keeper.start()
             stage.wait(lambda: keeper.has_ended or keeper.status() is not None)
         stage.hold(_EXPOSED_SECONDS)
-        # What the manual says to do with a member that has stopped, or that contradicts the others.
+        # As the manual recommends, wipe any member that has exited or has diverged from the others.
         for node in stage.arena.arena_nodes:
             if node.has_ended or (self._may_lose and node is keeper):
                 stage.note(f"{node.name} is emptied")
@@ -231,7 +235,7 @@ class ReturningDisk(_StoreFault):
 
 
 def _all_vote(node: ArenaNode) -> bool:
-    """Say whether ``node`` finds that a member may fail."""
+    """Return whether ``node`` reports that the cluster can tolerate a member failure."""
     try:
         with Client(node.endpoint, timeout=2.0) as client:
             return client.health().failures_tolerated > 0

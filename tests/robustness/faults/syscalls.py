@@ -1,4 +1,4 @@
-"""Makes system calls of a running process slow or failing, by strace."""
+"""Uses strace to inject delays or errors into the system calls of a running process."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ import time
 from pathlib import Path
 from typing import Final
 
-#: Seconds that strace has to attach.
+#: Timeout in seconds for strace to attach.
 _ATTACH_SECONDS_MAX: Final = 10.0
 _INJECTED: Final = re.compile(r"\((INJECTED|DELAYED)\)")
 
 
 class Injection:
-    """strace at one process, from construction to `stop`."""
+    """Keeps strace attached to a process until `stop` is called."""
 
     def __init__(self, pid: int, calls: str, action: str, output: Path) -> None:
-        """Attach; ``action`` is strace's, for example ``error=EIO:when=3+``."""
+        """Attach to the process. ``action`` uses strace syntax, for example ``error=EIO:when=3+``."""
         self._output = output
         self._process = subprocess.Popen(
             [
@@ -44,13 +44,13 @@ class Injection:
 
     @property
     def count(self) -> int:
-        """How many calls were hurt."""
+        """The number of system calls that have been delayed or made to fail."""
         if not self._output.exists():
             return 0
         return len(_INJECTED.findall(self._output.read_text(errors="replace")))
 
     def stop(self) -> None:
-        """Detach."""
+        """Detach from the process."""
         if self._process.poll() is None:
             self._process.send_signal(signal.SIGINT)
             try:
@@ -61,7 +61,7 @@ class Injection:
 
 
 def strace_missing() -> str:
-    """Return what is missing for injections; "" = nothing."""
+    """Return the reason why strace cannot inject faults on this machine, or "" if it can."""
     if shutil.which("strace") is None:
         return "strace is not installed"
     probe = subprocess.run(

@@ -1,4 +1,4 @@
-"""Nobody finds that members hold different histories, when none does."""
+"""Checks that no corruption alarm is raised while all members have the same history."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ from zetcd.messages.cluster import AlarmType
 
 
 class AlarmsJustified(Invariant):
-    """Looks for the alarm CORRUPT in every store: the other invariants see to it that there is no reason."""
+    """Checks that no store has a CORRUPT alarm.
+
+    The other invariants rule out real corruption, so any such alarm is a false positive.
+    """
 
     def applied(self, node: Observed, applier: Applier) -> None:
         found = [each for each in applier.alarms.listed() if each.alarm == AlarmType.CORRUPT]

@@ -1,4 +1,4 @@
-"""Every answer is one that the reference gives at some index of the call's window; so is every final refusal."""
+"""Checks that every response and non-retryable error matches the reference at some index during the call."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def _revoke(window: Window, request, _response) -> None:
 
 
 def _time_of_lease(window: Window, request, response) -> None:
-    """That a lease is not said to be gone before its time is the matter of `LeaseNeverEarly`."""
+    """Check a response that reports a live lease. Premature expiry is checked by `LeaseNeverEarly`."""
     if response.ttl <= 0:
         return
     window.require(any(request.id in each.leases for each in window.moments), "it has ended")
@@ -81,7 +81,10 @@ def _leases(window: Window, _request, response) -> None:
 
 
 def _members(window: Window, request, response) -> None:
-    """Unless it is linearizable, it is a status: a member answers before it has caught up."""
+    """Check a member list response.
+
+    A non-linearizable request is treated like a status request, which a member may serve before it has caught up.
+    """
     moments = window.moments if request.linearizable else window.reference.moments
     told = tuple((each.id, each.is_learner) for each in response.members)
     window.require(any(told == each.members for each in moments), "not the members")
@@ -103,7 +106,7 @@ def _status(window: Window, _request, response) -> None:
 
 
 def _hash(window: Window, _request, response) -> None:
-    """That members agree is checked by `Answers`."""
+    """Check the revisions in a hash response. `Answers` checks that the members' hashes agree."""
     window.require(response.hash_revision <= response.header.revision, "from the future")
     window.keys_at(response.header.revision)
 
@@ -150,7 +153,7 @@ def _snapshot_stream(window: Window, _request, responses) -> None:
     _snapshot_file(window, b"".join(each.blob for each in responses))
 
 
-#: Checks a response; by the kind of its request, or by the path of a call that only the etcd API has.
+#: Response checkers, keyed by request type, or by method path for calls that exist only in the etcd API.
 MODELS: Final[Mapping[type | str, Callable[..., None]]] = {
     kv.RangeRequest: check_keys,
     kv.PutRequest: check_keys,
@@ -158,7 +161,7 @@ MODELS: Final[Mapping[type | str, Callable[..., None]]] = {
     kv.TxnRequest: check_keys,
     kv.PutTTLRequest: _put_ttl,
     kv.CompactionRequest: _compaction,
-    # What a fence promises is checked by its client.
+    # The fencing client checks the fence guarantees itself.
     fence.FenceRequest: _header,
     lease.LeaseGrantRequest: _grant,
     lease.LeaseRevokeRequest: _revoke,
@@ -184,7 +187,7 @@ MODELS: Final[Mapping[type | str, Callable[..., None]]] = {
     one_owner.LEADER: one_owner.check_leader,
     one_owner.OBSERVE: one_owner.check_leader,
 }
-#: Answered from what the member has, whatever their options.
+#: Requests that are served from the member's local state, regardless of their options.
 _LOCAL: Final = (
     cluster.StatusRequest,
     cluster.HashKVRequest,
@@ -197,7 +200,7 @@ def _is_linearizable(call: Call, kind: type | str, request) -> bool:
     if kind in _LOCAL or (call.is_released and _only_reads(request)):
         return False
     if kind is lease.LeaseLeasesRequest:
-        # etcd answers it without asking anybody.
+        # etcd serves this request locally, without contacting other members.
         return call.is_native
     return getattr(request, "linearizable", True) and not is_serializable(request)
 
@@ -211,10 +214,10 @@ def _revisions_of(request) -> list[int]:
 
 
 def _is_compacted(window: Window, request) -> bool:
-    # A compaction is refused at the compacted revision itself, and so is a hash.
+    # Unlike reads, compaction and hash requests are also rejected at the compacted revision itself.
     is_read = not isinstance(request, kv.CompactionRequest | cluster.HashKVRequest)
     oldest = window.moments[-1].compact_revision - is_read
-    # Locks and elections read history of their own.
+    # Lock and election requests specify no revision, but read the history internally.
     return any(each <= oldest for each in _revisions_of(request) or [0])
 
 
@@ -230,7 +233,7 @@ def _lacks_key(window: Window, request) -> bool:
 
 
 def _has_lost_key(window: Window, request) -> bool:
-    """Say whether the key of a lock or a campaign was missing at some revision."""
+    """Return whether the lock or campaign key was missing at some revision during the call."""
     leader = getattr(request, "leader", None)
     if leader is None:
         key = b"%b/%x" % (request.name, request.lease)
@@ -244,7 +247,8 @@ def _was_learner(window: Window, _request) -> bool:
     return any(member in each.members for each in window.reference.moments)
 
 
-#: Says whether a final refusal is true. Any other one is wrong: the clients send no invalid request.
+#: Maps each non-retryable error to a function that checks whether it was justified. Any other non-retryable error is a
+#: bug, because the clients send only valid requests.
 _REFUSALS: Final[Mapping[type, Callable[[Window, object], bool]]] = {
     errors.Compacted: _is_compacted,
     errors.FutureRev: lambda window, request: (
@@ -259,18 +263,18 @@ _REFUSALS: Final[Mapping[type, Callable[[Window, object], bool]]] = {
     errors.UnknownMessage: lambda window, _: window.call.is_released,
     errors.MutexSessionExpired: _has_lost_key,
     errors.ElectionNotLeader: _has_lost_key,
-    # These two are about the member that answers, as in etcd.
+    # As in etcd, these two errors depend on the local state of the responding member.
     errors.NotSupportedForLearner: _was_learner,
     errors.BadLeaderTransferee: lambda _, request: isinstance(request, cluster.MoveLeaderRequest),
 }
 
 
 class Answers(Invariant):
-    """Checks each call when it ends; the reference is then at least as far as any member."""
+    """Checks each call when it completes. At that point, no member is ahead of the reference."""
 
     def __init__(self, reference: Reference) -> None:
         self._reference = reference
-        #: By compacted and hashed revision.
+        #: Hashes, keyed by (compaction revision, hash revision).
         self._hashes: dict[tuple[int, int], int] = {}
 
     def answered(self, call: Call) -> None:

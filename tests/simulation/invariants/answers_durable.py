@@ -1,4 +1,4 @@
-"""What a member grants or accepts towards another is on its own disk before it says so (Raft §5)."""
+"""Checks that a member persists votes and log entries before acknowledging them to a peer (Raft §5)."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from tests.simulation.invariants.invariant import Invariant, Observed, require
 from zetcd.messages.raft import AppendResp, PeerMessage, VoteResp
 
 _NAME: Final = "answers durable"
-#: Accepted appends are many, and each look reads a whole log.
+#: Only a sample of the accepted appends is checked, because they are frequent and each check reads an entire log.
 _APPENDS_PER_LOOK: Final = 32
 
 
 class AnswersDurable(Invariant):
-    """Reads the disk of whoever answers as a power loss at this moment would leave it."""
+    """Inspects the responding member's disk as it would look after an immediate power loss."""
 
     def __init__(self) -> None:
         self._accepted = 0

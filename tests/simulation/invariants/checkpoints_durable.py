@@ -1,4 +1,4 @@
-"""Whatever counts on a checkpoint finds it after a power loss, and the log goes on where the newest one ends."""
+"""Checks that every checkpoint in use survives a power loss, and that the log continues from the latest one."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _NAME = "checkpoints durable"
 
 
 class CheckpointsDurable(Invariant):
-    """Reads the disk of whoever makes, fetches or marks a checkpoint as a power loss would leave it."""
+    """Inspects a member's durable state whenever the member creates, fetches or marks a checkpoint."""
 
     def offered(self, node: Observed, snapshot: SnapshotMetadata) -> None:
         require(

@@ -1,4 +1,7 @@
-"""A checkpoint is the state machine at its index: term, revision, membership, tables of a store that never failed."""
+"""Checks that each checkpoint matches the state of a fault-free store at the same index.
+
+This covers the term, the revision, the membership and the tables.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +32,10 @@ def _described(info: CheckpointInfo, tables: bytes) -> TablesDescription:
 
 
 class CheckpointsTrue(Invariant):
-    """Compares what a checkpoint and the tables in it say with the reference; the tables themselves are
-    compared when they have been restored (`state_machine_safety`)."""
+    """Compares the metadata in a checkpoint and in its tables with the reference.
+
+    The table contents are compared after they have been restored (see `state_machine_safety`).
+    """
 
     def __init__(self, reference: Reference) -> None:
         self._reference = reference
@@ -40,7 +45,7 @@ class CheckpointsTrue(Invariant):
         try:
             info = files.verify(name)
         except (FileNotFoundError, CorruptCheckpoint):
-            # Another invariant's concern.
+            # A different invariant reports missing or corrupt checkpoints.
             return
         index = snapshot.index
         term, revision, conf_state = self._reference.at(index)

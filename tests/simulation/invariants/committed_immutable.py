@@ -1,4 +1,4 @@
-"""What one member was told to be committed at an index is what every member is told, for ever."""
+"""Checks that all members commit the same entry at each index, and that it never changes afterward."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ from zetcd.messages.storage import StorageApply
 
 
 class CommittedImmutable(Invariant):
-    """Remembers the committed log; others look into it."""
+    """Records the committed log, which other invariants also use."""
 
     def __init__(self) -> None:
         self.entries: dict[Index, LogEntry] = {}
-        #: Index of each batch, by its bytes, which name origin and batch.
+        #: Maps each encoded batch to its log index. The encoding is unique because it includes the origin and the batch
+        #: id.
         self.index_of: dict[bytes, Index] = {}
 
     def commit(self, node: Observed, message: StorageApply) -> None:

@@ -1,4 +1,4 @@
-"""What a client was told to be done is on the disks of a majority, even if all power fails now."""
+"""Checks that every acknowledged write would survive on a majority of disks if all nodes lost power."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from zetcd.core.raft.quorum import has_majority
 
 
 class Durability(Invariant):
-    """Remembers the highest acknowledged index; reads the disks as a power loss would leave them."""
+    """Tracks the highest acknowledged index, and checks it against the disks' state after a power loss."""
 
     def __init__(self, committed: CommittedImmutable, reference: Reference) -> None:
         self._committed = committed
@@ -33,7 +33,8 @@ class Durability(Invariant):
             return
         term = self._committed.entries[index].term
         holders = [node.node_id for node in nodes if _holds(node, index, term)]
-        # The leader that committed it may not have handed out the newest change of the membership.
+        # The leader that committed the entry may not have passed the latest membership change to its apply actor yet,
+        # so accept either membership.
         confs = self._reference.conf_states
         require(
             any(has_majority(conf.voters, holders) for conf in confs),
@@ -53,10 +54,11 @@ class Durability(Invariant):
 
 
 def _holds(node: Observed, index: Index, term: Term) -> bool:
-    """Say whether an entry is in the durable log, or in a durable checkpoint that the log has marked.
+    """Return whether an entry is in the durable log, or in a durable checkpoint that is marked in the log.
 
-    A member that has lost its disk may have had it, and has no say until it has it again. One that has lost
-    a part of it owes it, and the others were ahead of it.
+    A member that lost its disk also counts, because it may have had the entry and cannot vote until it has recovered
+    it. So does a member that lost part of its data, because it is required to recover that data and the other members
+    were ahead of it.
     """
     log = durable_log(node)
     if node.owes or (node.has_lost_disk and log.is_recovering):

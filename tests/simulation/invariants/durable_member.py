@@ -1,4 +1,4 @@
-"""What a member would find on its disk, were the power to fail everywhere now."""
+"""Computes the state that a member would recover from its disk after an immediate power loss."""
 
 from __future__ import annotations
 
@@ -22,25 +22,25 @@ class DurableLog(NamedTuple):
     """The log that recovery would find."""
 
     hard_state: HardState
-    #: Its newest mark; index 0 = none.
+    #: The latest checkpoint mark. Its index is 0 if there is none.
     mark: SnapshotMetadata
     #: Lowest index that can be read.
     first_index: Index
     last_index: Index
-    #: (first index, term), ascending.
+    #: The term runs as (first index, term) pairs, in ascending order.
     runs: tuple[tuple[Index, Term], ...]
-    #: It must not count yet.
+    #: Whether the member is still recovering and must not count toward a quorum.
     is_recovering: bool
-    #: It holds a change of the membership that it does not know to be committed.
+    #: Whether the log contains a membership change that is not known to be committed.
     has_open_change: bool
 
     @property
     def last_term(self) -> Term:
-        """Term of the last entry, or of the mark if nothing follows it."""
+        """The term of the last entry, or of the checkpoint mark if no entries follow it."""
         return self.runs[-1][1] if self.runs else self.mark.term
 
     def is_ahead_of(self, other: DurableLog) -> bool:
-        """Say whether this log counts, and has the entries of ``other`` or newer ones, in its term or a newer one."""
+        """Return whether this log is not recovering and has a term and entries at least as recent as ``other``."""
         return (
             not self.is_recovering
             and self.hard_state.term >= other.hard_state.term
@@ -48,7 +48,7 @@ class DurableLog(NamedTuple):
         )
 
     def term_of(self, index: Index) -> Term:
-        """Return the term of an entry, 0 if it is not there."""
+        """Return the term of an entry, or 0 if the log does not contain it."""
         found = 0
         if self.first_index <= index <= self.last_index:
             for first, term in self.runs:
@@ -58,7 +58,7 @@ class DurableLog(NamedTuple):
 
 
 def durable_log(node: Observed, disk: MemoryFileSystem | None = None) -> DurableLog:
-    """Return the log that is sure to be on a member's disk."""
+    """Return the part of a member's log that is guaranteed to be on disk."""
     disk = only_what_is_sure(node.disk, LOG_DIRECTORY) if disk is None else disk
     names = disk.list_names(LOG_DIRECTORY)
     files = [(name, disk.content_of(f"{LOG_DIRECTORY}/{name}")) for name in names]
@@ -67,7 +67,7 @@ def durable_log(node: Observed, disk: MemoryFileSystem | None = None) -> Durable
     return _LAST_READ[node][1]
 
 
-#: Recovery takes long, and mostly the disk is as it was.
+#: Caches the latest result for each node, because recovery is slow and the disk is usually unchanged.
 _LAST_READ: WeakKeyDictionary[Observed, tuple[object, DurableLog]] = WeakKeyDictionary()
 
 
@@ -90,14 +90,14 @@ def _recovered(node: Observed, disk: MemoryFileSystem) -> DurableLog:
 
 
 def checkpoint_files(node: Observed) -> CheckpointFiles:
-    """Return the checkpoints that are sure to be on a member's disk."""
+    """Return the checkpoints that are guaranteed to be on a member's disk."""
     directory = node.config.snapshot_dir()
     disk = only_what_is_sure(node.disk, directory)
     return CheckpointFiles(disk, directory, node.config.cluster_id())
 
 
 def durable_checkpoint(node: Observed, name: CheckpointName) -> CheckpointInfo | None:
-    """Return a checkpoint, None if it is not there or not whole."""
+    """Return a durable checkpoint, or None if it is missing or corrupt."""
     try:
         return checkpoint_files(node).verify(name)
     except (FileNotFoundError, CorruptCheckpoint):
@@ -105,7 +105,7 @@ def durable_checkpoint(node: Observed, name: CheckpointName) -> CheckpointInfo |
 
 
 def newest_checkpoint(node: Observed) -> CheckpointInfo | None:
-    """Return the newest checkpoint that is whole, None if there is none."""
+    """Return the latest intact checkpoint, or None if there is none."""
     files = checkpoint_files(node)
     for name in reversed(files.names()):
         try:

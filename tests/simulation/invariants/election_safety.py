@@ -1,4 +1,4 @@
-"""At most one leader in a term (Raft §5.2), and at most one vote of a member in a term."""
+"""Checks that each term has at most one leader (Raft §5.2) and that no member votes twice in a term."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from zetcd.messages.raft import PeerMessage, VoteResp
 
 
 class ElectionSafety(Invariant):
-    """Remembers leaders and granted votes across all restarts."""
+    """Tracks leaders and granted votes across restarts."""
 
     def __init__(self) -> None:
         self.leaders: dict[Term, NodeID] = {}
@@ -25,7 +25,10 @@ class ElectionSafety(Invariant):
             )
 
     def disk_lost(self, node: Observed) -> None:
-        """Let it vote again: what its old votes elect must not contradict anything, as all else shows."""
+        """Allow a member that lost its disk to vote again.
+
+        The remaining checks detect any inconsistency that its earlier votes might cause.
+        """
         self._votes = {key: to for key, to in self._votes.items() if key[0] != node.node_id}
 
     def sent(self, node: Observed, message: PeerMessage) -> None:

@@ -1,4 +1,4 @@
-"""What an invariant may look at, and showing everything to all of them."""
+"""Defines the events that invariants can observe, and dispatches each event to all invariants."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from zetcd.runtime.files.log_storage import LogOptions
 
 
 class Observed(Protocol):
-    """A node, as the invariants see it."""
+    """The view of a node that is available to invariants."""
 
     name: str
     node_id: NodeID
@@ -36,65 +36,65 @@ class Observed(Protocol):
 
 
 class Invariant:
-    """One property of a cluster; a subclass overrides what it needs to see and raises `Violation`."""
+    """Base class for cluster invariants. Subclasses override the hooks they need and raise `Violation`."""
 
     def append(self, node: Observed, message: StorageAppend) -> None:
-        """Raft asked its wal to make something durable."""
+        """Observe the raft actor asking the wal actor to persist data."""
 
     def commit(self, node: Observed, message: StorageApply) -> None:
-        """Raft told apply that entries are committed."""
+        """Observe the raft actor passing committed entries to the apply actor."""
 
     def leader(self, node: Observed, message: LeaderInfo) -> None:
-        """Raft said who leads."""
+        """Observe the raft actor announcing the current leader."""
 
     def recovered(self, node: Observed, message: WalState) -> None:
-        """Wal told a new raft what it found."""
+        """Observe the wal actor reporting the recovered log to a newly started raft actor."""
 
     def offered(self, node: Observed, snapshot: SnapshotMetadata) -> None:
-        """A checkpoint was made, or fetched, and somebody was told to count on it."""
+        """Observe a newly created or fetched checkpoint being announced as ready for use."""
 
     def marked(self, node: Observed, message: CheckpointMarked) -> None:
-        """Wal told that the mark of a checkpoint is durable, and from where on the log is still there."""
+        """Observe the wal actor reporting a durable checkpoint mark and the first index remaining in the log."""
 
     def removed(self, node: Observed) -> None:
-        """Files were removed, and nothing was synced since but perhaps their directory."""
+        """Observe a file removal, before anything other than the parent directory has been synced."""
 
     def sent(self, node: Observed, message: PeerMessage) -> None:
-        """A raft message left a node."""
+        """Observe a node sending a Raft message."""
 
     def applied(self, node: Observed, applier: Applier) -> None:
-        """Apply took a turn."""
+        """Observe the apply actor after each pass through its loop."""
 
     def acknowledged(self, batch: bytes) -> None:
-        """A gateway got the results of a batch."""
+        """Observe a gateway receiving the results of a batch."""
 
     def called(self, call: Call) -> None:
-        """A client sent a request."""
+        """Observe a client sending a request."""
 
     def answered(self, call: Call) -> None:
-        """A call has ended for its client, in whichever way."""
+        """Observe the completion of a client call, whatever its outcome."""
 
     def asked_leader(self, node: Observed, message: LeaderRequest) -> None:
-        """A gateway sent questions for the leader's lessor."""
+        """Observe a gateway sending lease requests to the leader's lessor."""
 
     def read_confirmed(self, asked_at: int, index: Index) -> None:
-        """A read index that a gateway asked for at a step is ``index``."""
+        """Observe a gateway receiving ``index`` as the read index that it requested at the given step."""
 
     def disk_lost(self, node: Observed) -> None:
-        """Whatever a node had on its disk is gone."""
+        """Observe a node losing the entire contents of its disk."""
 
     def power_lost(self, nodes: Sequence[Observed]) -> None:
-        """Imagine that power fails everywhere at this moment."""
+        """Check the invariant as if all nodes lost power at this moment."""
 
     def finish(self, nodes: Sequence[Observed]) -> None:
-        """The cluster has converged and rests."""
+        """Run the final checks once the cluster has converged and is idle."""
 
 
 class Invariants(Invariant):
-    """Shows everything to every invariant."""
+    """Dispatches each event to all invariants."""
 
     def __init__(self, invariants: Sequence[Invariant]) -> None:
-        """Watch over ``invariants``, which are asked only for what they override."""
+        """Register ``invariants``, skipping the hooks that they do not override."""
         self._all = tuple(invariants)
         self._append = [i.append for i in self._all if type(i).append is not Invariant.append]
         self._commit = [i.commit for i in self._all if type(i).commit is not Invariant.commit]
@@ -175,6 +175,6 @@ class Invariants(Invariant):
 
 
 def require(holds: bool, name: str, text: str) -> None:
-    """Raise the violation of the invariant ``name`` unless it holds."""
+    """Raise a violation of the invariant ``name`` if the condition is false."""
     if not holds:
         raise Violation(f"{name}: {text}")

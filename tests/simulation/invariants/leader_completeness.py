@@ -1,4 +1,4 @@
-"""Every leader's log has every entry that was committed before (Raft §5.4)."""
+"""Checks that every leader's log contains all previously committed entries (Raft §5.4)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,8 @@ class LeaderCompleteness(Invariant):
             return
         for index, entry in self._committed.entries.items():
             term = self._logs.term(node.node_id, index)
-            # A deposed leader may learn late that it won; entries of later terms are not its concern.
+            # A candidate may not learn that it won until after it has been deposed, so entries from later terms are
+            # exempt.
             require(
                 term == entry.term or entry.term > message.term,
                 "leader completeness",

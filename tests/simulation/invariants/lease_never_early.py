@@ -1,6 +1,6 @@
-"""A lease does not end before its time, counted from when its holder last asked, unless it is revoked.
+"""Checks that a lease lasts for its full TTL after the latest grant or renewal request, unless it is revoked.
 
-The leader counts it with its own clock, so the time is that of the fastest one.
+The leader measures the TTL with its own clock, so the check assumes the fastest clock in the cluster.
 """
 
 from __future__ import annotations
@@ -21,20 +21,20 @@ from zetcd.messages.lease import (
 
 
 class LeaseNeverEarly(Invariant):
-    """Looks for leases that were in a store and are not any more."""
+    """Detects leases that have disappeared from a store."""
 
     def __init__(self, now: Callable[[], float], fastest_clock: float) -> None:
-        """Take the true time from ``now``; the fastest clock has so many seconds in a true one."""
+        """Set up the check with ``now`` as the source of true time, and with the rate of the fastest node clock."""
         self._now = now
         self._fastest_clock = fastest_clock
-        #: When each lease may end at the earliest.
+        #: The earliest time at which each lease is allowed to expire.
         self._ends: dict[LeaseID, float] = {}
         self._granted_at: dict[LeaseID, float] = {}
-        #: Which leases each store had when it was last looked at.
+        #: The leases that each store contained at the previous check.
         self._seen: dict[NodeID, tuple[MemoryBackend, tuple[LeaseID, ...]]] = {}
-        #: When a lease was first seen to have ended.
+        #: The time at which each lease was first observed to be gone.
         self.ended: dict[LeaseID, float] = {}
-        #: Leases whose holders have asked for their end.
+        #: Leases that their holders have asked to revoke.
         self.given_up: dict[LeaseID, None] = {}
 
     def called(self, call: Call) -> None:
@@ -47,13 +47,13 @@ class LeaseNeverEarly(Invariant):
             self.renewed(answer.id, call.began, answer.ttl)
         elif isinstance(answer, LeaseKeepAliveResponse | LeaseTimeToLiveResponse):
             is_gone = answer.ttl < 0 or isinstance(answer, LeaseKeepAliveResponse)
-            # Of a lease that was granted before the question.
+            # A missing lease counts as expired only if it was granted before this request was sent.
             if is_gone and self._granted_at.get(answer.id, call.began) < call.began:
                 self.ended.setdefault(answer.id, self._now())
                 self._check(answer.id)
 
     def renewed(self, lease: LeaseID, asked_at: float, ttl: float) -> None:
-        """Note that a holder was told that its lease lives for ``ttl`` more seconds."""
+        """Record that the server confirmed a lease for another ``ttl`` seconds."""
         self._granted_at.setdefault(lease, self._now())
         self._ends[lease] = max(self._ends.get(lease, 0.0), asked_at + ttl / self._fastest_clock)
         self._check(lease)

@@ -1,8 +1,8 @@
-"""Requests on keys took effect one after the other, each between its sending and its answer.
+"""Checks that key-value requests take effect one at a time, each between its call and its response.
 
-Revisions give that order away, so it is checked instead of searched: a model that shares no code with the store
-executes each request on the keys of the reference at the revision of its answer. What was refused never happened,
-what has an unknown outcome happened at most once.
+Revisions reveal the order of requests, so there is no need to search for one. A model that shares no code with the
+store executes each request against the reference's keys at the revision in the response. A rejected request must never
+be applied, and a request with an unknown outcome must be applied at most once.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from zetcd.messages.kv import (
 
 
 def operations_of(request: object) -> Iterator[object]:
-    """Yield a request, or what is in both branches of a transaction at any depth."""
+    """Recursively yield the operations in both branches of a transaction, or else the request itself."""
     if isinstance(request, TxnRequest):
         for each in (*request.success, *request.failure):
             yield from operations_of(each)
@@ -41,13 +41,13 @@ def operations_of(request: object) -> Iterator[object]:
 
 
 def is_serializable(request: RequestOp) -> bool:
-    """Say whether a request has a range, and nothing but ranges that ask for less."""
+    """Return whether a request consists solely of one or more serializable ranges."""
     operations = list(operations_of(request))
     return bool(operations) and all(getattr(each, "serializable", False) for each in operations)
 
 
 class _Model(StoreModel):
-    """The model, with the reference's history up to a revision."""
+    """The store model, initialized with the reference history up to a given revision."""
 
     def __init__(self, history: Sequence[Keys], revision: Revision, compacted: Revision) -> None:
         super().__init__(current=revision, compacted=compacted)
@@ -61,10 +61,10 @@ class _Model(StoreModel):
         return {key: kv for key, kv in changed.items() if kv is not None}
 
     def check_lease(self, request: PutRequest) -> None:
-        """Let every lease pass: the reference has refused a put without its lease."""
+        """Accept every lease, since the reference already rejects puts whose lease does not exist."""
 
     def answers(self, request: RequestOp, response: Message) -> bool:
-        """Execute a request; say whether it gets that response."""
+        """Execute a request and return whether its result matches the given response."""
         resolved = self.resolve(TxnRequest((), (request,)))
         try:
             self.check_resolved(resolved)
@@ -74,7 +74,7 @@ class _Model(StoreModel):
 
 
 def _fits(request: RequestOp, result: object, response: Message) -> bool:
-    """Say whether a response says what the model's result does."""
+    """Return whether a response matches the model's result."""
     if isinstance(response, RangeResponse):
         return result == Answer(response.kvs, response.more, response.count)
     if isinstance(response, DeleteRangeResponse):
@@ -89,7 +89,7 @@ def _fits(request: RequestOp, result: object, response: Message) -> bool:
 
 
 def check_keys(window: Window, request: RequestOp, response: Message) -> None:
-    """Require that a request has made the revision of its response, or has found it and changed nothing."""
+    """Check that a request either created the revision in its response, or observed it and changed nothing."""
     revision, first = response.header.revision, window.moments[0]
     keys, history = window.keys_at(revision), window.reference.keys
     model = _Model(history, revision, first.compact_revision)
@@ -102,7 +102,7 @@ def check_keys(window: Window, request: RequestOp, response: Message) -> None:
 
 
 class WrittenOnce(Invariant):
-    """Each value is written once at most and never after a refusal, and no two calls make one revision."""
+    """Checks that no value is written twice or by a rejected call, and that no two calls create one revision."""
 
     def __init__(self, reference: Reference) -> None:
         self._reference = reference

@@ -1,4 +1,4 @@
-"""Two entries with the same index and term are the same and follow the same entry (Raft §5.3)."""
+"""Checks that entries with the same index and term are identical and have the same predecessor (Raft §5.3)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from zetcd.messages.storage import StorageAppend
 
 
 class LogMatching(Invariant):
-    """Remembers every entry that any member ever wrote; must come before ``logs`` in the list."""
+    """Records every entry written by any member. This must precede ``logs`` in the list of invariants."""
 
     def __init__(self, logs: ShadowLogs) -> None:
         self._logs = logs

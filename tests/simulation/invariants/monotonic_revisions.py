@@ -1,4 +1,7 @@
-"""Applied index and revision of a member never go back, unless its store was lost; they are never reused."""
+"""Checks that a member's applied index and revision never decrease unless its store is lost.
+
+Indexes and revisions must also never be reused.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from zetcd.core.apply import Applier
 
 
 class MonotonicRevisions(Invariant):
-    """Remembers how far each store was, and which revision belongs to which index."""
+    """Tracks each store's progress and the revision that corresponds to each index."""
 
     def __init__(self) -> None:
         self._last: dict[NodeID, tuple[MemoryBackend, Index, Revision]] = {}

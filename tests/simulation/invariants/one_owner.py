@@ -1,4 +1,7 @@
-"""A lock or an election has one owner: the oldest key. It stays until its client lets go or its lease ends."""
+"""Checks that the oldest key is the sole owner of a lock or election.
+
+The key must remain until its client releases it or its lease is gone.
+"""
 
 from __future__ import annotations
 
@@ -25,13 +28,13 @@ _NAME: Final = "one owner"
 
 
 def owner_of(name: bytes, keys: Keys) -> KeyValue | None:
-    """Return the oldest key of a name."""
+    """Return the oldest key under a lock or election name."""
     queue = [kv for key, kv in keys.items() if key.startswith(name + b"/")]
     return min(queue, key=lambda kv: kv.create_revision, default=None)
 
 
 def _owned(window: Window, request: ProtoMessage, response: ProtoMessage) -> KeyValue | None:
-    """Return the key of an answer to Lock or Campaign, as it was when it owned last within the window."""
+    """Return the key from a Lock or Campaign response, as of the last time in the window that it was the owner."""
     leader = getattr(response, "leader", None)
     key = response.key if leader is None else leader.key
     owners = [owner_of(request.name, keys) for keys in window.states()]
@@ -73,7 +76,7 @@ def check_leader(window: Window, request: ProtoMessage, responses: list[ProtoMes
 
 
 class OneOwner(Invariant):
-    """Follows the keys that clients were told to own; must come after `Reference`."""
+    """Tracks the keys that were reported to clients as owners. This must be listed after `Reference`."""
 
     def __init__(self, reference: Reference) -> None:
         self._reference = reference

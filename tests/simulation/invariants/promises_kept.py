@@ -1,4 +1,7 @@
-"""A log that starts with a vote has the term, the vote and the committed entries that its member has acknowledged."""
+"""Checks that a member that restarts with the ability to vote has retained everything it acknowledged.
+
+This covers its term, its vote and its committed entries.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from zetcd.messages.storage import WalState
 
 
 class PromisesKept(Invariant):
-    """Remembers what each member has told the others, and compares every recovered log with it."""
+    """Records each member's votes and acknowledgments, and checks every recovered log against them."""
 
     def __init__(self, committed: CommittedImmutable) -> None:
         self._committed = committed
@@ -40,7 +43,7 @@ class PromisesKept(Invariant):
         is_kept = state.term > term or (state.term, state.vote) == (term, vote)
         require(is_kept, "promises kept", f"{node.name} voted in term {term}, but has {state}")
         term, index = self._accepted.get(member, (0, 0))
-        # Only a later leader may have removed an entry, and only one that was not committed.
+        # An entry may only have been removed by a later leader, and only if it was uncommitted.
         entry = self._committed.entries.get(index)
         may_be_removed = state.term > term and (entry is None or entry.term > term)
         require(

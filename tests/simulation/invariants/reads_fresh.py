@@ -1,6 +1,6 @@
-"""A read index covers all that clients were told to be done before the read was asked for.
+"""Checks that a read index covers every write that was acknowledged before the read was requested.
 
-The store may be far beyond an index that is too old, so that the answers do not show it.
+Checking responses alone could miss a stale read index, because the store may already be far ahead of that index.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from zetcd.common.scalars import Index
 
 
 class ReadsFresh(Invariant):
-    """Remembers when the highest acknowledged index rose."""
+    """Records the step at which each new highest index was acknowledged."""
 
     def __init__(self, committed: CommittedImmutable, step: Callable[[], int]) -> None:
-        """Count time with ``step``, as gateways do."""
+        """Use ``step`` as the clock, as the simulated gateways do."""
         self._committed = committed
         self._step = step
         self._steps: list[int] = []

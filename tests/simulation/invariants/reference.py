@@ -1,7 +1,7 @@
-"""Every index leads to the same revisions as in a store that never fails, forgets or compacts.
+"""Checks each member's revisions against a reference store that never fails, loses data or compacts.
 
-The committed log is executed a second time, entry by entry, on a store of its own, whose history is
-what all other invariants about answers and watches compare with.
+The committed log is applied a second time, one entry at a time, to a separate store. All other invariants use this
+store's history to verify responses and watches.
 """
 
 from __future__ import annotations
@@ -22,48 +22,49 @@ Keys = dict[bytes, KeyValue]
 
 
 class Moment(NamedTuple):
-    """The state after one index, but for the keys."""
+    """The state after applying a given index, excluding the keys."""
 
     revision: Revision = 1
     compact_revision: Revision = 0
     leases: frozenset[LeaseID] = frozenset()
     #: Id of each member, and whether it is a learner.
     members: tuple[tuple[NodeID, bool], ...] = ()
-    #: The lowest that a member has published.
+    #: The lowest log version published by any member.
     log_version: int = 0
     has_alarm: bool = False
 
 
 class Reference(Invariant):
-    """Follows whoever is first told that entries are committed; must come after `CommittedImmutable`."""
+    """Applies entries as soon as any member commits them. This must be listed after `CommittedImmutable`."""
 
     def __init__(self, applier: Applier) -> None:
-        """Execute with ``applier``, whose store is empty."""
+        """Use ``applier``, which must have an empty store, to apply the log."""
         self._applier = applier
-        #: What each revision changed.
+        #: The events of each revision.
         self.changes: dict[Revision, tuple[Event, ...]] = {}
-        #: The keys at each revision; the first one is 1.
+        #: The keys at each revision. Revisions start at 1.
         self.keys: list[Keys] = [{}, {}]
-        #: The revisions at which each value was put.
+        #: The revisions at which each value was written.
         self.written: dict[bytes, list[Revision]] = {}
-        #: By index.
+        #: The state after each log index.
         self.moments = [Moment()]
-        #: For each member with a new disk that has not reached it yet, the index at which it lost the old one.
+        #: For each member that is still catching up on a new disk, the commit index at the time that it lost the old
+        #: disk.
         self.lacked: dict[NodeID, Index] = {}
-        #: Everybody who has led.
+        #: All members that have ever been leader.
         self.leaders: set[NodeID] = set()
-        #: Term and revision after each index, and the membership there.
+        #: The term, revision and membership after each index.
         self._states: dict[Index, tuple[Term, Revision, ConfState]] = {}
-        #: Membership before the newest change, and now.
+        #: The membership before and after the latest membership change.
         self.conf_states: tuple[ConfState, ConfState] = (ConfState(), ConfState())
-        #: Index of the newest change.
+        #: The index of the latest membership change.
         self.conf_index: Index = 0
-        #: Newest change that is in a log, or on the way to one.
+        #: The index of the latest membership change that has been appended to a log or sent to a peer.
         self._proposed_index: Index = 0
 
     @property
     def revision(self) -> Revision:
-        """Newest revision."""
+        """The latest revision."""
         return self._applier.state.current_revision
 
     @property
@@ -73,12 +74,12 @@ class Reference(Invariant):
 
     @property
     def removed_ids(self) -> tuple[NodeID, ...]:
-        """Who is a member no more."""
+        """The ids of members that have been removed."""
         return tuple(each.id for each in self._applier.removed)
 
     @property
     def has_open_change(self) -> bool:
-        """Whether the membership may yet turn out to be another one."""
+        """Whether a proposed membership change may still be committed."""
         return self._proposed_index > self._applier.state.consistent_index
 
     def append(self, node: Observed, message: StorageAppend) -> None:
@@ -140,7 +141,7 @@ class Reference(Invariant):
         self.lacked[node.node_id] = self.index if is_empty else 0
 
     def at(self, index: Index) -> tuple[Term, Revision, ConfState]:
-        """Return term, revision and membership after an index; none of them if nobody has got so far."""
+        """Return the term, revision and membership after an index, or empty values if it is not committed yet."""
         return self._states.get(index, (0, 0, ConfState()))
 
     def applied(self, node: Observed, applier: Applier) -> None:

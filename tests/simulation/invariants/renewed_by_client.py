@@ -1,4 +1,4 @@
-"""Only its client renews a lease that a client has asked for: one that is frozen loses it."""
+"""Checks that the server never renews a client's lease on its own, so that a frozen client loses its lease."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _QUESTIONS: Final = decoder_of(tuple[LeaseKeepAliveRequest | LeaseTimeToLiveRequ
 
 
 class RenewedByClient(Invariant):
-    """Looks for renewals that gateways send for a lease whose client has never sent one."""
+    """Detects gateways that renew a lease even though the client never sent a keepalive."""
 
     def __init__(self) -> None:
         self._never_renewed: set[LeaseID] = set()

@@ -1,4 +1,4 @@
-"""Tracks the terms in the log of every member, from what raft and wal say to each other."""
+"""Tracks the terms in each member's log by observing the messages between the raft and wal actors."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from zetcd.messages.storage import StorageAppend, WalState
 
 
 class ShadowLogs(Invariant):
-    """For each member a list of terms, by index; what is not durable is in it too.
+    """Records the term of every entry in each member's log, including entries that are not durable yet.
 
-    What a checkpoint stands for counts as being there.
+    Entries that are covered by a checkpoint are treated as present.
     """
 
     def __init__(self, committed: CommittedImmutable) -> None:
@@ -39,7 +39,7 @@ class ShadowLogs(Invariant):
             terms.extend(entry.term for entry in message.entries)
 
     def _terms_up_to(self, node: Observed, index: Index, term: Term) -> list[Term]:
-        """Return the terms of the entries that a checkpoint at ``index`` stands for."""
+        """Return the terms of the entries covered by a checkpoint at ``index``."""
         committed = self._committed.entries
         terms = [0]
         for each in range(1, index + 1):
@@ -59,12 +59,12 @@ class ShadowLogs(Invariant):
         return terms
 
     def term(self, node_id: NodeID, index: Index) -> Term | None:
-        """Return the term of an entry, None if the log does not reach it."""
+        """Return the term of an entry, or None if the index is past the end of the log."""
         terms = self._terms.get(node_id, [])
         return terms[index] if index < len(terms) else None
 
     def last_before(self, node_id: NodeID, term: Term) -> tuple[Term, Index]:
-        """Return term and index of the last entry from before ``term``; zeros if there is none."""
+        """Return the term and index of the last entry before ``term``, or zeros if there is none."""
         terms = self._terms.get(node_id, [])
         index = bisect_left(terms, term) - 1
         return (terms[index], index) if index > 0 else (0, 0)

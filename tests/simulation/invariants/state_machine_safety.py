@@ -1,4 +1,4 @@
-"""Members that have applied the same index hold the same store (Raft §5.4.3)."""
+"""Checks that members with the same applied index have identical stores (Raft §5.4.3)."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from zetcd.core.mvcc.hash import HashKV
 from zetcd.core.mvcc.key_blocks import COUNTED_AT_KEY
 from zetcd.core.repair.scrub import scrub_whole
 
-#: Indexes at which stores are compared while the cluster runs; at the end they are compared whole.
+#: The number of indexes between store comparisons during a run. The stores are compared in full at the end.
 _EVERY = 16
 _RECORDS_MAX = 1_000_000
 _IDENTITY = b"identity"
 
 
 def hash_kv(store: MemoryBackend) -> int:
-    """Return HashKV of the current revision."""
+    """Return the HashKV result for the current revision."""
     with store.read() as transaction:
         result = HashKV(has_history=True).step(transaction, records_max=_RECORDS_MAX)
     assert result is not None
@@ -30,9 +30,9 @@ def hash_kv(store: MemoryBackend) -> int:
 
 
 def whole_store(store: MemoryBackend) -> str:
-    """Return a digest of every table, but for whose store it is, and what the released version does not store.
+    """Return a digest of all tables, excluding the store's identity and data that the released version lacks.
 
-    How keys are divided into blocks differs by member; their counts must be right.
+    Members divide their keys into blocks differently, so the per-block counts are validated rather than compared.
     """
     digest = hashlib.blake2b(digest_size=16)
     with store.read() as transaction:
@@ -51,7 +51,7 @@ def whole_store(store: MemoryBackend) -> str:
 
 
 class StateMachineSafety(Invariant):
-    """Remembers the running digest at each index, and the hash of the store at some."""
+    """Records the running digest at every index, and the store hash at regular intervals."""
 
     def __init__(self) -> None:
         self._hashes: dict[Index, int] = {}
@@ -60,7 +60,7 @@ class StateMachineSafety(Invariant):
 
     def applied(self, node: Observed, applier: Applier) -> None:
         index = applier.state.consistent_index
-        # A member of the released version has none.
+        # Members running the released version have no running digest.
         digest = applier.digest.at(index) if isinstance(applier, Applier) else None
         require(
             digest is None or self._digests.setdefault(index, digest) == digest,

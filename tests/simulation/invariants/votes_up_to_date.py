@@ -1,4 +1,4 @@
-"""Nobody votes for a candidate whose log is less up to date than the own one (Raft §5.4.1)."""
+"""Checks that no member votes for a candidate whose log is less up to date than its own (Raft §5.4.1)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from zetcd.messages.raft import PeerMessage, Vote, VoteResp
 
 
 class VotesUpToDate(Invariant):
-    """Remembers how long the log of each candidate was."""
+    """Records the last log term and index of each candidate."""
 
     def __init__(self, logs: ShadowLogs) -> None:
         self._logs = logs

@@ -1,6 +1,6 @@
-"""A watcher gets every event that it asked for once, in the order of revisions.
+"""Checks that a watcher receives every matching event exactly once, in revision order.
 
-Only history that was compacted may be missing, and only after the watcher was told so.
+Events may be skipped only if they were compacted and the watcher was notified of the compaction first.
 """
 
 from __future__ import annotations
@@ -15,26 +15,27 @@ from zetcd.common.scalars import Revision
 from zetcd.messages.kv import Event, EventType
 from zetcd.messages.watch import WatchFilter, WatchResponse
 
-#: A watch from now may start from what its member has, if it got no read index within so many true seconds.
+#: A watch without a start revision may fall back to the member's local revision if no read index arrives within this
+#: many seconds of simulation time.
 _LOCAL_START_SECONDS: Final = 1.0
 _FILTER_OF: Final = {EventType.PUT: WatchFilter.NOPUT, EventType.DELETE: WatchFilter.NODELETE}
 
 
 class WatchOrder:
-    """Compares each response to one watcher with the history of the reference."""
+    """Compares each of a watcher's responses with the reference history."""
 
     def __init__(self, reference: Reference, call: Call) -> None:
         self._reference = reference
         self._call = call
         self._request = call.request
         self._sequence = 0
-        #: The highest revision in a header so far.
+        #: The highest header revision seen so far.
         self._told: Revision = 0
-        #: Everything before it was delivered.
+        #: All events before this revision have been delivered.
         self.next_revision: Revision = call.request.start_revision
 
     def received(self, response: WatchResponse, now: float) -> None:
-        """Take one response in."""
+        """Check and record one watch response."""
         self._call.answer = response
         self._sequence += 1
         self._require(response.sequence == self._sequence, "watch order", "a response is missing")
@@ -69,7 +70,10 @@ class WatchOrder:
         self._require(is_fresh or may_be_local, "watch from now", "it starts in the past")
 
     def _delivered(self, events: tuple[Event, ...], revision: Revision) -> None:
-        """Require that these are all events up to ``revision``; none in a progress notification."""
+        """Check that a response contains all undelivered events up to ``revision``.
+
+        For a progress notification, there must be no such events.
+        """
         wanted = [
             event
             for each in range(self.next_revision, revision + 1)

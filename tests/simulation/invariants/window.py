@@ -1,4 +1,4 @@
-"""The states of the reference from which a call may have been answered."""
+"""Determines which reference states a call is allowed to have observed."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ from zetcd.common.scalars import Revision
 
 
 class Window:
-    """From the index that was committed when a call was sent, to the one that is committed now.
+    """The range of states from the commit index when a call was sent to the current commit index.
 
-    For a call that asks for less, any earlier index will do; but a member with a new disk must have caught up.
+    A non-linearizable call may also observe any earlier index, except that a member with a new disk must have caught up
+    first.
     """
 
     def __init__(self, reference: Reference, call: Call, *, is_linearizable: bool) -> None:
@@ -24,16 +25,16 @@ class Window:
         self.moments: list[Moment] = reference.moments[first:]
 
     def states(self) -> Iterator[Keys]:
-        """Yield the keys at each revision."""
+        """Yield the keys at each revision in the window."""
         yield from self.reference.keys[self.moments[0].revision :]
 
     def keys_at(self, revision: Revision) -> Keys:
-        """Return the keys at the revision of an answer, which must be within the window."""
+        """Return the keys at a response's revision, which must be within the window."""
         first, last = self.moments[0].revision, self.moments[-1].revision
         self.require(first <= revision <= last, f"not a revision from {first} to {last}")
         return self.reference.keys[min(revision, last)]
 
     def require(self, holds: bool, text: str, name: str = "") -> None:
-        """Raise a violation that shows the call, unless it holds."""
+        """Raise a violation that describes the call if the condition is false."""
         if not holds:
             require(holds, name or self._name, f"{text}: {self.call}")

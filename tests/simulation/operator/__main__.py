@@ -1,4 +1,7 @@
-"""Command line of the operator's simulator: python -m tests.simulation.operator --seed 7 --count 1"""
+"""Command-line interface for the operator simulator.
+
+Example: python -m tests.simulation.operator --seed 7 --count 1
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Carries out the operator's actions on the model, with the preconditions of the apiserver and of zetcd."""
+"""Applies the operator's actions to the model, enforcing the preconditions of the apiserver and of zetcd."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def require(condition, why: str) -> None:
 
 
 def perform(model: Model, action: a.Action, seen: World) -> None:
-    """``seen`` is the world that the action was decided on."""
+    """Apply an action to the model. ``seen`` is the state on which the operator based its decision."""
     if hasattr(action, "via"):
         _on_members(model, action)
     elif isinstance(action, (a.CreatePod, a.CreateJob)):
@@ -144,7 +144,7 @@ def evict(model: Model, pod: Pod) -> None:
 
 
 def _on_members(model: Model, action) -> None:
-    """The checks are weaker than zetcd's own, so that a mistake of the operator shows."""
+    """Apply a membership action, using weaker checks than zetcd so that operator bugs are not masked."""
     history = next((e.disk.history for e in model.connected() if e.name == action.via), None)
     require(history is not None and history.leader, "no leader")
     match action:

@@ -1,4 +1,7 @@
-"""What users, nodes and disks do to a simulated cluster. Each function takes the run, and mostly a pod's name."""
+"""User actions, node failures and disk failures for a simulated cluster.
+
+Each function takes the current run, and most also take a pod name.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ def kubelet_evicts(run, name):
 
 
 def _require_a_trace(model, claim):
-    """Without its record and all its volumes, a resource is a new one."""
+    """Require the record or another volume to survive, since the resource would otherwise look new."""
     others = (e for e in model.claims.values() if e.name != claim and not e.is_lost)
     require(model.record or any(others), "nothing would be left")
 
@@ -45,7 +48,7 @@ def lose_volume(run, name):
 
 
 def remove_claim_by_force(run, name):
-    """Its finalizer is removed, so it goes while its pod runs."""
+    """Delete a claim while its pod is still running, as if its finalizer had been removed."""
     require(run.model.pods[name].node, "it has no volume yet")
     _require_a_trace(run.model, run.model.pods[name].claim)
     run.model.claims.pop(run.model.pods[name].claim, None)
@@ -65,7 +68,7 @@ def crash_loop(run, name):
 
 
 def damage_store(run, name, seconds=None):
-    """The member finds it, and repairs it by itself."""
+    """Inject store damage that the member detects and repairs on its own."""
     process = run.model.processes.get(run.model.pods[name].uid)
     require(process and process.disk.history, "it has no store")
     require(len(process.disk.history.voters) >= 3, "it has no others")
@@ -174,7 +177,7 @@ def edit_spec(run):
 
 
 def set_version_back(run):
-    """An upgrade is taken back at any of its steps."""
+    """Start an upgrade and revert it at a random point."""
     run.edit(version="0.4.0", image="")
     run.passes(run.random.randrange(300), 10)
     run.edit(version="0.3.0")
@@ -207,7 +210,7 @@ _OTHERS = (
 
 
 def one(run, share_of_tools=0.0):
-    """Let one thing happen, if it is possible now."""
+    """Inject one random fault, if its preconditions are met."""
     is_tool = run.random.random() < share_of_tools
     fault = run.random.choice(gitops.FAULTS if is_tool else [*_OF_A_POD, *_OTHERS])
     members = [each.name for each in run.model.pods.values() if not each.restore]

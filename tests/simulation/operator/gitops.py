@@ -1,4 +1,4 @@
-"""What Argo CD, Flux, Velero and kubectl do to a simulated resource and its namespace."""
+"""Simulates the effects of Argo CD, Flux, Velero and kubectl on a resource and its namespace."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from zetcd.operator.world import Record
 
 class Manifest(NamedTuple):
     spec: Spec
-    #: A manifest that was exported under the operator of 0.3.0 has its record.
+    #: A manifest exported under operator version 0.3.0 contains the operator's record as an annotation.
     annotation: Record | None = None
 
 
 class NamespaceBackup(NamedTuple):
     manifest: Manifest
     claims: dict
-    #: With the order that each was made by.
+    #: The pods, each paired with the action that created it.
     pods: list
     objects: dict
     secrets: dict
-    #: By the claim's name.
+    #: The disk contents, keyed by claim name.
     disks: dict
 
 
@@ -43,13 +43,13 @@ def apply_export(run, manifest=None):
 
 
 def replace_with_a_restore(run):
-    """`kubectl replace` drops the annotations."""
+    """Request a restore with `kubectl replace`, which drops the annotations."""
     run.model.annotation = None
     run.order_restore()
 
 
 def restore_and_apply(run):
-    """A restore has its time, and then a tool brings back a manifest from before or after it."""
+    """Give a restore time to run, then have a tool apply a manifest from before or after the restore."""
     export(run)
     run.order_restore("good")
     run.passes(120, 10)
@@ -57,7 +57,7 @@ def restore_and_apply(run):
 
 
 def come_from_0_3_0(run):
-    """Leave resource and claims as the operator of 0.3.0 would have."""
+    """Put the resource and its claims in the state that operator version 0.3.0 would have left them in."""
     model = run.model
     require(model.record and not any(each.is_copy for each in model.claims.values()), "not now")
     require(not (model.record.survivor or model.record.skipped), "not now")
@@ -71,7 +71,7 @@ def come_from_0_3_0(run):
 
 
 def pause_and_retain(run):
-    """What people do before they move a resource."""
+    """Pause the resource and retain its volumes, as users do before moving it, and then recreate it."""
     run.edit(paused=True, storage=replace(run.model.spec.storage, when_deleted="Retain"))
     unrest, run.unrest = run.unrest, 0
     run.passes(6, 2)
@@ -87,12 +87,15 @@ def _create(run, manifest):
 
 
 def _forget_orders(run):
-    """With the record and the volumes, the used ids are gone: one that is written later counts as new."""
+    """Discard exported manifests that request a restore.
+
+    Used restore ids are lost along with the record and the volumes, so a reapplied id would be treated as new.
+    """
     run.exports = [each for each in run.exports if each.spec.restore is None]
 
 
 def create_again(run, manifest=None, cascade=""):
-    """Delete the resource, and create it at once."""
+    """Delete the resource and immediately recreate it."""
     model, manifest = run.model, manifest or _some_manifest(run)
     cascade = cascade or run.random.choice(["foreground", "background", "orphan"])
     run.say(f"> delete --cascade={cascade}")
@@ -111,7 +114,7 @@ def create_again(run, manifest=None, cascade=""):
 
 
 def lose_namespace(run, manifest=None):
-    """Only the archive is left, and the resource is applied again."""
+    """Delete everything except the archive, then reapply the resource."""
     model, manifest = run.model, manifest or _some_manifest(run)
     model.pods, model.processes, model.claims, model.objects, model.secrets = {}, {}, {}, {}, {}
     run.late.clear()
@@ -138,7 +141,7 @@ def back_up_namespace(run):
 
 
 def restore_claims(run, volumes=""):
-    """Create the claims that are missing: with their data, empty, or not at all."""
+    """Restore missing claims from the backup, either with their data, as empty volumes, or not at all."""
     model, backup = run.model, run.namespace_backup
     require(backup, "there is no backup")
     require(not any(each.is_copy for each in model.claims.values()), "it is restored")
@@ -162,7 +165,7 @@ def restore_namespace(run, volumes="", namespace=""):
 
 
 def copy_namespace(run, volumes=""):
-    """From here on, the run follows the copy."""
+    """Copy the namespace and continue the run in the copy."""
     back_up_namespace(run)
     restore_namespace(run, volumes, f"copy-{next(run.model.serial)}")
 

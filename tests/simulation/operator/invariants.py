@@ -1,4 +1,4 @@
-"""The invariants of the operator, judged by what is true in the model and not by what the operator believes."""
+"""The operator's invariants, checked against the model's actual state rather than the operator's view of it."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def check(condition, invariant: str, detail: object = "") -> None:
 
 
 class Before:
-    """What is true just before an action."""
+    """The model's state immediately before an action."""
 
     def __init__(self, model: Model) -> None:
         history, connected = model.served, model.connected()
@@ -44,7 +44,7 @@ class Before:
 
 
 def _copies(model: Model) -> int:
-    """Return how many members' volumes have every acknowledged write."""
+    """Count the members whose volumes contain every acknowledged write."""
     history = model.served
     disks = (model.disks[e.uid] for e in model.claims.values() if not (e.retired or e.is_lost))
     return sum(
@@ -56,21 +56,21 @@ def _copies(model: Model) -> int:
 
 
 def _is_ordered_to_stop(model: Model, seen: World) -> bool:
-    """Return whether the served history is to end: by hibernation, or by a restore that the user has asked for."""
+    """Return whether the user asked to stop serving the current history, through hibernation or a restore."""
     record = model.record or seen.record
     if not record.founded and not any(map(model.has_served_data, model.claims.values())):
-        return True  # The user has deleted the volumes of an earlier resource, to start empty.
+        return True  # The user deleted the previous resource's volumes to start from scratch.
     return seen.record.accepted.hibernated or bool(record.survivor) or _is_replaced(model, record)
 
 
 def _is_replaced(model: Model, record: Record) -> bool:
-    """Return whether a restore has switched to other volumes than those of the served history."""
+    """Return whether a restore has switched away from the volumes that contain the served history."""
     claims = (e for e in model.claims.values() if model.disks[e.uid].history is model.served)
     return bool(record.restores) and all(each.incarnation != record.incarnation for each in claims)
 
 
 def _check_start(model: Model, action: a.CreatePod, seen: World) -> None:
-    """No cluster is founded beside data of an earlier one, and no member of another namespace runs."""
+    """Check that a pod does not bootstrap over an earlier cluster's data or run another namespace's member."""
     disk = model.disks[action.claim.uid]
     own = disk.history.members.get(disk.member_id) if disk.history else None
     url = model.names.peer_url(action.claim.member)
@@ -107,7 +107,7 @@ def _check_update(model: Model, action: a.Action, seen: World) -> None:
 
 
 def check_action(model: Model, action: a.Action, seen: World, before: Before) -> None:
-    """Judge an action that has just been carried out."""
+    """Check the invariants for an action that has just been performed."""
     retains = isinstance(action, a.OwnClaim) and action.claim.is_dependent
     is_first = isinstance(action, a.Save) and seen.record is None
     check(
@@ -144,7 +144,7 @@ def check_action(model: Model, action: a.Action, seen: World, before: Before) ->
 
 
 def check_status(model: Model, status: dict) -> None:
-    """Check the status of a pass against the model that it was decided on."""
+    """Check the status from a reconcile pass against the model state from which it was computed."""
     true = {each["type"] for each in status.get("conditions", ()) if each["status"] == "True"}
     has_leader = any(each.disk.history and each.disk.history.leader for each in model.connected())
     check(has_leader or not true & {"Available", "Settled"}, STATUS, status)
@@ -158,12 +158,12 @@ def check_status(model: Model, status: dict) -> None:
 
 
 class Watcher:
-    """Judges the model after each step of time."""
+    """Checks the model's invariants after each time step."""
 
     def __init__(self, model: Model) -> None:
         self._model = model
         self._started: set[str] = set()
-        #: The orders that users have written, and the ids of those whose data has been served.
+        #: The restore requests that users have made, and the ids of those whose restored data has been served.
         self._orders, self.spent = {}, set()
 
     def note_order(self) -> None:
@@ -202,7 +202,7 @@ class Watcher:
         self._check_history()
 
     def _check_history(self) -> None:
-        """Clients meet another history only by an order that has not had its effect yet."""
+        """Check that clients see a different history only as the result of a previously unused restore request."""
         model, before = self._model, self._model.served
         history = model.write()
         if history is None or history is before:

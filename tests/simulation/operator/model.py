@@ -1,6 +1,7 @@
-"""A model of Kubernetes with one EtcdCluster: the objects, the scheduler, the kubelets and a client.
+"""Models Kubernetes with a single EtcdCluster, including API objects, the scheduler, kubelets and a client.
 
-It only gives `decide` many worlds quickly. What the operator does on a real cluster is tested in tests/kubernetes.
+The model's only purpose is to run `decide` against many states quickly. The operator's behavior on a real cluster is
+tested in tests/kubernetes.
 """
 
 from __future__ import annotations
@@ -28,45 +29,46 @@ from zetcd.operator.world import (
 )
 
 START = 1_800_000_000
-#: An image that cannot be pulled, a configuration that is refused, and a mark that no archive has.
+#: An image that cannot be pulled, an invalid configuration, and a mark that does not exist in any archive.
 BAD_IMAGE, BAD_CONFIG, BAD_MARK = "missing", "nonsense", "missing"
 
 
 class Model:
     def __init__(self, spec: Spec, nodes: int = 9) -> None:
         self.now, self.spec, self.record, self.uid = START, spec, None, "resource-1"
-        #: Where the operator of 0.3.0 kept its record.
+        #: The annotation in which operator version 0.3.0 stored its record.
         self.annotation = None
         self.names = Names("main", "prod", spec.tls.mode != "Disabled")
         self.nodes = {f"node{number}": Node(zone=f"zone{number % 3}") for number in range(nodes)}
         self.pods: dict[str, Pod] = {}
         self.claims: dict[str, Claim] = {}
         self.objects, self.secrets = {}, {}
-        #: Disks are by the uid of a claim; processes, orders and mounts by that of a pod.
+        #: Disks are keyed by claim UID. Processes, creation actions and mounts are keyed by pod UID.
         self.disks: dict[str, Disk] = {}
         self.processes: dict[str, Process] = {}
         self.orders, self.mounts = {}, {}
         self.histories: list[History] = []
-        #: The last history that a client has written to.
+        #: The history that a client wrote to most recently.
         self.served: History | None = None
-        #: The histories in the archive, with the time of the last change.
+        #: Maps each archived history to the time of its latest change.
         self.archived: dict[History, float] = {}
-        #: The uids of pods that a tool has restored. Nothing keeps these from running until they are stopped.
+        #: The UIDs of pods restored by a backup tool. Nothing prevents these pods from running until they are
+        #: explicitly stopped.
         self.copied_pods: set[str] = set()
-        #: A claim takes a larger request, and its volume stays as it is.
+        #: Whether claims accept a larger storage request without their volumes actually growing.
         self.is_growth_stuck = False
         self.can_grow, self.free_bytes, self.key_digests = True, 0, {}
         self.archive = Archive(proved=START, window_start=START)
         self.scrub_seconds = 20
         self.serial = count(1)
 
-    # --- what the operator sees -------------------------------------------------------------------
+    # --- the operator's view ----------------------------------------------------------------------
 
     def is_up(self, node: str) -> bool:
         return node in self.nodes and not self.nodes[node].unreachable_since
 
     def connected(self) -> list[Process]:
-        """Return the members that others reach, and that are not about to stop."""
+        """Return the members that are reachable and not terminating."""
         pods = (e for e in self.pods.values() if e.uid in self.processes and not e.is_terminating)
         return [self.processes[each.uid] for each in pods if self.is_up(each.node)]
 
@@ -131,10 +133,10 @@ class Model:
             authority_expires=max(bundle.trusted) if bundle else 0,
         )
 
-    # --- what happens by itself -------------------------------------------------------------------
+    # --- background activity ----------------------------------------------------------------------
 
     def tick(self, seconds: float, is_slow=lambda: False) -> None:
-        """Let time pass. Each pod takes one step of its life, unless its kubelet is slow."""
+        """Advance the clock and move each pod one step through its lifecycle, unless its kubelet is slow."""
         self.now += seconds
         for pod in list(self.pods.values()):
             if not is_slow():
@@ -161,7 +163,7 @@ class Model:
             store.advance(each, connected)
 
     def write(self) -> History | None:
-        """Write through the service; return the history that acknowledged it."""
+        """Send a write through the Service, and return the history that acknowledged it."""
         for each in self.connected():
             pod, history = self.pods[each.name], each.disk.history
             is_endpoint = pod.is_voter and pod.is_ready and pod.uid not in self.copied_pods
@@ -173,7 +175,7 @@ class Model:
         return None
 
     def has_served_data(self, claim: Claim) -> bool:
-        """Return whether a volume has the history that clients last wrote to."""
+        """Return whether a volume contains the history that clients wrote to most recently."""
         history = self.disks[claim.uid].history
         return history is not None and history is self.served and not claim.is_lost
 
@@ -186,7 +188,7 @@ class Model:
         return max(self.archived, key=self.archived.get, default=None)
 
     def add_copy(self, claim: Claim, disk: Disk | None) -> None:
-        """Restore a claim. A copy of a history is another history, because it lacks later writes."""
+        """Restore a claim from a backup. The copy counts as a separate history because it lacks later writes."""
         uid, disk = f"claim-{next(self.serial)}", disk or Disk()
         self.claims[claim.name] = replace(claim, uid=uid, created=self.now, is_dependent=False)
         self.disks[uid], disk.node = disk, ""

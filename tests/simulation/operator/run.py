@@ -1,4 +1,4 @@
-"""Runs the operator's `decide` on the model: pass by pass for a test, or a whole life from a seed."""
+"""Runs the operator's `decide` against the model, either one pass at a time or as a complete seeded run."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ from zetcd.operator.decide import Decision, decide
 from zetcd.operator.spec import Backup, Point, Restore, Source, Spec, Spread, Storage, template_of
 
 SPEC = Spec("0.3.0", Storage("8Gi"), backup=Backup("s3://bucket/prod"))
-#: Passes with an action in which the spec must be reached, and more for each member that the spec asks for.
+#: The maximum number of non-idle passes allowed for converging on the spec, plus an extra allowance per requested
+#: member.
 PASSES_MAX, PASSES_PER_MEMBER = 40, 10
 
 
@@ -35,20 +36,20 @@ class Run:
     def __init__(self, spec: Spec = SPEC, nodes: int = 9, seed: int = 0) -> None:
         self.model, self.random = Model(spec, nodes), Random(seed)
         self.status = {}
-        #: A line for each thing that the operator has said, and each fault.
+        #: A transcript with one line per operator message or injected fault.
         self.lines: list[str] = []
         self.performed = []
-        #: The chance that a call is lost or late, and that a kubelet does nothing for a tick.
+        #: The probability that an API call is lost or delayed, and that a kubelet skips a tick.
         self.unrest = 0.0
         self.watcher, self.late = Watcher(self.model), []
-        #: What the user's tools have saved.
+        #: The manifests and the namespace backup saved by the user's tools.
         self.exports, self.namespace_backup = [], None
 
     def edit(self, **fields) -> None:
         self.model.spec = replace(self.model.spec, **fields)
 
     def order_restore(self, mark: str | None = None, cluster: str = "") -> None:
-        """Order a restore from the archive, or from a snapshot if there is none."""
+        """Request a restore from the archive, or from a snapshot if there is no archive."""
         name = f"order-{next(self.model.serial)}"
         mark = self.random.choice(["", "good", BAD_MARK]) if mark is None else mark
         order = Restore(name, Source(cluster=cluster), Point(mark=mark))
@@ -88,7 +89,8 @@ class Run:
             with suppress(Refused):
                 for action in step.actions:
                     if self.random.random() < self.unrest / 2:
-                        # The operator dies, or gives up on a call that arrives after its next observation.
+                        # Simulate an operator crash, or a timed-out call that takes effect after the operator's next
+                        # observation.
                         self.late += [(action, seen)] * self.random.randrange(2)
                         return
                     self._perform(action, seen)
@@ -105,7 +107,7 @@ class Run:
             self.one_pass(step)
 
     def settle(self, state: str = "Ready", *, follows_advice: bool = False) -> int:
-        """Run until the operator rests in this state; return the number of passes in which it acted."""
+        """Run until the operator is idle in the given state, and return the number of passes that took action."""
         acted, waited, order = 0, 0, self.model.spec.restore
         while True:
             decision = self.one_pass(min(2 << waited, 300))
@@ -113,22 +115,22 @@ class Run:
                 return acted
             acted, waited = (acted + 1, 0) if decision.steps else (acted, waited + 1)
             limit = PASSES_MAX + PASSES_PER_MEMBER * self.model.spec.replicas
-            # After an order that the status has asked for, the cluster is built once more.
+            # Allow twice as many passes if a restore recommended by the status is rebuilding the cluster.
             limit *= 1 if self.model.spec.restore == order else 2
             check(acted <= limit and waited < 20, CONVERGES, self.status.get("next"))
             if follows_advice and waited > 3:
                 self.follow_advice()
 
     def type_command(self, text: str) -> None:
-        """Do what a ``kubectl patch`` in a text of the operator says."""
+        """Apply the ``kubectl patch`` command contained in an operator message."""
         patch = json.loads(shlex.split(text.partition(" -p ")[2])[0])
         self.say(f"> restore {json.dumps(patch[0]['value'])}")
         self.edit(restore=msgspec.convert(patch[0]["value"], Restore))
-        # It is a new order, also if an earlier resource has had one with this id.
+        # This counts as a new restore request, even if an earlier resource used the same id.
         self.watcher.spent.discard(self.model.spec.restore.id)
 
     def follow_advice(self) -> None:
-        """Do what the status tells a person to do, if anything."""
+        """Perform the manual action that the status recommends, if any."""
         text, choices = self.status.get("next", ""), self.status.get("recoveryChoices", ())
         if commands := [each["command"] for each in choices if " -p " in each.get("command", "")]:
             self.type_command(self.random.choice(commands))
@@ -163,19 +165,19 @@ class Run:
             self.edit(version=self.model.record.accepted.version)
 
     def _take_back(self, failing: str) -> None:
-        """Undo an update. If it has only changed the placement, the member fails for a reason of its own."""
+        """Revert an update. If it changed only the placement, treat the member's failure as unrelated."""
         old, spec = self.model.record.applied, self.model.spec
         self.edit(version=old.version, image=old.image, config=old.config)
         if self.model.spec == spec and spec.spread != old.spread and failing in self.model.pods:
             faults.annotate(self, failing)
 
     def choose(self, way: str) -> None:
-        """Take one of the ways that are offered beside the data of an earlier cluster."""
+        """Carry out one of the options that the operator offers when it finds an earlier cluster's data."""
         if " -p " in way:
             self.type_command(way)
         elif "foundBeside" in way:
             self.say(f"> {way}")
-            # That confirms an order which was held back.
+            # This setting also confirms a restore request that was on hold.
             self.watcher.spent -= {self.model.spec.restore and self.model.spec.restore.id}
             self.edit(found_beside=tuple(json.loads(way.partition("foundBeside: ")[2])))
         else:
@@ -189,7 +191,7 @@ class Run:
 
 
 def check_reached(run: Run) -> None:
-    """The model itself, not the status, has what the spec asks for."""
+    """Check that the model's actual state matches the spec, without relying on the reported status."""
     model, spec = run.model, run.model.spec
     pods = [each for each in model.pods.values() if model.is_up(each.node)]
     check(model.write() is not None, CONVERGES, "no write works")
@@ -203,7 +205,7 @@ def check_reached(run: Run) -> None:
 
 
 def live(run: Run, rounds: int = 8) -> int:
-    """Hurt a cluster at random, then stop; return the passes with actions that it took to reach the spec."""
+    """Inject random faults, then return the number of non-idle passes needed to converge on the spec."""
     run.unrest = run.random.choice([0, 0.1, 0.3])
     run.edit(replicas=run.random.choice([1, 3, 3, 3, 5]))
     run.edit(backup=run.random.choice([SPEC.backup] * 4 + [None]))

@@ -1,6 +1,6 @@
-"""A model of zetcd for the operator's simulator: members, quorums and which disk has which write.
+"""Models zetcd for the operator simulator, tracking members, quorums and the writes on each disk.
 
-The verdicts are those of the real `zetcd.health`.
+Health verdicts are computed by the real `zetcd.health` code.
 """
 
 from __future__ import annotations
@@ -19,39 +19,39 @@ from zetcd.messages.health import (
     NodeCondition,
 )
 
-#: The first release that scrubs, sends snapshots to damaged members, and has formats that 0.3.0 refuses.
+#: The first release that scrubs its store, sends snapshots to damaged members, and writes formats that 0.3.0 rejects.
 SCRUBBING = "0.4.0"
 
 
 class Refused(Exception):
-    """The apiserver or a member refuses a call."""
+    """Raised when the apiserver or a member rejects a call."""
 
 
 @dataclass(eq=False)
 class History:
-    """One founding, restore or forced new cluster."""
+    """A cluster history, which begins with a bootstrap, a restore or a forced new cluster."""
 
     id: int
     cluster_id: int
     members: dict[int, Member]
-    #: Acknowledged so far.
+    #: The number of writes acknowledged so far.
     writes: int = 0
     leader: int = 0
     alarms: list[AlarmMember] = field(default_factory=list)
     store_bytes: int = 1 << 20
-    #: The id of the restore that made it; empty = it was founded, or is a copy.
+    #: The id of the restore that created this history, or empty if it was bootstrapped or copied.
     order: str = ""
-    #: It began with the newest data that was left, or empty when none was.
+    #: Whether this history started from the latest surviving data, or started empty because no data survived.
     is_newest: bool = False
-    #: A client has written to it, or to the history that it is a copy of.
+    #: Whether a client has written to this history or to the one that it was copied from.
     is_served: bool = False
     #: The release that each member last ran.
     versions: dict[int, str] = field(default_factory=dict)
-    #: Earlier releases cannot read what it writes.
+    #: The oldest release that can read the data that this cluster writes.
     needs_version: str = ""
-    #: A roll-back is prepared, and no member has been rolled back yet.
+    #: Whether a rollback has been prepared but no member has been rolled back yet.
     is_downgrade_ready: bool = False
-    #: The name of the Secret with root's password; empty while authentication is off.
+    #: The name of the Secret that contains the root password, or empty if authentication is disabled.
     root_secret: str = ""
 
     @property
@@ -61,41 +61,41 @@ class History:
 
 @dataclass(eq=False)
 class Disk:
-    """A volume; empty while it has no history."""
+    """The contents of a volume. A disk without a history is empty."""
 
     node: str = ""
     history: History | None = None
     member_id: int = 0
     writes: int = 0
     is_recovering: bool = False
-    #: How long its member still needs to repair the store; a restart does not end that.
+    #: The time remaining until the member has repaired its store. The repair continues across restarts.
     repair_seconds: float = 0
-    #: The code and error with which every member on it ends.
+    #: The exit code and error message with which any member using this disk fails.
     failure: tuple[int, str] | None = None
-    #: Earlier versions take it for damaged.
+    #: The oldest release that can read this disk. Earlier releases report it as damaged.
     needs_version: str = ""
-    #: Its store and its checkpoints have damage that only a scrub finds.
+    #: Whether the store and the checkpoints have damage that only a scrub can detect.
     has_bad_index: bool = False
-    #: A scrub has found that damage. The member votes, and serves nothing.
+    #: Whether a scrub has detected the index damage. If so, the member still votes but does not serve clients.
     wants_snapshot: bool = False
 
 
 @dataclass(eq=False)
 class Process:
-    """A member that runs. On an unreachable node it is cut off, and may outlive its pod."""
+    """A running member. If its node is unreachable, it is isolated and may outlive its pod."""
 
     name: str
     disk: Disk
     quota: int
     version: str
-    #: When its first scrub ends.
+    #: The time at which the first scrub finishes.
     scrubbed_at: float
-    #: When it loaded which certificates.
+    #: The certificates that the member has loaded, and when it loaded them.
     bundle: object = None
 
 
 def voting(history: History, processes: list[Process]) -> list[int]:
-    """Return the voters among these processes that can vote."""
+    """Return the ids of the voters among these processes that are currently able to vote."""
     disks = (each.disk for each in processes)
     ids = {e.member_id for e in disks if e.history is history and not e.is_recovering}
     return [each for each in history.voters if each in ids]
@@ -106,7 +106,7 @@ def has_quorum(history: History, processes: list[Process]) -> bool:
 
 
 def advance(history: History, connected: list[Process]) -> None:
-    """Elect a leader if there is a quorum, and let it fill the others."""
+    """If there is a quorum, elect a leader and bring the other members up to date."""
     if not has_quorum(history, connected):
         history.leader = 0
         return
@@ -133,7 +133,7 @@ def _agree_on_formats(history: History, processes: list[Process]) -> None:
 
 
 def scrub(process: Process, connected: list[Process], now: float) -> None:
-    """Let a member find its damaged index, and get a snapshot if its leader can send an intact one."""
+    """Let a member detect its damaged index, and repair it if the leader can send an intact snapshot."""
     disk = process.disk
     disk.wants_snapshot |= disk.has_bad_index and now >= process.scrubbed_at
     for each in connected if disk.wants_snapshot else ():
@@ -143,7 +143,7 @@ def scrub(process: Process, connected: list[Process], now: float) -> None:
 
 
 def verdict_of(process: Process, connected: list[Process], now: float):
-    """Return what a member says of its cluster."""
+    """Return a member's verdict on the health of its cluster."""
     history = process.disk.history
     peers = {e.disk.member_id: e for e in connected if e.disk.history is history}
     peers = {number: each for number, each in peers.items() if number in history.members}

@@ -1,4 +1,4 @@
-"""A short run of the operator's simulator. `make sim-operator` runs more seeds."""
+"""Runs the operator simulator with a few seeds. Use `make sim-operator` to run more."""
 
 import pytest
 

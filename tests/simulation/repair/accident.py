@@ -1,7 +1,8 @@
-"""One run: a cluster takes writes, a minority may go down, and an accident strikes up to all the other members.
+"""Simulates damage to some or all running members during writes, possibly while a minority is down.
 
-The invariant "repair does no harm": while a majority runs and can prove its terms, votes and entries, the cluster
-takes writes again without a person, and a member that can prove them keeps its log.
+The run checks the invariant "repair does no harm". As long as a majority of the members are running and can prove their
+terms, votes and entries, the cluster must accept writes again without manual intervention. Any member that can prove
+this state must keep its log.
 """
 
 from __future__ import annotations
@@ -45,14 +46,14 @@ from zetcd.messages.kv import PutRequest
 from zetcd.runtime.files.synced_end import SYNCED_NAME
 
 _NAME: Final = "repair does no harm"
-#: Simulated seconds within which a cluster must have repaired itself.
+#: The time limit for a cluster to repair itself, in simulated seconds.
 _REPAIR_SECONDS: Final = 90.0
-#: How long a cluster that may need a person is watched.
+#: How long to observe a cluster that may require manual intervention.
 _WATCHED_SECONDS: Final = 6.0
 
 
 class Accident:
-    """The cluster of one seed, and what happens to it."""
+    """The cluster and the damage scenario for one seed."""
 
     def __init__(self, world: World) -> None:
         self.world, self._rng = world, world.rng("accident")
@@ -69,7 +70,7 @@ class Accident:
         self.nodes = [RepairingNode(world, each, network, invariants) for each in configs]
         by_id = {each.node_id: each for each in self.nodes}
         self._harms = {node: Harms(node, world.rng(f"harms {node.name}")) for node in self.nodes}
-        #: Members whose reads fail for so long that a leader may replace their logs.
+        #: Members whose disk reads fail for long enough that the leader may replace their logs.
         self._long_unreadable: list[RepairingNode] = []
         self._scene = Scene(world, self.nodes, invariants, reference)
         self._client = Client("writer", self._scene, is_native=True)
@@ -77,7 +78,7 @@ class Accident:
         self._pause = 0.03
 
     def run(self) -> Result:
-        """Run the accident and its repair; raises what breaks."""
+        """Inject the damage and run the repair, raising an exception on any failure."""
         running = self._prepare()
         began = self.world.now
         self._strike(running)
@@ -88,7 +89,7 @@ class Accident:
         for node in self.nodes:
             if node not in running:
                 node.start()
-        # Of two members, one is enough: every write is on both.
+        # In a two-member cluster, one intact member is enough, because both members store every write.
         if self._has_majority(self.nodes) or (len(self.nodes) == 2 and self._is_one_intact()):
             self._await_repair(self.nodes)
             self._check_end()
@@ -109,7 +110,7 @@ class Accident:
         return any(each.can_prove and not each.loses_memory for each in self._harms.values())
 
     def _prepare(self) -> list[RepairingNode]:
-        """Write for a while, and take a minority down; return the members that run."""
+        """Write for a while, stop a minority of the members, and return those that are still running."""
         for node in self.nodes:
             node.machines, node.went_down = self.nodes, self._boot_later
             node.start()
@@ -127,7 +128,7 @@ class Accident:
     def _boot_later(self, node: RepairingNode) -> None:
         self.world.after(self._rng.uniform(0.05, 1.0), node.start)
 
-    # --- the accident -----------------------------------------------------------------------------
+    # --- damage injection -------------------------------------------------------------------------
 
     def _strike(self, running: list[RepairingNode]) -> None:
         rng = self._rng
@@ -135,7 +136,8 @@ class Accident:
         passing_share = rng.choice((0.0, 0.0, 0.3, 1.0))
         for node in victims:
             harms = self._harms[node]
-            # A log whose end is zeroed while this note is not on the disk is a documented limit.
+            # Persist the record of the log's synced position first. Without it, a zeroed log tail cannot be detected,
+            # which is a documented limitation.
             with closing(node.disk.open(f"{LOG_DIRECTORY}/{SYNCED_NAME}")) as note:
                 note.fdatasync()
             node.disk.sync_directory(LOG_DIRECTORY)
@@ -203,14 +205,14 @@ class Accident:
                 )
             self.world.run_until(self.world.now + 0.25)
 
-    # --- what must hold ---------------------------------------------------------------------------
+    # --- checks -----------------------------------------------------------------------------------
 
     def _await_repair(self, nodes: list[RepairingNode]) -> None:
         self._await(lambda: all(map(self._is_whole, nodes)), "damage remains")
         self._await_writes(2)
 
     def _is_whole(self, node: RepairingNode) -> bool:
-        """Return whether a member has no open repair, and could start again from intact files."""
+        """Return whether a member has no repair in progress and could restart from intact files."""
         is_failing = self.world.now < max(node.unreadable_until, node.exhausted_until)
         if is_failing or WAL not in node.processes or any(map(node.repairs.policy.is_open, Part)):
             return False
@@ -242,13 +244,13 @@ def _has_keys(node: RepairingNode, keys: list[bytes]) -> bool:
 
 def _config(number: int, size: int, world: World) -> Config:
     config = config_of(number, size, world)
-    # raft keeps only a few entries, so that it reads the damaged log for members that are behind.
+    # Keep only a few entries in memory, so that the raft actor has to read the damaged log to catch up lagging members.
     raft = replace(config.raft, log_tail_bytes_max=4096, leader_priority=0, ticks_per_heartbeat=1)
     return replace(config, wal_dir=LOG_DIRECTORY, corrupt_check_time=2.0, raft=raft)
 
 
 def run_accident(seed: int, *, is_traced: bool = False) -> Result:
-    """Run the accident of a seed.
+    """Run the damage scenario for one seed.
 
     Raises:
         Violation: an invariant does not hold.

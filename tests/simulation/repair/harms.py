@@ -1,6 +1,7 @@
-"""Damages the files of one member, and works out what the member can still prove.
+"""Damages one member's files and predicts which Raft state the member can still recover.
 
-That judgement rests on which bytes were hit, and not on what recovery makes of them. In doubt it expects too little.
+The prediction is based on which bytes were damaged, not on the result of recovery. In unclear cases, it errs on the
+side of expecting less.
 """
 
 from __future__ import annotations
@@ -26,25 +27,25 @@ _PAGE_BYTES = 4096
 
 @dataclass
 class Harms:
-    """What has happened to one member."""
+    """Injects and tracks the damage to one member."""
 
     node: RepairingNode
     rng: random.Random
-    #: The processes that knew the log before the damage have ended, or may end before the repair.
+    #: Whether the processes that had the undamaged log state in memory have exited, or may exit before the repair.
     loses_memory: bool = False
     loses_store: bool = False
     loses_checkpoints: bool = False
-    #: The state at this index replaces the damaged batches; 0 if the log is intact.
+    #: The index that the store or a checkpoint must reach to replace the damaged batches, or 0 if the log is intact.
     needed_index: int = 0
-    #: An intact batch after the damage has the term and the vote.
+    #: Whether an intact batch after the damage contains the term and the vote.
     has_vote: bool = True
-    #: The index of the store, and of the newest checkpoint, when the log was damaged.
+    #: The indexes of the store and of the latest checkpoint at the time the log was damaged.
     store_index: int = 0
     checkpoint_index: int = 0
 
     @property
     def can_prove(self) -> bool:
-        """Whether the member's memory and files still have its term, its vote and all its entries."""
+        """Whether the member's term, vote and entries can all be recovered from its memory and files."""
         if self.loses_memory and not self.has_vote:
             return False
         if self.loses_store:
@@ -80,7 +81,7 @@ class Harms:
         return batches
 
     def checkpoints(self) -> None:
-        """Damage the newest checkpoint, or all of them."""
+        """Damage either the latest checkpoint or all checkpoints."""
         files = checkpoint_files(self.node)
         for name in files.names()[self.rng.choice((0, -1)) :]:
             path = files.path(str(name))
@@ -88,7 +89,7 @@ class Harms:
             self.loses_checkpoints = True
 
     def store(self) -> None:
-        """Remove a row of the index."""
+        """Delete a row from the store's index."""
         self.node.world.note("damaged store", self.node.name)
         self.loses_store = True
         with self.node.store.write() as transaction:
@@ -97,14 +98,14 @@ class Harms:
                 transaction.table(table).damage_error = damage
 
     def crash_reader(self) -> None:
-        """Make the intact store suspected."""
+        """Report a reader crash, so that the store is suspected of damage even though it is intact."""
         node = self.node
         node.world.note("suspected store", node.name)
         policy, now = node.repairs.policy, node.world.now
         node.repairs.report(policy.suspicion(ActorRole.WATCH, -signal.SIGSEGV, now, hung=False))
 
     def _harm(self, path: str, offset: int) -> tuple[int, int]:
-        """Damage a file; return the range of bytes that is lost."""
+        """Damage a file and return the affected byte range."""
         disk = self.node.disk
         content = bytearray(disk.content_of(path))
         size = len(content)

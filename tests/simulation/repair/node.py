@@ -33,13 +33,13 @@ _JOB_SECONDS: Final = (0.001, 0.001, 0.01, 0.5)
 
 
 class RepairingNode(SimulatedNode):
-    """One machine."""
+    """A simulated node that scrubs and repairs its own files."""
 
     is_scrubbing = True
-    #: Until these times the disk fails all reads, and the kernel has no file descriptors left.
+    #: The time until which all disk reads fail, and the time until which the kernel is out of file descriptors.
     unreadable_until = 0.0
     exhausted_until = 0.0
-    #: Why the member has stopped and waits for a person; empty if it has not.
+    #: The reason why the member has stopped and requires manual intervention, or empty if it has not stopped.
     stop_reason = ""
 
     def _observe_disk(self, kind: str) -> None:
@@ -117,7 +117,7 @@ class RepairingNode(SimulatedNode):
             self.repairs.take(message, self.clock.now())
 
     def describe(self) -> str:
-        """Return what a person would want to know after a failure."""
+        """Return diagnostic information about the node for use in failure messages."""
         states = [self._states.get(each) for each in (RAFT, WAL)]
         return f"{self.name}: {self.stop_reason} applied {self.applied_index()} {states} {self.repairs.policy.ledger}"
 
@@ -131,7 +131,7 @@ class RepairingNode(SimulatedNode):
         if address.role in self.repairs.policy.held():
             self._start_later(address, 0.05)
         elif address != ETCD_GATEWAY:
-            # The only client is a native one.
+            # The etcd gateway is not needed, because the only client uses the native protocol.
             super()._start_actor(address)
 
     def _bury(self, address: Address) -> None:

@@ -1,4 +1,4 @@
-"""Checks whom the survivor rule chooses when a cluster needs a person."""
+"""Checks that the right survivor is chosen when a cluster requires manual recovery."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from zetcd.offline.log_salvage import intact_parts, run_of
 
 
 def check_survivor(nodes: Sequence[RepairingNode]) -> None:
-    """Require that the survivor recovers every write that any member still has in an intact store."""
+    """Check that the survivor can recover every write that still exists in any member's intact store."""
     members = {node: _recoverable(node) for node in nodes}
     best = [members[node].index for node in ranked(members)[:1]]
     stored = [copy.index for node in nodes for copy in _store(node)]

@@ -1,4 +1,4 @@
-"""A few accidents; `make sim REPAIR=1` runs many."""
+"""Runs a few damage and repair simulations. Use `make sim REPAIR=1` to run more."""
 
 from __future__ import annotations
 

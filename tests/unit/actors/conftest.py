@@ -1,4 +1,4 @@
-"""What tests of several actors begin with."""
+"""Shared fixtures for tests that involve several actors."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.unit.actors.memory_cluster import MemoryCluster
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[MemoryCluster]:
-    """Three nodes that nobody has started yet."""
+    """A three-node cluster that has not been started yet."""
     cluster = MemoryCluster(tmp_path)
     yield cluster
     cluster.close()

@@ -1,7 +1,9 @@
-"""Three nodes in one thread: real raft, wal and apply actors over mailboxes, disks and links in memory.
+"""Runs three nodes in one thread, with real raft, wal and apply actors and in-memory I/O.
 
-Supervisor, watch and one gateway of each node are played by the test. LMDB is real, in a temporary
-directory. Time moves only when the test says so.
+The mailboxes, disks and network links are all simulated.
+
+The test stands in for each node's supervisor, its watch actor and one gateway. The store is a real LMDB database in a
+temporary directory. Time passes only when the test advances the clock.
 """
 
 from __future__ import annotations
@@ -80,7 +82,7 @@ M = TypeVar("M", bound=Message)
 
 
 class Neighbour:
-    """A mailbox that the test holds in the place of an actor; notes everything it is sent."""
+    """A stand-in for an actor that records every message it receives."""
 
     def __init__(self, post: MemoryPost, address: Address, incarnation: int) -> None:
         self.mailbox = MemoryMailbox(post, address, incarnation)
@@ -92,12 +94,12 @@ class Neighbour:
         return len(fresh)
 
     def of(self, kind: type[M]) -> list[M]:
-        """Every message of one kind so far."""
+        """Return all messages of the given type received so far."""
         return [each.message for each in self.received if isinstance(each.message, kind)]
 
 
 class MemoryNode:
-    """One node; its actors can be killed and started one by one."""
+    """A node whose actors can be started and killed individually."""
 
     def __init__(self, cluster: MemoryCluster, config: Config, seed: int) -> None:
         self.cluster = cluster
@@ -118,10 +120,10 @@ class MemoryNode:
         self.last_incarnation += 1
         return self.last_incarnation
 
-    # --- life and death -----------------------------------------------------------------------
+    # --- starting and stopping ----------------------------------------------------------------
 
     def start(self, *addresses: Address) -> None:
-        """Start actors, all three if none is named."""
+        """Start the given actors, or all three by default."""
         for address in addresses or (WAL, APPLY, RAFT):
             mailbox = MemoryMailbox(self.post, address, self.next_incarnation())
             setting = ActorSetting(self.config, self.cluster.clock, mailbox, self.cluster.context)
@@ -152,7 +154,7 @@ class MemoryNode:
         )
 
     def kill(self, *addresses: Address, is_power_loss: bool = False) -> None:
-        """End actors without a word, all of them if none is named."""
+        """Kill the given actors without a graceful shutdown, or all of them by default."""
         for address in addresses or tuple(self.actors):
             actor = self.actors.pop(address)
             if address == WAL:
@@ -165,7 +167,7 @@ class MemoryNode:
             self.post.remove(address)
 
     def turn(self) -> bool:
-        """Do one turn of each actor that has something to do; return whether any had."""
+        """Run one loop iteration of each actor that has pending work, and return whether there was any."""
         now = self.cluster.clock.now()
         has_worked = False
         for address, actor in list(self.actors.items()):
@@ -181,7 +183,7 @@ class MemoryNode:
             has_worked = neighbour.collect() > 0 or has_worked
         return has_worked
 
-    # --- what the gateway says and hears ------------------------------------------------------
+    # --- gateway requests and responses -------------------------------------------------------
 
     @property
     def links(self) -> MemoryPeerLinks:
@@ -197,7 +199,7 @@ class MemoryNode:
 
     @property
     def info(self) -> LeaderInfo:
-        """What the gateway was told last."""
+        """The latest leader information that the gateway has received."""
         return self.gateway.of(LeaderInfo)[-1]
 
     @property
@@ -208,7 +210,7 @@ class MemoryNode:
         return (sender or self.gateway).mailbox.send(to, message)
 
     def propose(self, *requests: Proposal, incarnation: int = 0, start_id: int = 0) -> int:
-        """Propose one batch as the gateway; return its id."""
+        """Propose a batch on behalf of the gateway, and return the batch id."""
         self.last_batch_id += 1
         mailbox = self.gateway.mailbox
         origin = Origin(self.id, GATEWAY.role, 0, incarnation or mailbox.incarnation, start_id)
@@ -217,7 +219,7 @@ class MemoryNode:
         return self.last_batch_id
 
     def answers(self, batch_id: int) -> list[UnaryResponse | ErrorBody]:
-        """The decoded results of a batch; it must have been answered exactly once."""
+        """Return the decoded results of a batch, which must have received exactly one response."""
         (results,) = [each for each in self.gateway.of(ApplyResults) if each.batch_id == batch_id]
         return [_ANSWERS.decode(bytes(body)) for body in results.bodies]
 
@@ -225,7 +227,7 @@ class MemoryNode:
         return any(each.batch_id == batch_id for each in self.gateway.of(ApplyResults))
 
     def put(self, key: bytes, value: bytes = b"") -> PutResponse:
-        """Put as a client of this node and wait for the answer."""
+        """Send a put through this node and wait for the response."""
         batch_id = self.propose(PutRequest(key, value))
         self.cluster.settle()
         (answer,) = self.answers(batch_id)
@@ -238,7 +240,7 @@ class MemoryNode:
             self.gateway.mailbox.greet(each)
 
     def read_index(self, request_id: int = 1) -> ReadIndexResult:
-        """Ask as the gateway, and wait, for the index that a linearizable read must see."""
+        """Request a read index on behalf of the gateway, and wait for the result."""
         assert self.tell(RAFT, ReadIndex(request_id))
         self.cluster.settle()
         result = self.gateway.of(ReadIndexResult)[-1]
@@ -246,7 +248,7 @@ class MemoryNode:
         return result
 
     def ask_leader(self, *questions: Message) -> LeaderAnswer:
-        """Ask the leader's lessor as the gateway, and wait for the answer."""
+        """Send requests to the leader's lessor on behalf of the gateway, and wait for the response."""
         before = len(self.gateway.of(LeaderAnswer))
         assert self.tell(RAFT, LeaderRequest(before + 1, encode(questions)))
         self.cluster.settle()
@@ -255,7 +257,7 @@ class MemoryNode:
         return answer
 
     def status(self) -> RaftStatus:
-        """What raft answers when asked; costs no time."""
+        """Query the raft actor's status without advancing the clock."""
         self.tell(RAFT, RaftStatusRequest(7))
         self.cluster.settle()
         return self.gateway.of(RaftStatus)[-1]
@@ -265,7 +267,7 @@ class MemoryNode:
             assert self.tell(address, Shutdown(drain_seconds), sender=self.supervisor)
 
 
-#: Who greets whom.
+#: The actors that each actor greets at startup.
 _NEIGHBOURS = {
     WAL: (SUPERVISOR, RAFT),
     RAFT: (SUPERVISOR, WAL, APPLY, WATCH, GATEWAY),
@@ -274,12 +276,12 @@ _NEIGHBOURS = {
 
 
 class MemoryCluster:
-    """Nodes that hear each other through one network, which the test may disturb."""
+    """A set of nodes connected by an in-memory network into which tests can inject faults."""
 
     def __init__(self, directory: Path, names: str = "abc", settings: str = "") -> None:
         self.clock = ManualClock(10.0)
         self.network = MemoryNetwork()
-        #: Called before frames are delivered; may lose some.
+        #: A hook that runs before frames are delivered and may drop some of them.
         self.network_filter: Callable[[], None] = lambda: None
         self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         members = ",".join(f"{name}=tcp://10.0.0.{ord(name)}:2380" for name in names)
@@ -303,13 +305,13 @@ class MemoryCluster:
         self.context.term()
 
     def start(self) -> MemoryNode:
-        """Start every node; return the first leader once everybody knows it."""
+        """Start all nodes, and return the first leader once every node has recognized it."""
         for node in self.nodes:
             node.start()
         return self.wait_for_leader()
 
     def settle(self) -> None:
-        """Let everything happen that needs no time."""
+        """Process all pending work without advancing the clock."""
         for _ in range(2_000):
             has_worked = [node.turn() for node in self.nodes]
             self.network_filter()
@@ -319,13 +321,13 @@ class MemoryCluster:
         raise AssertionError(message)
 
     def advance(self, seconds: float) -> None:
-        """Let time pass, tick by tick."""
+        """Advance the clock one tick at a time."""
         for _ in range(round(seconds / TICK_SECONDS)):
             self.clock.advance(TICK_SECONDS)
             self.settle()
 
     def wait_for_leader(self, *, but: MemoryNode | None = None) -> MemoryNode:
-        """Let time pass until all living nodes know one leader, another one than ``but``."""
+        """Advance the clock until all running nodes agree on a leader other than ``but``."""
         for _ in range(500):
             self.advance(TICK_SECONDS)
             living = [n for n in self.nodes if RAFT in n.actors and n.raft.is_running]
@@ -336,7 +338,7 @@ class MemoryCluster:
         raise AssertionError(message)
 
     def assert_in_step(self) -> None:
-        """Every store is at the same index and revision."""
+        """Assert that all stores have the same index and revision."""
         facts = [dict(node.actors[APPLY].facts()) for node in self.nodes]
         stores = [(each["applied"], each["revision"]) for each in facts]
         assert len(set(stores)) == 1, stores

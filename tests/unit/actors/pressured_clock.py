@@ -1,4 +1,4 @@
-"""The clock of a machine whose cores are short."""
+"""Provides a clock that simulates a machine under CPU pressure."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from tests.doubles.clock import ManualClock
 
 
 class PressuredClock(ManualClock):
-    """Between two looks, the thread works for 10 ms and waits as long."""
+    """Reports 10 ms of CPU time and 10 ms of waiting for a CPU between any two readings."""
 
     def worked(self) -> float:
         self.waited_seconds += 0.01

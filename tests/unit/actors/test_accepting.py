@@ -1,4 +1,4 @@
-"""A busy gateway accepts a burst of connections between two turns."""
+"""Tests that a busy gateway accepts a burst of connections between two event loop iterations."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The loop of every actor: bounded turns, reports, the end, and waking up for whatever is left."""
+"""Tests for the loop shared by all actors: bounded turns, reports, shutdown, and waking for pending work."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import ActorReport, Drained, Hello, ReadIndex, Shutdown
 from zetcd.runtime.mailbox import Address, Mailbox, ZmqMailbox
 
-# A class of its own derives from an actor, which compiled ones do not allow.
+# These tests subclass an actor, which is not possible with compiled classes.
 pytestmark = pytest.mark.interpreted
 
 _Inbox = Hello | Shutdown | ReadIndex | ActorReport | Drained
@@ -37,12 +37,12 @@ POISON = ReadIndex(1 << 40)
 
 
 class NotingActor(Actor):
-    """Notes what happens to it, turn by turn."""
+    """An actor that records the events it receives in each turn."""
 
     def __init__(self, mailbox: Mailbox, clock: ManualClock) -> None:
         super().__init__(mailbox, clock)
         self.turns: list[list[object]] = [[]]
-        #: Events and turns after which the actor stops; 0 = never.
+        #: The number of events or turns after which the actor stops, or 0 for no limit.
         self.stop_after = 0
         self.turns_max = 0
         self.waits = 0.0
@@ -70,7 +70,7 @@ class NotingActor(Actor):
 
 
 class Stage:
-    """An actor whose neighbours are played by the test."""
+    """A harness that runs one actor, with the test acting as its neighbours."""
 
     def __init__(self) -> None:
         self.clock = ManualClock(100.0)
@@ -120,7 +120,7 @@ def test_reports_come_at_intervals_and_when_the_actor_becomes_ready(stage: Stage
     (report,) = stage.reports()
     assert isinstance(report, ActorReport)
     assert report.is_ready
-    # Once only.
+    # Becoming ready a second time does not trigger another report.
     stage.actor.become_ready()
     stage.turn()
     assert stage.reports() == []
@@ -175,19 +175,19 @@ def test_by_default_a_request_to_stop_is_followed_at_once(stage: Stage) -> None:
 
 
 class Pair:
-    """An actor that can be run, and a neighbour."""
+    """A runnable actor and one neighbour, connected over ZeroMQ."""
 
     def __init__(self) -> None:
         self.directory = tempfile.mkdtemp(dir="/tmp")
         self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self.own = self.mailbox(WAL, 2, RAFT)
         self.raft = self.mailbox(RAFT, 1, WAL)
-        # Time stands still: nothing but input wakes the actor, or it sleeps for an hour.
+        # The clock is frozen, so the actor sleeps for an hour unless input wakes it.
         self.actor = NotingActor(self.own, ManualClock())
         self.actor._next_report = self.actor.waits = _HOUR
 
     def mailbox(self, address: Address, incarnation: int, *others: Address) -> ZmqMailbox:
-        # SUPERVISOR is a neighbour who is not there.
+        # SUPERVISOR is listed as a neighbour but is not running.
         return ZmqMailbox(
             self.directory,
             address,
@@ -198,7 +198,7 @@ class Pair:
         )
 
     def introduce(self) -> None:
-        # Either may hear of the other first: other threads carry both greetings.
+        # Background threads deliver the two `Hello` messages, so either one may arrive first.
         while not (self.raft.incarnation_of(WAL) and self.own.incarnation_of(RAFT)):
             zmq.zmq_poll([(self.raft.inbox, zmq.POLLIN)], 10)
             self.raft.receive(1)
@@ -240,7 +240,7 @@ def test_what_a_full_pipe_did_not_take_leaves_without_new_input(pair: Pair) -> N
     received: list[object] = []
 
     def read() -> None:
-        # The neighbour begins to read again; it says nothing until it has everything.
+        # The neighbour resumes reading, but sends nothing until it has received every message.
         while len(received) < count:
             zmq.zmq_poll([(pair.raft.inbox, zmq.POLLIN)], 100)
             received.extend(m.message for m in pair.raft.receive(1_000))

@@ -1,4 +1,7 @@
-"""The apply actor: answers, events, leases, compaction, waits, its end; with real raft, wal and LMDB."""
+"""Tests for the apply actor, using real raft and wal actors and LMDB.
+
+They cover responses, events, leases, compaction, waiting for an index, and shutdown.
+"""
 
 from __future__ import annotations
 
@@ -72,7 +75,7 @@ def cluster(tmp_path: Path) -> Iterator[MemoryCluster]:
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[MemoryNode]:
-    """A cluster of one, started."""
+    """Start a single-member cluster and yield its node."""
     cluster = MemoryCluster(tmp_path, "a", "compaction-batch-limit = 3\n")
     yield cluster.start()
     cluster.close()
@@ -82,7 +85,7 @@ def fact(node: MemoryNode, key: str) -> int:
     return int(dict(node.actors[APPLY].facts())[key])
 
 
-# --- answers --------------------------------------------------------------------------------------
+# --- responses ------------------------------------------------------------------------------------
 
 
 def test_each_request_of_a_batch_is_answered_in_order(node: MemoryNode) -> None:
@@ -117,7 +120,7 @@ def test_a_batch_of_an_earlier_gateway_is_executed_and_not_answered(node: Memory
 def test_a_batch_of_an_earlier_start_is_not_answered_though_its_incarnation_lives_again(
     node: MemoryNode,
 ) -> None:
-    """The counter of incarnations was lost: the log brings back batches of "the same" gateway."""
+    """If the incarnation counter is lost, replayed batches appear to come from the current gateway."""
     batch_id = node.propose(PutRequest(b"a"), start_id=7)
     node.cluster.settle()
     assert not node.is_answered(batch_id)
@@ -150,13 +153,13 @@ def test_a_gone_gateway_waits_for_nothing(node: MemoryNode) -> None:
 
 def test_watch_hears_of_changes_only_while_it_wants_to(node: MemoryNode) -> None:
     node.put(b"a")
-    # Whoever greets is told, without events, that the store may be opened.
+    # After its `Hello`, the watch actor receives an empty batch, which signals that it may open the store.
     (vouched,) = node.watch.of(EventBatch)
     assert vouched.revisions == ()
     node.tell(APPLY, WatchInterest(is_wanted=True), sender=node.watch)
     node.cluster.settle()
     term = node.info.term
-    # Where the events go on.
+    # An empty batch reports the revision after which events resume.
     assert node.watch.of(EventBatch)[1:] == [EventBatch((), 2, 0, term)]
     node.put(b"b", b"v")
     event = Event(EventType.PUT, KeyValue(b"b", 3, 3, 1, b"v"))
@@ -182,14 +185,14 @@ def test_every_member_publishes_its_own_attributes(cluster: MemoryCluster) -> No
     wanted = tuple(sorted((own_member(n.config) for n in cluster.nodes), key=lambda m: m.id))
     for node in cluster.nodes:
         assert node.gateway.of(MemberTable)[-1].members == wanted
-    # And then it is done.
+    # No further entries are proposed after that.
     before = cluster.nodes[0].status().last_index
     cluster.advance(5.0)
     assert cluster.nodes[0].status().last_index == before
 
 
 def forget_versions(node: MemoryNode) -> None:
-    """Leave the store of a node's apply as version 0.1.0 would have written it."""
+    """Make a node's store look as if version 0.1.0 had written it."""
     node.kill(APPLY)
     store = LmdbBackend(Path(node.config.store_dir()), map_bytes=node.config.map_bytes())
     with store.write() as transaction:
@@ -210,7 +213,7 @@ def test_upgraded_members_learn_what_the_others_can_execute(cluster: MemoryClust
         cluster.advance(3.0)
         assert any(table.without_users for table in node.gateway.of(MemberTable))
     assert [each.gateway.of(MemberTable)[-1].without_users for each in cluster.nodes] == [()] * 3
-    # And then it is done.
+    # No further entries are proposed after that.
     before = cluster.nodes[0].status().last_index
     cluster.advance(5.0)
     assert cluster.nodes[0].status().last_index == before
@@ -242,7 +245,7 @@ def test_a_lease_ends_by_the_leaders_word_on_all_members(cluster: MemoryCluster)
     assert leader.status().last_index == before
     cluster.advance(1.0)
     assert {(fact(n, "leases"), fact(n, "revision")) for n in cluster.nodes} == {(0, 3)}
-    # One entry: only the leader has proposed.
+    # The log grows by just one entry, because only the leader proposes the revocation.
     assert leader.status().last_index == before + 1
 
 
@@ -255,7 +258,7 @@ def test_without_a_leader_no_lease_ends(cluster: MemoryCluster) -> None:
     second.kill()
     cluster.advance(20.0)
     assert fact(leader, "leases") == 1
-    # A new leader counts anew: nobody could renew meanwhile.
+    # A new leader restarts the TTL, because clients could not renew the lease while there was no leader.
     first.start()
     second.start()
     cluster.wait_for_leader()
@@ -286,7 +289,7 @@ def test_a_physical_compaction_is_answered_when_history_is_gone(node: MemoryNode
     node.cluster.settle()
     assert isinstance(node.answers(logical)[0], CompactionResponse)
     assert not node.is_answered(physical)
-    # Writes go on meanwhile.
+    # Writes continue during the compaction.
     assert node.put(b"b").header.revision == 12
     node.cluster.advance(1.0)
     assert node.answers(physical) == [CompactionResponse(node_header(node, 11))]
@@ -348,7 +351,7 @@ def test_a_compaction_goes_on_after_a_restart(node: MemoryNode) -> None:
     assert not applier._applier.is_compacting
 
 
-# --- the end --------------------------------------------------------------------------------------
+# --- shutdown -------------------------------------------------------------------------------------
 
 
 def test_a_clean_stop_lets_any_boot_believe_the_store(node: MemoryNode) -> None:
@@ -374,7 +377,7 @@ def test_after_the_clean_mark_nothing_is_written(node: MemoryNode) -> None:
     assert actor._applier.is_compacting
     before = actor._applier.state.compact_next_main
     node.shut_down(APPLY)
-    # In the same turn, behind the request to stop.
+    # This entry arrives after the shutdown request, but in the same turn.
     late = LogEntry(EntryType.NORMAL, node.info.term, applied + 2, encode(batch))
     node.raft.mailbox.send(APPLY, StorageApply((late,), applied + 2))
     node.cluster.clock.advance(1.0)
@@ -395,7 +398,7 @@ def test_what_arrived_before_the_request_to_stop_is_applied(node: MemoryNode) ->
     assert fact(node, "applied") == applied + 1
 
 
-# --- the file -------------------------------------------------------------------------------------
+# --- the store file -------------------------------------------------------------------------------
 
 
 def test_a_defragmentation_replaces_the_file_and_everybody_is_told_before_the_answer(
@@ -406,7 +409,7 @@ def test_a_defragmentation_replaces_the_file_and_everybody_is_told_before_the_an
     store = Path(node.config.store_dir())
     inode = (store / "data.mdb").stat().st_ino
     node.tell(APPLY, Defragment(7))
-    # A second one joins the first.
+    # The second request joins the defragmentation that the first one started.
     node.tell(APPLY, Defragment(8))
     node.cluster.settle()
     assert node.gateway.of(StoreReplaced) == [StoreReplaced()]
@@ -445,11 +448,11 @@ def test_a_defragmentation_first_finishes_a_compaction_however_slow_that_is(tmp_
         assert (Path(node.config.store_dir()) / "data.mdb").stat().st_size < 500_000
 
 
-# --- apply alone ----------------------------------------------------------------------------------
+# --- the apply actor in isolation -----------------------------------------------------------------
 
 
 class Alone:
-    """An apply actor whose raft is played by the test."""
+    """A harness that runs an apply actor, with the test acting as the raft actor."""
 
     def __init__(self, node: MemoryNode, map_bytes: int = 1 << 30, slice_keys: int = 0) -> None:
         self.post = MemoryPost(apply_actor.INBOX)
@@ -486,7 +489,7 @@ def put_entry(index: int, value: bytes) -> LogEntry:
 
 @pytest.fixture
 def idle(tmp_path: Path) -> Iterator[MemoryNode]:
-    """A node that is not started."""
+    """Yield a node that has not been started."""
     cluster = MemoryCluster(tmp_path, "a")
     yield cluster.nodes[0]
     cluster.close()
@@ -520,7 +523,7 @@ def test_a_turn_applies_a_bounded_number_of_bytes(tmp_path: Path) -> None:
     alone = Alone(cluster.nodes[0])
     for index in range(1, 8):
         alone.raft.send(APPLY, StorageApply((put_entry(index, bytes(30_000)),), index))
-    # What does not fit waits, but no longer than until the next turn.
+    # Entries that do not fit into one turn are deferred to the next, which starts without delay.
     for applied in (3, 6, 7):
         alone.actor.turn()
         assert dict(alone.actor.facts())["applied"] == str(applied)
@@ -555,7 +558,7 @@ def test_a_full_map_is_larger_after_a_restart(idle: MemoryNode) -> None:
     with pytest.raises(lmdb.MapFullError) as caught:
         alone.apply(2, *puts)
     alone.actor.close()
-    # The process ends, is started again, and gets the entry again.
+    # The process exits, restarts, and receives the same entry again.
     assert store_failed(idle.config, caught.value) is ExitCode.FAILED
     assert not lmdb_trust.is_distrusted(Path(idle.config.store_dir()))
     alone = Alone(idle, map_bytes=1 << 20)
@@ -578,14 +581,15 @@ def test_a_store_that_cannot_be_synced_gets_no_clean_mark(
     idle: MemoryNode,
 ) -> None:
     alone = Alone(idle)
-    # LMDB answers every call from now on with an error.
+    # From now on, every LMDB call fails.
     alone.backend.close()
     assert alone.supervisor.send(APPLY, Shutdown())
     with pytest.raises(lmdb.Error, match="closed"):
         alone.actor.turn()
     alone.actor.close()
     directory = Path(idle.config.store_dir())
-    # Nor this boot: its next sync would succeed, and vouch for what the kernel has forgotten.
+    # The store is not trusted during the current boot either, because the next sync would succeed even though the
+    # kernel has discarded unwritten data.
     assert not lmdb_trust.is_trusted(directory, "boot")
     assert lmdb_trust.required_index(directory) == 0
     assert not lmdb_trust.open_directory(directory, "another boot")
@@ -601,7 +605,7 @@ def test_a_store_that_lmdb_cannot_open_is_rebuilt(idle: MemoryNode) -> None:
     with pytest.raises(lmdb.InvalidError) as caught:
         apply_actor.build(setting)
     assert store_failed(idle.config, caught.value) is ExitCode.FAILED
-    # The supervisor does this when it finds the report.
+    # The supervisor marks the store as untrusted when it finds the failure report.
     distrust_store(idle.config)
     actor, _ = apply_actor.build(setting)
     assert dict(actor.facts())["applied"] == "0"

@@ -1,4 +1,4 @@
-"""The rest follows the time for which a thread has waited for a core."""
+"""Tests that the throttling pause adapts to the time that a thread spends waiting for a CPU core."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The pause of background work follows the log's syncs."""
+"""Tests that the pause between slices of background work adapts to the log's sync latency."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What the configuration means to the transport of the etcd API."""
+"""Tests for how configuration settings map to the transport options of the etcd API."""
 
 from __future__ import annotations
 

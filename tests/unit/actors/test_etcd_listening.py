@@ -1,4 +1,7 @@
-"""Listeners with TLS, without a node: what is agreed upon, and what a refused client and the log are told."""
+"""Tests for TLS listeners, without running a node.
+
+They cover protocol negotiation and how a rejection is reported to the client and in the log.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ PATIENCE_SECONDS = 20
 
 
 class Application:
-    """Hands everything to the gateway."""
+    """An application that forwards all events to the gateway."""
 
     def __init__(self, core: EtcdGateway) -> None:
         self._core = core
@@ -47,7 +50,7 @@ def make_authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 async def asked(
     authority: Authority, client: Issued | None, *options: str, is_for_metrics: bool = False
 ) -> tuple[int, str]:
-    """Return exit code and output of a curl that asks one of the listeners."""
+    """Run curl against one of the listeners, and return its exit code and output."""
     server = authority.issue("server", addresses=("127.0.0.1",))
     ports = free_ports(2)
     config = parse_config(

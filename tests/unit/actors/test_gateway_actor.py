@@ -1,4 +1,4 @@
-"""The gateway actor with a real client socket and a real store, its neighbours played by mailboxes."""
+"""Tests for the gateway actor, using a real client socket and store, and mailboxes as its neighbours."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ _Everything = (
 
 
 class Node:
-    """A node of which only the gateway is real."""
+    """A node in which every actor except the gateway is faked."""
 
     def __init__(self, directory: Path) -> None:
         self.config: Config = parse_config(
@@ -111,7 +111,10 @@ class Node:
         self.client.connect(self.config.listen_native_client_urls[0])
 
     def make_store(self) -> None:
-        """Write what apply would have written: one key; the writer must be closed before a reader opens."""
+        """Create a store with one key, as the apply actor would.
+
+        The writer must be closed before a reader opens the store.
+        """
         self.store.mkdir(parents=True)
         backend = LmdbBackend(self.store, map_bytes=self.config.map_bytes())
         initialise(backend, Identity(1, 1), ())
@@ -125,7 +128,7 @@ class Node:
             self.received[address] += [each.message for each in box.receive(100)]
 
     def members(self, name: str = "a") -> MemberTable:
-        """Return the member table of a cluster of one, which has published ``name``."""
+        """Return the member table of a single-member cluster whose member has published ``name``."""
         return MemberTable((Member(self.config.member_id(), name),))
 
     def send(self, sender: Address, message: Message) -> None:
@@ -141,13 +144,13 @@ class Node:
         self.client.send(pack_frame(kind, request_id, encode(message)))
 
     def answer(self) -> tuple[int, int]:
-        """Return type and request id of the next frame for the client."""
+        """Return the type and request id of the next frame that the client receives."""
         self.until(lambda: self.client.poll(5))
         header = unpack_header(self.client.recv())
         return header.type, header.request_id
 
     def start(self) -> None:
-        """Bring everybody up and open a session."""
+        """Simulate the startup of all actors, and open a client session."""
         self.turn()
         self.make_store()
         self.send(APPLY, self.members())
@@ -167,7 +170,7 @@ def node(tmp_path: Path) -> Iterator[Node]:
 def test_it_is_ready_once_apply_has_spoken_and_the_store_is_open(node: Node) -> None:
     node.turn()
     node.make_store()
-    # A store is there, but apply may still be about to replace it.
+    # The store exists, but the apply actor may still replace it.
     node.turn(1.0)
     assert not node.actor.is_ready
     node.send(APPLY, node.members())
@@ -223,7 +226,7 @@ def test_a_get_is_read_from_the_store_once_raft_confirms(node: Node) -> None:
 
 def test_without_raft_a_put_is_refused_at_once(tmp_path: Path) -> None:
     node = Node(tmp_path)
-    # Raft never says hello, so that nothing can be sent to it.
+    # The raft actor never sends `Hello`, so the gateway cannot send anything to it.
     node.post.remove(RAFT)
     del node.boxes[RAFT]
     try:
@@ -297,7 +300,7 @@ def test_it_reports_its_metrics(node: Node) -> None:
 
 
 class HesitantSocket:
-    """Clients whose pipe is full for the first ``refusals`` frames."""
+    """A fake client socket that rejects the first ``refusals`` frames as if its pipe were full."""
 
     def __init__(self, refusals: int) -> None:
         self.refusals = refusals

@@ -1,4 +1,4 @@
-"""An actor runs its parts in order, and drops no message silently."""
+"""Tests that an actor runs its parts in order and never silently drops a message."""
 
 import pytest
 

@@ -1,4 +1,8 @@
-"""The actor that looks at passwords: etcd's hashes, one question a turn, the same work for whoever is refused."""
+"""Tests for the password actor.
+
+The actor accepts etcd's password hashes, handles one request per turn, and does the same amount of work for every
+rejected login.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +37,7 @@ COST = 4
 
 
 class Stage:
-    """The actor and a gateway."""
+    """A harness with a password actor and a gateway."""
 
     def __init__(self, workers: int = 1) -> None:
         post = MemoryPost(
@@ -67,7 +71,7 @@ class Stage:
 def check(
     number: int, password: str = "pw", user: str = "al", deadline: float = 20.0
 ) -> PasswordCheck:
-    """Return a question that no other one is like: its hash has a salt of its own."""
+    """Return a password check request that is unique because its hash uses a new salt."""
     return PasswordCheck(number, user, password, hash_of("pw", COST), deadline)
 
 

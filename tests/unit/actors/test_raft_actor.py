@@ -1,4 +1,7 @@
-"""The raft actor among real wal and apply actors: three nodes in one thread, and its corner cases."""
+"""Tests for the raft actor and its corner cases.
+
+Three nodes with real wal and apply actors run in a single thread.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +61,7 @@ from zetcd.messages.storage import (
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.peers.links import KIND_CONTROL, KIND_RAFT, PeerFrame
 
-# --- the normal course of things ------------------------------------------------------------------
+# --- normal operation -----------------------------------------------------------------------------
 
 
 def test_a_leader_is_elected_and_everybody_is_told(cluster: MemoryCluster) -> None:
@@ -67,7 +70,7 @@ def test_a_leader_is_elected_and_everybody_is_told(cluster: MemoryCluster) -> No
         assert node.info.leader == leader.id
         for neighbour in (node.gateway, node.supervisor, node.watch):
             assert neighbour.of(LeaderInfo)[-1] == node.info
-        # Terms ascend, and nothing is said twice in a row.
+        # Terms never decrease, and no message is sent twice in a row.
         infos = node.gateway.of(LeaderInfo)
         assert [each.term for each in infos] == sorted(each.term for each in infos)
         assert all(one != other for one, other in pairwise(infos))
@@ -90,7 +93,7 @@ def test_a_put_is_answered_with_its_revision_on_whichever_node(cluster: MemoryCl
         for number, node in enumerate((leader, followers[0], leader, followers[1]))
     ]
     assert revisions == [2, 3, 4, 5]
-    # Nobody but the node that was asked answers.
+    # Only the node that received the request responds.
     assert [len(node.gateway.of(ApplyResults)) for node in (leader, *followers)] == [2, 1, 1]
     cluster.advance(0.2)
     cluster.assert_in_step()
@@ -110,7 +113,7 @@ def test_members_published_their_attributes_and_peers_follow_the_table(
 def test_a_leader_hands_leadership_over_when_asked(cluster: MemoryCluster) -> None:
     leader = cluster.start()
     target = cluster.others(leader)[1]
-    # Also through a follower.
+    # The transfer also works when it is requested through a follower.
     cluster.others(leader)[0].tell(RAFT, TransferLeader(target.id))
     cluster.settle()
     assert target.is_leader
@@ -150,7 +153,7 @@ def test_a_restarted_apply_loses_nothing_and_does_nothing_twice(cluster: MemoryC
     for _ in range(3):
         leader.put(b"a")
     leader.kill(APPLY)
-    # Committed while nobody applies: it is kept for the next incarnation.
+    # Entries committed while the apply actor is down are retained for its next incarnation.
     batches = [cluster.others(leader)[0].propose(PutRequest(b"a")) for _ in range(3)]
     cluster.settle()
     leader.start(APPLY)
@@ -259,7 +262,7 @@ def test_wal_alone_must_not_restart(cluster: MemoryCluster) -> None:
     leader.kill()
 
 
-# --- time -----------------------------------------------------------------------------------------
+# --- timing ---------------------------------------------------------------------------------------
 
 
 def test_a_pause_of_the_process_is_not_the_silence_of_its_peers(cluster: MemoryCluster) -> None:
@@ -303,7 +306,7 @@ def test_a_malformed_frame_is_dropped(cluster: MemoryCluster, kind: int, body: b
     assert leader.put(b"a").header.revision == 2
 
 
-# --- the end --------------------------------------------------------------------------------------
+# --- shutdown -------------------------------------------------------------------------------------
 
 
 def test_a_leader_that_stops_hands_leadership_over_first(cluster: MemoryCluster) -> None:
@@ -354,11 +357,11 @@ def test_a_lone_leader_stops_at_once(tmp_path: Path) -> None:
     cluster.close()
 
 
-# --- raft alone: its neighbours are mailboxes -----------------------------------------------------
+# --- the raft actor in isolation, with mailboxes as its neighbours --------------------------------
 
 
 class Alone:
-    """A raft actor whose wal and apply are played by the test."""
+    """A harness that runs a raft actor, with the test acting as the wal and apply actors."""
 
     def __init__(self) -> None:
         self.clock = ManualClock(10.0)
@@ -386,7 +389,7 @@ class Alone:
         return [each.message for each in self.boxes[address].receive(1000)]
 
     def persist(self) -> None:
-        """Play a wal that makes everything durable at once."""
+        """Simulate a wal actor that persists every append immediately."""
         self.turn()
         while appends := [m for m in self.received(WAL) if isinstance(m, StorageAppend)]:
             for append in appends:
@@ -433,7 +436,7 @@ def test_nothing_is_handed_to_an_apply_that_has_not_said_where_it_stands(alone: 
     alone.boxes[APPLY] = MemoryMailbox(alone.post, APPLY, 3)
     alone.boxes[APPLY].greet(RAFT)
     alone.turn()
-    # It leads, alone, and has committed the first entry of its term.
+    # As the only member, the node becomes leader and commits the first entry of its term.
     alone.clock.advance(1.0)
     alone.persist()
     assert dict(alone.actor.facts())["committed"] == "1"
@@ -445,7 +448,7 @@ def test_nothing_is_handed_to_an_apply_that_has_not_said_where_it_stands(alone: 
 
 
 def test_a_new_lessor_answers_only_after_what_the_one_before_proposed(alone: Alone) -> None:
-    """Leases that it is about to end would be renewed otherwise."""
+    """If the new lessor responded earlier, it could renew leases that are about to be revoked."""
     alone.start_core()
     alone.clock.advance(1.0)
     alone.persist()
@@ -488,7 +491,7 @@ def test_a_report_says_where_raft_stands(alone: Alone) -> None:
     assert {"term", "role", "leader", "committed", "applied"} <= set(facts)
 
 
-# --- building -------------------------------------------------------------------------------------
+# --- building the actor ---------------------------------------------------------------------------
 
 
 def test_every_limit_of_the_configuration_reaches_the_core() -> None:

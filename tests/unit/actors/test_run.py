@@ -1,4 +1,4 @@
-"""An actor's process: how it ends, with which exit code, and what it says about it."""
+"""Tests for how an actor's process exits, including its exit code and log output."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ PATIENCE_SECONDS = 60.0
 
 
 class Node:
-    """Directories and configuration of a node, of which one actor at a time is started."""
+    """The directories and configuration of a node whose actors are run one at a time."""
 
     def __init__(self, directory: Path) -> None:
         self.runtime_dir = tempfile.mkdtemp(dir="/tmp")
@@ -69,7 +69,7 @@ class Node:
             "runtime-dir": self.runtime_dir,
             **{key.replace("_", "-"): value for key, value in settings.items()},
         }
-        # JSON values of these kinds are TOML values.
+        # For these types, the JSON encoding is also valid TOML.
         lines = [f"{key} = {json.dumps(value)}\n" for key, value in values.items()]
         self.config_file.write_text("".join(lines))
 
@@ -78,7 +78,7 @@ class Node:
         return subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
 
     def run(self, address: Address) -> tuple[int, str]:
-        """Run an actor that ends by itself; return its exit code and what it said."""
+        """Run an actor until it exits on its own, and return its exit code and stderr output."""
         with self.start(address) as process:
             _, said = process.communicate(timeout=PATIENCE_SECONDS)
         return process.returncode, said
@@ -150,7 +150,7 @@ def test_the_log_of_another_member_has_its_own_exit_code(node: Node) -> None:
 
 
 def test_a_defect_is_logged_with_its_traceback(node: Node) -> None:
-    # A role without a module.
+    # No actor module exists for this role.
     code, said = node.run(Address(ActorRole.SUPERVISOR))
     assert code == ExitCode.FAILED, said
     assert "actor crashed" in said
@@ -158,7 +158,7 @@ def test_a_defect_is_logged_with_its_traceback(node: Node) -> None:
 
 
 class Supervisor:
-    """What the supervisor hears."""
+    """A fake supervisor that receives an actor's messages."""
 
     def __init__(self, node: Node) -> None:
         self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
@@ -192,7 +192,7 @@ def test_signals_are_the_supervisors_matter_and_a_request_to_stop_ends_well(node
         process.send_signal(signal.SIGTERM)
         supervisor.wait_for(ActorReport)
         supervisor.mailbox.send(WAL, Shutdown())
-        # Said before the end, and not lost with it.
+        # The actor sends `Drained` just before it exits, and the message must not be lost.
         supervisor.wait_for(Drained)
         _, said = process.communicate(timeout=PATIENCE_SECONDS)
     supervisor.close()
@@ -207,7 +207,7 @@ def test_every_thread_of_raft_has_its_priority(node: Node) -> None:
     with node.start(RAFT) as process:
         threads = psutil.Process(process.pid)
         deadline = time.monotonic() + PATIENCE_SECONDS
-        # ZeroMQ has two, and one of them carries the heartbeats.
+        # Wait for ZeroMQ's two threads, one of which sends the heartbeats.
         while threads.num_threads() < 3:
             assert time.monotonic() < deadline, "waited too long"
         tasks = Path(f"/proc/{process.pid}/task").iterdir()

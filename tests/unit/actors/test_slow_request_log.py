@@ -1,4 +1,4 @@
-"""Slow requests in the log: etcd's messages and fields."""
+"""Tests that slow requests are logged with the same messages and fields as in etcd."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ CONFIG = parse_config('warning-apply-duration = "100ms"\nwarning-unary-request-d
 
 
 def said_of(seconds: float) -> list[dict[str, object]]:
-    """Return what is logged of a read that took so long."""
+    """Return the log records for a read that took the given number of seconds."""
     slow = SlowRequests(slow_request_seconds(CONFIG))
     pending = Pending(None, 7, RangeRequest(b"a"), started=0.0, deadline=99.0)
     slow.note(pending, seconds, RangeResponse(ResponseHeader(2, 1), count=3))

@@ -1,4 +1,4 @@
-"""The wal actor: handshake, group commit, order of responses, reads, failures."""
+"""Tests for the wal actor: handshake, group commit, response ordering, reads and failures."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ PEER_MESSAGES = UnionDecoder(PeerMessage)
 
 
 class Node:
-    """A wal actor with a mailbox in the place of raft."""
+    """A wal actor with a mailbox standing in for the raft actor."""
 
     def __init__(self, config: WalConfig | None = None) -> None:
         self.disk = MemoryFileSystem()
@@ -54,7 +54,7 @@ class Node:
         storage = open_log(self.disk, "/wal", options)
         self.clock = ManualClock()
         self.network = MemoryNetwork()
-        #: Member 3, which hears what wal sends to it directly.
+        #: Member 3, which receives messages directly from the wal actor.
         self.peer = MemoryPeerLinks(self.network, 3)
         self.sender = MemoryPeerSender(self.network, 2)
         self.actor = WalActor(
@@ -144,7 +144,7 @@ def test_responses_without_anything_to_write_need_no_disk(node: Node) -> None:
     assert node.disk.calls == {}
 
 
-# --- what leaves straight from here -----------------------------------------------------------------
+# --- responses sent directly to peers ---------------------------------------------------------------
 
 
 PEER = 3
@@ -161,7 +161,7 @@ def follower_append(index: int) -> StorageAppend:
 
 
 def heard(node: Node) -> list[Message]:
-    """Return what the peer has been sent."""
+    """Return the messages that were sent to the peer."""
     node.network.deliver_all()
     return [PEER_MESSAGES.decode(frame.body) for frame in node.peer.receive(1000)]
 
@@ -312,7 +312,7 @@ def test_founders_all_write_the_same_log() -> None:
 
 
 def test_a_mark_does_not_wait_for_raft(node: Node) -> None:
-    """After a restart of both, snapshot may ask for a mark before raft has said anything."""
+    """After the raft and wal actors restart, a mark request may arrive before the raft actor's first message."""
     node.send(append(1))
     node.actor.close()
     node.post.remove(RAFT)
@@ -337,11 +337,11 @@ def test_a_mark_does_not_wait_for_raft(node: Node) -> None:
     assert [each.snapshot for each in told] == [mark]
 
 
-# --- what may go of the log --------------------------------------------------------------------------
+# --- log compaction ----------------------------------------------------------------------------------
 
 
 class Releasing:
-    """A wal actor whose log of 20 entries has small segments, and snapshot beside raft."""
+    """A wal actor with 20 entries in small segments, and mailboxes for the snapshot and raft actors."""
 
     def __init__(self, node: Node, release: ReleaseOptions = DEFAULT_RELEASE) -> None:
         self._node = node
@@ -370,7 +370,7 @@ class Releasing:
     def first_index(
         self, *, mark: int = 0, kept: int | None = None, released: int | None = None
     ) -> int:
-        """Return where the log begins after wal was told this."""
+        """Send the given indexes to the wal actor, and return the resulting first index of the log."""
         if mark:
             self.snapshot.send(WAL, CheckpointMark(SnapshotMetadata(mark, 1, ConfState((2,)))))
         if kept is not None:
@@ -385,7 +385,10 @@ class Releasing:
 
 
 def test_snapshot_and_raft_are_told_of_a_mark_before_anything_goes(node: Node) -> None:
-    """raft offers the checkpoint from then on: it offers nothing behind which the log is about to go."""
+    """The raft actor starts offering the new checkpoint as soon as it is notified.
+
+    As a result, it never offers a checkpoint whose subsequent log entries are about to be removed.
+    """
     releasing = Releasing(node)
     node.received(releasing.snapshot)
     assert releasing.first_index(mark=15) == 1
@@ -434,7 +437,7 @@ def test_the_log_that_an_archive_lacks_stays(node: Node, tmp_path: Path) -> None
     releasing = Releasing(node, ReleaseOptions().beside(str(tmp_path)))
     assert releasing.first_index(mark=15, kept=15, released=15) == 1
     hold.write(Hold(8, 12))
-    # There is no message: wal looks once a second.
+    # No message announces the change. The wal actor polls the archive hold file once per second.
     node.clock.seconds += 1.0
     assert 1 < releasing.first_index() <= 9
     hold.write(Hold(20, 20))

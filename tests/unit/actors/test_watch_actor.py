@@ -1,4 +1,4 @@
-"""The watch actor with the real hub and a real store; its neighbours are played by mailboxes."""
+"""Tests for the watch actor, using a real hub and store, and mailboxes as its neighbours."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ from zetcd.messages.watch import WatchCreateRequest, WatchCredit, WatchResponse
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address
 
-# A class of its own derives from a mailbox, which compiled ones do not allow.
+# These tests subclass a mailbox, which is not possible with compiled classes.
 pytestmark = pytest.mark.interpreted
 
 GATEWAY = Address(ActorRole.GATEWAY, 0)
@@ -65,7 +65,7 @@ _Everything = (
 
 
 class FussyMailbox(MemoryMailbox):
-    """A mailbox whose pipes may be full."""
+    """A mailbox that can simulate full pipes."""
 
     is_full = False
     backlog_messages = 0
@@ -78,7 +78,7 @@ class FussyMailbox(MemoryMailbox):
 
 
 class Node:
-    """A node of which only watch is real, and the store."""
+    """A node in which only the watch actor and the store are real."""
 
     def __init__(self) -> None:
         self.config: Config = parse_config('name = "a"\n')
@@ -111,7 +111,7 @@ class Node:
         self.turn()
 
     def vouch(self) -> None:
-        """Say where the store stands, as apply does once it is what it should be."""
+        """Report the store's current revision, as the apply actor does once the store is ready."""
         with self.store.read() as transaction:
             revision = load_state(transaction).current_revision
         self.send(APPLY, EventBatch((), revision, 0, raft_term=0))
@@ -121,7 +121,7 @@ class Node:
         return self.store if self.has_store else None
 
     def write(self, *requests: PutRequest | DeleteRangeRequest) -> RevisionEvents:
-        """One revision in the store, as apply would commit it."""
+        """Commit one revision to the store, as the apply actor would."""
         with self.store.write() as transaction:
             state = load_state(transaction)
             writer = StoreWriter(transaction, state)
@@ -148,7 +148,7 @@ class Node:
     def turn(self, seconds: float = 0.0) -> list[WatchResponse]:
         self.clock.advance(seconds)
         self.actor.turn()
-        # Whatever was read is given back: a writer would fail otherwise.
+        # This write would fail if the actor had left a read transaction open.
         with self.store.write():
             pass
         fresh = [
@@ -185,7 +185,7 @@ def test_history_is_read_from_the_store_by_revision() -> None:
     for number in range(5):
         expected += node.write(put(b"a", b"%d" % number)).events
     expected += node.write(DeleteRangeRequest(b"a")).events
-    # Apply greets a new incarnation with where the store stands.
+    # The apply actor sends the store's current revision to each new incarnation of the watch actor.
     node.send(APPLY, EventBatch((), 7, 0, raft_term=3))
     node.say(WatchCreateRequest(1, b"a", start_revision=2, prev_kv=True))
     created, response = node.turn()
@@ -237,9 +237,9 @@ def test_batches_lost_with_apply_are_read_from_the_store() -> None:
 
 
 def test_the_store_of_a_new_apply_is_not_opened_before_apply_vouches_for_it() -> None:
-    """A greeting comes early: apply may still put another file in the place of the one that is there.
+    """The apply actor sends `Hello` early, and may still replace the store file afterward.
 
-    Whoever has opened the old one by then would read it for ever, and it never changes again.
+    An actor that had already opened the old file would keep reading it forever and never see another change.
     """
     node = Node()
     node.boxes[APPLY].incarnation = 5
@@ -387,7 +387,7 @@ def test_built_from_the_configuration_over_lmdb(tmp_path: Path) -> None:
     gateway.receive(10)
     actor.turn()
     assert dict(actor.facts())["revision"] == "0"
-    # What apply would have written; in another process it would stay open.
+    # Write the store as the apply actor would. The real actor runs in another process and keeps the store open.
     directory = Path(config.store_dir())
     directory.mkdir(parents=True)
     store = LmdbBackend(directory, map_bytes=config.map_bytes())

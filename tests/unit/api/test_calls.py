@@ -1,4 +1,4 @@
-"""Every request has its row, and every row what it needs elsewhere."""
+"""Tests that every request type is listed in the call table and supported by the code that uses it."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_an_audit_line_shows_fields_of_the_request_and_no_secret(kind):
 
 
 def test_apply_can_decode_whatever_takes_the_log():
-    # The gateway proposes a `ClusterVersionRequest` in its place.
+    # The gateway proposes a `ClusterVersionRequest` in place of a downgrade request.
     assert kinds_with(Route.LOG) - {DowngradeRequest} <= set(get_args(Proposal))
 
 

@@ -1,4 +1,4 @@
-"""Requests and responses as protobuf, compared with what protobuf's own library makes of them."""
+"""Tests that check the protobuf encoding of requests and responses against the official library."""
 
 from __future__ import annotations
 
@@ -71,8 +71,8 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter, WatchResponse
 
-LARGE = 2**64 - 3  # An id of a member.
-NEGATIVE = -7  # A lease of etcd's may be.
+LARGE = 2**64 - 3  # A member id.
+NEGATIVE = -7  # Lease ids can be negative in etcd.
 RANGE = RangeRequest(
     b"k", b"l", 3, 4, SortOrder.DESCEND, SortTarget.VALUE, True, True, False, 5, 6, 7, 8
 )
@@ -113,7 +113,7 @@ COMPARES = (
     ],
 )
 def test_the_gateway_reads_what_the_client_writes(request_: Message) -> None:
-    """All fields arrive, and nothing that etcd's message does not have."""
+    """Every field is preserved, and the encoding contains no fields that are unknown to etcd."""
     kind = type(request_).__name__
     read = getattr(pb, kind).FromString(encode(request_))
     assert READERS[CALLS[type(request_)].grpc_path](encode(request_)) == request_

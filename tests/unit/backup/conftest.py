@@ -1,4 +1,4 @@
-"""What the tests of backups share."""
+"""Shared fixtures for the backup tests."""
 
 from __future__ import annotations
 

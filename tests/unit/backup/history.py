@@ -1,4 +1,4 @@
-"""A member's log and checkpoints with a random history, without a member."""
+"""Generates a log and checkpoints from random requests, without running a member."""
 
 from __future__ import annotations
 
@@ -33,12 +33,12 @@ _MAP_BYTES = 1 << 30
 
 
 class History:
-    """What a member of one has done."""
+    """The log, store and checkpoints of a simulated single-member cluster."""
 
     def __init__(self, directory: Path, seed: int = 7) -> None:
         self.paths = MemberPaths.of_data_dir(directory)
         self.paths.store_dir.mkdir(parents=True)
-        #: False = the log on disk does not show that its last entry is committed, as after a real write.
+        #: If False, the log on disk does not record its last entry as committed, as is the case after a real write.
         self.records_commits = True
         self.random = random.Random(seed)
         self.backend = LmdbBackend(self.paths.store_dir, map_bytes=_MAP_BYTES)
@@ -66,7 +66,7 @@ class History:
         self.storage.append([StorageAppend(tuple(entries), state)])
 
     def seen(self) -> Seen:
-        """Return what the member would report while it runs."""
+        """Return the status that the member would report if it were running."""
         index = self.storage.last_index
         said = Said(self.storage.hard_state.term, index)
         return Seen(said, Applied(index, self.revision), has_leader=True, disk_key="")
@@ -76,7 +76,7 @@ class History:
         write_history_state(OSFileSystem(), str(self.paths.wal_dir), self.storage.life.id, state)
 
     def execute(self, *requests: Proposal) -> None:
-        """Commit requests as one entry."""
+        """Commit the given requests as a single log entry."""
         batch = ProposalBatch(Origin(1, ActorRole.GATEWAY, 0, 1), 1, requests, is_internal=True)
         index = self.storage.last_index + 1
         self._write([LogEntry(EntryType.NORMAL, 2, index, encode(batch))])
@@ -101,7 +101,7 @@ class History:
         )
 
     def checkpoint(self) -> int:
-        """Make a checkpoint; return its index."""
+        """Create a checkpoint and return its index."""
         draft = self.checkpoints.begin(LmdbSource(self.backend, map_bytes=_MAP_BYTES))
         while (info := draft.step()) is None:
             pass
@@ -109,7 +109,7 @@ class History:
         return info.snapshot.index
 
     def release(self, index: int) -> None:
-        """Remove the log up to an index, which a checkpoint stands for."""
+        """Remove the log entries up to the given index, which a checkpoint must cover."""
         self.storage.release(index)
 
     def close(self) -> None:

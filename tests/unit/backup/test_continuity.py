@@ -1,4 +1,4 @@
-"""An archive never mixes two histories, and an archiver never follows a log that is gone."""
+"""Tests that an archive never mixes two histories, and that an archiver never follows a deleted log."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ def test_a_restore_does_not_choose_a_history_that_began_empty_after_another(tmp_
 def test_a_restore_says_when_it_does_not_know_what_to_pass(
     tmp_path: Path, history: History
 ) -> None:
-    """The archiver learns revisions from a running member only."""
+    """The archiver can only obtain revision numbers from a running member."""
     history.add_entries(5)
     archive(history, archive_of(tmp_path / "archive"))
     bump = ("--above-archive", "--bump-revision", 20, "--mark-compacted")
@@ -149,7 +149,7 @@ def test_a_member_without_its_id_waits_and_claims_no_progress(tmp_path: Path, fi
         two.name_history(0, HistoryOrigin.RESTORED)
         with pytest.raises(NotYet, match="no history id yet"):
             archive(two, stored)
-    # The member measures its lag from this.
+    # The member uses this value to compute its archive lag.
     assert read_hold(str(two.paths.wal_dir / "archived")).archived == 0
 
 
@@ -304,7 +304,7 @@ def stored(tmp_path: Path) -> StoredArchive:
 
 @pytest.fixture
 def following(history: History, stored: StoredArchive) -> Iterator[Archiver]:
-    """Archive four segments, at the seconds 1 to 4."""
+    """Yield an archiver that has written four segments, one per second from time 1 to time 4."""
     with closing(Archiver(history.paths, stored, Seen, seconds_max=0.0)) as made:
         for second in range(1, 5):
             history.add_entries(3)
@@ -407,7 +407,7 @@ def test_prune_removes_nothing_if_a_base_that_stays_is_damaged(
 
 @pytest.mark.usefixtures("following")
 def test_a_mark_belongs_to_the_owner_of_the_archive(tmp_path: Path) -> None:
-    """Otherwise the archiving process could not list the archive after root has used it."""
+    """A mark that was created and owned by root would prevent the archiver from listing the archive."""
     folder = tmp_path / "archive" / f"{CLUSTER:016x}"
     owner = os.geteuid() or 4711
     os.chown(folder, owner, -1)

@@ -1,4 +1,4 @@
-"""What fails around an archive: places, objects, clocks, leaders, disks."""
+"""Tests for how archiving and restoring handle failing object stores, objects, clocks, leaders and disks."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def history(tmp_path: Path) -> Iterator[History]:
 
 
 class Troubled(DirectoryStore):
-    """A directory on a disk that fails now and then."""
+    """A directory store that simulates intermittent disk failures."""
 
     def __init__(self, root: Path) -> None:
         super().__init__(root)
@@ -137,7 +137,7 @@ def test_a_clock_that_jumps_never_brings_later_changes(tmp_path: Path, history: 
 
 
 def damage(rng: random.Random, directory: Path) -> str:
-    """Do something to one object; return its name."""
+    """Damage or delete a random object, and return its name."""
     found = sorted(each for each in directory.rglob("*") if each.is_file())
     path = rng.choice(found)
     content = path.read_bytes()
@@ -178,11 +178,11 @@ def test_of_a_damaged_archive_comes_the_newest_state_or_the_last_good_point(
             raise
         (told,) = REVISION.findall(str(error))
         wanted = int(told)
-        # As the manual says.
+        # Delete the damaged object, as the manual instructs.
         next((tmp_path / "archive").rglob(name)).unlink()
     with closing(at(stored, tmp_path / "good", Target(revision=wanted))) as replay:
         assert history_hash(replay.backend, 0) == history_hash(history.backend, wanted)
-    # The member goes on, and then everything new can be restored.
+    # The member keeps running, and all of its subsequent changes can be restored.
     history.add_entries(4)
     history.checkpoint()
     archive(history, stored)
@@ -208,7 +208,7 @@ def test_too_little_disk_is_told_before_anything_is_read(tmp_path: Path, history
     )  # fmt: skip
     base.parent.mkdir(parents=True)
     with base.open("wb") as file:
-        # Almost all of it is a hole.
+        # Create a sparse file, which takes almost no disk space.
         os.truncate(file.fileno(), tables_bytes)
         file.seek(tables_bytes)
         file.write(packed + trailer)

@@ -1,4 +1,4 @@
-"""Who changed what when, and keys as they were."""
+"""Tests for inspecting an archive to see who changed which keys and when, and to read past values."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ ALL = KeyRange(b"\0", b"\0")
 
 @pytest.fixture
 def stored(tmp_path: Path) -> StoredArchive:
-    """Make an archive of five revisions and a compaction, seen at three times, with a base behind revision 3."""
+    """Create an archive with five revisions, a compaction, and a base backup taken after revision 3.
+
+    The changes are archived at three different times.
+    """
     made, history = archive_of(tmp_path / "archive"), History(tmp_path / "member")
     history.execute(PutRequest(b"a", b"1"), PutRequest(b"b", b"1"))
     archive(history, made, 10)

@@ -1,4 +1,4 @@
-"""Segments become fewer while they are read, and nothing is missing."""
+"""Tests that archive segments can be merged while they are being read, without losing any entries."""
 
 from __future__ import annotations
 

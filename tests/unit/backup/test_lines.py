@@ -1,4 +1,7 @@
-"""Copies of a cluster's disks never share a folder, and a restore never picks one of two living copies."""
+"""Tests for clusters that run on copies of the same disks.
+
+The copies never share an archive folder, and a restore never chooses between two active copies on its own.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ from zetcd.runtime.files.archive_hold import read_summary
 
 
 class Copy:
-    """A member and its archiver. All copies begin with the same three keys."""
+    """A member and its archiver. Every copy starts with the same three keys."""
 
     def __init__(self, directory: Path, stored: StoredArchive, history: int = 0xA) -> None:
         self.log, self.stored = member(directory, b"shared", 3, history), stored

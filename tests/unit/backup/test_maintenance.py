@@ -1,4 +1,7 @@
-"""One process writes base backups, proves and prunes; and what is pruned leaves a usable archive."""
+"""Tests for archive maintenance.
+
+A single process writes base backups, runs proofs and prunes the archive, which must remain usable afterward.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +40,7 @@ MONDAY = 4 * DAY
 
 
 def days_of(history: History, stored: StoredArchive, days: int) -> dict[int, int]:
-    """Archive some changes and a base backup at noon of each day; return the revision of each second."""
+    """Archive some changes and a base backup at noon each day, and return the revision at each timestamp."""
     revisions = {}
     with closing(Archiver(history.paths, stored, history.seen, seconds_max=0.0)) as archiver:
         for second in range(MONDAY + DAY // 2, MONDAY + days * DAY, DAY):
@@ -63,7 +66,7 @@ def in_folder(tmp_path: Path, keys: Keys) -> StoredArchive:
 def settle(
     history: History, archiver: Archiver, maintenance: ArchiveMaintenance, now: float
 ) -> None:
-    """Run the archiver beside a member that makes the checkpoints that it is asked for."""
+    """Run the archiver alongside a simulated member that creates checkpoints on request."""
     for _ in range(3):
         archiver.step(now)
         maintenance.step(archiver, now, waits=True)
@@ -117,7 +120,7 @@ def test_nothing_is_pruned_without_a_good_replacement(tmp_path: Path, history, t
     if trouble == "failed proof":
         stored.put_proof(1000, 0)
     else:
-        # Without the secret key only the manifest can tell.
+        # Without the secret key, the damage can only be detected through the manifest.
         path = max(tmp_path.glob("archive/*/base/*.age"))
         path.write_bytes(path.read_bytes()[:500] + b"damage" + path.read_bytes()[506:])
     before = stored.sizes()

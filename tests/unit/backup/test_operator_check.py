@@ -1,4 +1,4 @@
-"""The pod that the operator runs before it founds a cluster, on a real archive."""
+"""Tests for the pod that the operator runs before bootstrapping a cluster, using a real archive."""
 
 import subprocess
 import sys
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.extended
 
 
 def checked(tmp_path, backup):
-    """Run the pod's command, and return what the operator reads of its end."""
+    """Run the pod's command, and return the termination status as the operator would see it."""
     pod = manifests.check_pod(OWNER, CreateCheck(Template("0.3.0", 1, backup=backup), "z1"))
     (container,), message = pod["spec"]["containers"], tmp_path / "message"
     message.write_text("")

@@ -1,4 +1,4 @@
-"""A point is exact, or the user is told how inexact it is."""
+"""Tests that a restore point is either exact or comes with a note that says how far off it may be."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_a_time_at_which_the_member_was_behind_gets_a_note(tmp_path: Path, histo
 
     with closing(Archiver(history.paths, stored, seen, seconds_max=0.0)) as archiver:
         for second in range(1, 60):
-            # It catches up for eight seconds.
+            # The member spends eight seconds catching up.
             history.add_entries(second == 5 or 30 < second < 39 or second == 55)
             archiver.step(second, second * 1000)
     notes = {each: find(stored, Target(wall_ms=each * 1000)).note for each in (9, 28, 36, 54)}

@@ -1,4 +1,4 @@
-"""Changes get their times, whatever the store does."""
+"""Tests that changes are timestamped regardless of how the object store behaves."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A restored store is compared with the cluster's, which may have gone on meanwhile."""
+"""Tests for comparing a restored store with the live cluster, which may have newer writes."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def history(tmp_path: Path) -> Iterator[History]:
 
 
 def archive(history: History, to: StoredArchive) -> None:
-    """Archive what there is, as seen beside a member that runs."""
+    """Archive the current log as if the member were running."""
     state = history.applier.state
     seen = Seen(applied=Applied(state.consistent_index, state.current_revision))
     with closing(Archiver(history.paths, to, lambda: seen, seconds_max=0.0)) as following:

@@ -1,4 +1,4 @@
-"""Archiving continues after the member has repaired its log."""
+"""Tests that archiving continues after a member has repaired its log."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An entry, request by request."""
+"""Tests for splitting a log entry into its individual requests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every revision of a random history comes back as it was."""
+"""Tests that every revision of a random history can be restored exactly."""
 
 from __future__ import annotations
 
@@ -33,12 +33,12 @@ SECOND = 1000
 
 
 def history_hash(history: LmdbBackend, revision: int) -> tuple[int, ...]:
-    """Return what names all changes up to a revision, whatever came later."""
+    """Return a fingerprint of all changes up to a revision, ignoring any later changes."""
     return hash_of(history, revision)[:3]
 
 
 def ignored(_: Index) -> None:
-    """Show no progress."""
+    """Ignore a progress update."""
 
 
 def archive_of(directory: Path) -> StoredArchive:
@@ -47,7 +47,7 @@ def archive_of(directory: Path) -> StoredArchive:
 
 
 def archive(history: History, to: StoredArchive, *seconds: int) -> None:
-    """Archive what there is; look at the log at these times."""
+    """Archive the current log, polling it at each of the given times."""
     following = Archiver(history.paths, to, Seen, seconds_max=0.0)
     with closing(following):
         for each in seconds or (1,):
@@ -74,7 +74,7 @@ def test_every_revision_comes_back(tmp_path: Path, seed: int) -> None:
     history.checkpoint()
     history.add_entries(12)
     archive(history, stored)
-    # A base in the middle, as if the first half had been long.
+    # Add a base backup halfway through, as would happen if the first half of the log were long.
     stored.put_base(history.checkpoints, history.checkpoints.names()[0])
     assert history.revision > 20
     for revision in range(1, history.revision + 1):

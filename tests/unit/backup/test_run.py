@@ -1,4 +1,4 @@
-"""Archiving goes on after whatever fails."""
+"""Tests that archiving resumes after failures."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def test_a_log_and_a_place_that_come_later_are_waited_for(tmp_path: Path) -> Non
         assert following.turn(is_last=False) == POLL_SECONDS
         assert len(list((tmp_path / "archive").rglob("*.zlog"))) == 1
 
-        # The disk goes away for a while.
+        # The archive's disk is temporarily unavailable.
         (tmp_path / "archive").rename(tmp_path / "gone")
         history.add_entries(3)
         assert following.turn(is_last=False) > POLL_SECONDS
@@ -106,13 +106,16 @@ def test_a_directory_that_root_has_restored_is_waited_for() -> None:
             with pytest.raises(DataDirMismatch, match="member's user"):
                 turn_as_nobody(new)
             assert turn_as_nobody(begun) == POLL_SECONDS
-            # The last turn raises unless everything is archived.
+            # The last turn raises an exception if any entries remain unarchived.
             begun.turn(is_last=True)
         assert any("cannot read the log" in each.get("error", "") for each in logs)
 
 
 def test_a_change_is_archived_in_time(tmp_path: Path) -> None:
-    """A change of second 0 is seen at second 2 at the latest. One of ten seconds is left for the upload."""
+    """A change must be archived within 10 seconds.
+
+    Detecting the change takes up to 2 seconds, and 1 second is reserved for the upload.
+    """
     stored = archive_of(tmp_path / "archive")
     with (
         closing(History(tmp_path / "member")) as history,

@@ -1,4 +1,4 @@
-"""An encrypted archive: written with the public key, restored with the secret one."""
+"""Tests for encrypted archives, which are written with the public key and restored with the secret key."""
 
 from __future__ import annotations
 

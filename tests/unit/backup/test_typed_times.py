@@ -1,4 +1,4 @@
-"""Times and durations as people type them."""
+"""Tests for parsing user-supplied times and durations."""
 
 from __future__ import annotations
 

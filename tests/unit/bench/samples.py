@@ -1,4 +1,4 @@
-"""Sessions for the tests of what is made of them."""
+"""Sample benchmark sessions for testing the code that summarizes and reports results."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from bench.sweep.cases import Case
 
 
 def report(rate: float, *, seconds: float = 1.0, milliseconds: float = 2.0) -> Report:
-    """Return a report of so many operations a second, each as slow as said."""
+    """Return a report with the given throughput, in operations per second, and the given latency."""
     histogram = Histogram()
     count = int(rate * seconds)
     for number in range(count):
@@ -31,7 +31,7 @@ def report(rate: float, *, seconds: float = 1.0, milliseconds: float = 2.0) -> R
 def measurement(
     system: str, number: int, rate: float, *, workload: str = "put-100", void: str = ""
 ) -> Measurement:
-    """Return one run."""
+    """Return a sample measurement for one benchmark run."""
     usage = Usage({"apply": rate * 20e-6}, {"apply": 50 << 20}, {"apply": int(rate)}, 0.0, 1.0, 2)
     if system != "etcd":
         usage = msgspec.structs.replace(usage, batches={"requests per proposal": 7.5})
@@ -39,7 +39,7 @@ def measurement(
 
 
 def sweep_point(system, case, *, fails):
-    """Return a case with one put of 2 ms by each client."""
+    """Return a sweep point in which each client makes one put that takes 2 ms."""
     calls = [Call(n, "put", n, 0.002, "timeout" if fails and not n else "") for n in range(4)]
     timeline = timeline_of(calls, 0) if case.is_outage else ()
     return SweepPoint(system, case, sums_of(calls, 0, 4), timeline=timeline, puts_per_second=900)
@@ -67,7 +67,7 @@ def session() -> Session:
 
 
 def puts(system, number, p99s):
-    """Return one round of puts on three members; each median is half of its 99th percentile."""
+    """Return one round of puts on three members, with each median set to half the 99th percentile."""
     return [
         CurvePoint(system, "three", number, "put", rate, p99 / 2, p99) for rate, p99 in p99s.items()
     ]

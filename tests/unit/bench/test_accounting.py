@@ -1,4 +1,4 @@
-"""What belongs to which actor, and how large batches were."""
+"""Tests for attributing resource usage to actors and for computing batch sizes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The table of the clients compares each one with clientv3 in the same round."""
+"""Tests that the results table compares each client with clientv3 from the same round."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Events are counted in every thread of a process, and a machine that cannot count says so."""
+"""Tests that event counters cover all threads of a process, and report when counting is unavailable."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is concluded from the points of a curve."""
+"""Tests for the results derived from a latency curve."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Every stand-alone benchmark can be found and started."""
+"""Tests that every standalone benchmark can be found and started."""
 
 from __future__ import annotations
 

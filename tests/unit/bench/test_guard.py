@@ -1,4 +1,4 @@
-"""Nothing is left behind, and what was left is refused."""
+"""Tests that a benchmark cleans up after itself, and refuses to run if it finds leftovers."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def test_processes_that_were_left_are_named_and_ended(tmp_path: Path) -> None:
         assert leftovers(tmp_path)[0].pids == (process.pid,)
         assert str(process.pid) in str(leftovers(tmp_path)[0])
         clean(tmp_path)
-        # Its exit code went to whoever waited for it first.
+        # Check the pid instead of the exit code, because the process has already been reaped.
         assert not psutil.pid_exists(process.pid)
 
 

@@ -1,4 +1,4 @@
-"""Latencies in buckets: bounded error, merging, and percentiles that few values cannot carry."""
+"""Tests for the latency histogram: error bounds, merging, and percentiles with too few samples."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The values and the table of the benchmark of large stores."""
+"""Tests for the generated values and the results table of the large-store benchmark."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The machine is looked at before, during and after a run."""
+"""Tests that background noise on the machine is measured before, during and after a run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Plots, where matplotlib is installed; it is in a dependency group of its own."""
+"""Tests for plots. They are skipped without matplotlib, which is in a separate dependency group."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The documents show published results between their marks, with the conditions of each part."""
+"""Tests that benchmark results and their test conditions are inserted between markers in the docs."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def marked(name: str, text: str = "old") -> str:
 
 
 def cells(table: str) -> list[list[str]]:
-    """Return the rows of a table, without its heading and its first column."""
+    """Return the rows of a table, excluding the header and the first column."""
     return [line.strip("| ").split(" | ")[1:] for line in table.splitlines()[2:]]
 
 

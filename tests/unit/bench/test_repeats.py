@@ -1,4 +1,4 @@
-"""A disturbed round is measured again as a whole, and the quieter one counts."""
+"""Tests that a noisy round is repeated in full, and that the quieter attempt is used."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ def run(system: str, number: int, rate: float, *, workload: str, disturbed: bool
 
 
 def a_session() -> Session:
-    """Return two rounds; in the second the puts were disturbed on one system, the gets on both."""
+    """Return a session with two rounds.
+
+    In the second round, noise affects the puts on one system and the gets on both.
+    """
     made = [
         run(system, number, 1000, workload=workload, disturbed=number == 1 and is_busy)
         for number in (0, 1)

@@ -1,4 +1,7 @@
-"""Tables, CSV and the page: what was measured, escaped, with everything that makes it comparable."""
+"""Tests for the tables, CSV files and HTML page of a benchmark report.
+
+The results must be properly escaped and include all the context needed to compare them.
+"""
 
 from __future__ import annotations
 

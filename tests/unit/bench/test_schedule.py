@@ -1,4 +1,7 @@
-"""The open loop: every operation is due once, at its time, however late somebody asks."""
+"""Tests for the open-loop schedule.
+
+Each operation is issued exactly once and keeps its scheduled time, no matter how late the schedule is polled.
+"""
 
 from __future__ import annotations
 

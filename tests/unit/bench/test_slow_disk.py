@@ -1,4 +1,4 @@
-"""The instrument that slows disks down, and the sweep's check of it."""
+"""Tests for the slow-disk simulator, and for the sweep's check that it does not distort the results."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_each_sync_of_threads_and_children_is_delayed_and_no_other_call_is_held(
     disk = SlowDisk(tmp_path / "disk")
     disk.delay(200)
     command = [*disk.command(), sys.executable, "-c", _SYNCING, str(tmp_path / "log")]
-    # The output ends only when the notifier has ended too.
+    # The output pipe stays open until the notifier process has also exited.
     seconds = json.loads(subprocess.check_output(command))
     assert min(seconds) >= 0.2
     assert disk.calls() == len(seconds) == 3

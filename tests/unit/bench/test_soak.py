@@ -1,4 +1,4 @@
-"""The report of a soak test shows growth, and is not misled by warm-up, spikes or restarts."""
+"""Tests that the soak test report detects growth while ignoring warm-up, spikes and restarts."""
 
 from __future__ import annotations
 

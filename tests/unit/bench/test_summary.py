@@ -1,4 +1,4 @@
-"""Medians, spread and ratios; a ratio is of two runs of one round, or it is not there."""
+"""Tests for medians, spreads and ratios. Ratios are only computed between runs from the same round."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def test_ratios_are_formed_within_rounds() -> None:
     etcd, zetcd = lines_of(session())
     assert etcd.rate == Spread(550, 100, 1000, 2)
     assert zetcd.rate == Spread(1250, 500, 2000, 2)
-    # 2,000 to 1,000 and 500 to 100; the ratio of the medians would be 2.27.
+    # The per-round ratios are 2,000/1,000 and 500/100, whereas the ratio of the medians would be 2.27.
     assert zetcd.rate_ratio == Spread(3.5, 2.0, 5.0, 2)
     assert etcd.rate_ratio is None
 
@@ -56,7 +56,7 @@ def test_cpu_and_instructions_are_compared_within_rounds_too() -> None:
     zetcd = line_of(runs, "put-100", "zetcd", "etcd")
     assert zetcd.cpu_ratio == Spread(1.0, 0.5, 1.5, 2)
     assert zetcd.instructions_ratio == Spread(2.25, 0.5, 4.0, 2)
-    # This machine counts none.
+    # Simulate a machine that cannot count instructions.
     runs = [measurement("etcd", 0, 1000), measurement("zetcd", 0, 1000)]
     assert line_of(runs, "put-100", "zetcd", "etcd").instructions_ratio is None
 
@@ -70,6 +70,6 @@ def test_disturbed_rounds_are_named_as_people_count_them() -> None:
 def test_latencies_of_all_rounds_are_merged_before_a_percentile_is_taken() -> None:
     runs = [measurement("etcd", each, 600) for each in range(2)]
     line = line_of(runs, "put-100", "etcd", "etcd")
-    # 1,200 operations: enough for p99, not for p99.9.
+    # 1,200 operations are enough to compute p99, but not p99.9.
     assert line.latency_ms["p99"] is not None
     assert line.latency_ms["p99.9"] is None

@@ -1,4 +1,4 @@
-"""The cases of the sweep, and the sums of its calls."""
+"""Tests for the cases in a benchmark sweep and for aggregating the recorded calls."""
 
 from __future__ import annotations
 

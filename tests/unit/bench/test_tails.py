@@ -1,4 +1,4 @@
-"""What members measured of their waits, read from their metrics."""
+"""Tests for reading wait times from the members' metrics."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""When a figure is not to be believed."""
+"""Tests for detecting unreliable measurements."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Workloads are named and seeded, and sessions go through them in an order that favours nobody."""
+"""Tests that workloads have names and seeds, and that the run order does not favor any system."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A dialogue with the session core: what a server would send goes in, what the client sends comes out."""
+"""A test harness that feeds server frames to the client session and collects the frames that it sends."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ ENDPOINTS = ("tcp://a:1", "tcp://b:1", "tcp://c:1")
 
 
 class Dialogue:
-    """One session, a clock that a test moves, and the frames in between."""
+    """A client session with a manual clock, and helpers for exchanging frames with it."""
 
     def __init__(self, endpoints: tuple[str, ...] = ENDPOINTS, **options: float) -> None:
         self.now = 100.0
@@ -42,7 +42,7 @@ class Dialogue:
         return call
 
     def connect(self, hello: Welcome | None = None) -> None:
-        """Answer HELLO; the session must be waiting for that."""
+        """Respond to HELLO. The session must be waiting for this response."""
         assert self.session.connection is not None
         self.feed(FrameType.WELCOME, 0, hello or welcome())
 
@@ -59,7 +59,7 @@ class Dialogue:
         self.feed(FrameType.ERR, request_id, body)
 
     def sent(self) -> list[Received]:
-        """Return what the client has sent since the last look."""
+        """Return the frames that the client has sent since the previous call."""
         frames = self.session.outbox.copy()
         self.session.outbox.clear()
         received = []
@@ -75,13 +75,13 @@ class Dialogue:
         return [each.type for each in self.sent()]
 
     def lose(self, reason: str = "gone") -> None:
-        """Let the current connection break."""
+        """Simulate the loss of the current connection."""
         assert self.session.connection is not None
         self.session.lost(self.session.connection.number, reason, self.now)
         self.session.check()
 
     def wait(self, seconds: float) -> None:
-        """Let time pass, in the steps that the session asks for."""
+        """Advance the clock, firing each of the session's timers as it comes due."""
         until = self.now + seconds
         while self.session.wake_at <= until:
             self.now = max(self.now, self.session.wake_at)

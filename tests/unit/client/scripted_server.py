@@ -1,4 +1,4 @@
-"""A peer that speaks the native protocol over a real ROUTER socket and answers as a test scripts it."""
+"""A server that speaks the native protocol over a real ROUTER socket and sends scripted responses."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ _DECODERS = {
 
 
 class Received(NamedTuple):
-    """One frame of a client."""
+    """A frame received from a client."""
 
     routing_id: bytes
     type: FrameType
@@ -55,7 +55,7 @@ class Received(NamedTuple):
 
 
 def welcome(**fields: object) -> Welcome:
-    """Return a WELCOME with fields that suit most tests."""
+    """Return a WELCOME message with defaults that are suitable for most tests."""
     values: dict[str, object] = {
         "minor": 0,
         "features": (),
@@ -77,7 +77,10 @@ Answer = Callable[["ScriptedServer", Received], None]
 
 
 class ScriptedServer:
-    """Answers HELLO by itself, and everything else with ``answer``; runs until the block ends."""
+    """A server that responds to HELLO automatically and passes all other frames to ``answer``.
+
+    The server runs until its context manager exits.
+    """
 
     def __init__(
         self,
@@ -92,16 +95,16 @@ class ScriptedServer:
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._socket = self._context.socket(zmq.ROUTER)
         self._socket.setsockopt(zmq.LINGER, 0)
-        # A ROUTER drops what does not fit.
+        # A ROUTER socket drops messages once it reaches its high-water mark.
         self._socket.setsockopt(zmq.SNDHWM, 100_000)
         self._doorkeeper = None if keys is None else Doorkeeper(self._context, keys, self._socket)
         self._socket.bind(f"tcp://127.0.0.1:{port or '*'}")
         self.endpoint = (
             cast(bytes, self._socket.getsockopt(zmq.LAST_ENDPOINT)).rstrip(b"\0").decode()
         )
-        #: Every frame received, for the test to look at.
+        #: All frames received so far, for the test to inspect.
         self.received: queue.Queue[Received] = queue.Queue()
-        #: For `answer_store`.
+        #: The key-value data used by `answer_store`.
         self.store: dict[bytes, KeyValue] = {}
         self.revision = 1
         self._stop = threading.Event()
@@ -120,7 +123,7 @@ class ScriptedServer:
         self.stop()
 
     def stop(self) -> None:
-        """End at once, as kill -9 would: the kernel closes the connections."""
+        """Stop abruptly, as with kill -9, leaving the kernel to close the connections."""
         self._stop.set()
         self._thread.join()
 
@@ -148,16 +151,16 @@ class ScriptedServer:
             self.send(received, FrameType.WELCOME, self._welcome)
         else:
             self._answer(self, received)
-        # Last, so that a test that saw the frame finds it answered.
+        # Record the frame last, so that the response has been sent by the time a test sees the frame.
         self.received.put(received)
 
     def send(self, to: Received, kind: FrameType, body: Message | None = None) -> None:
-        """Send a frame to the sender of ``to``, with its request id. For `answer` only."""
+        """Send a frame in response to ``to``, using the same request id. Call this only from `answer`."""
         encoded = b"" if body is None else encode(body)
         self._socket.send_multipart([to.routing_id, pack_frame(kind, to.request_id, encoded)])
 
     def expect(self, kind: FrameType, body: type[Message] | None = None) -> Received:
-        """Return the next frame of ``kind`` (and of a ``body``), passing over others."""
+        """Return the next frame that matches ``kind`` and, if given, the ``body`` type. Skip all other frames."""
         while True:
             received = self.received.get(timeout=PATIENCE_SECONDS)
             if received.type is kind and (body is None or isinstance(received.body, body)):
@@ -169,7 +172,7 @@ class ScriptedServer:
 
 
 def answer_store(server: ScriptedServer, received: Received) -> None:
-    """Answer as the simplest store there is: put and get of one key, PING, empty watches."""
+    """Respond as a minimal store that supports single-key put and get, PING, and watches without events."""
     body = received.body
     if isinstance(body, PutRequest):
         server.revision += 1
@@ -187,11 +190,11 @@ def answer_store(server: ScriptedServer, received: Received) -> None:
 
 
 def never_answer(server: ScriptedServer, received: Received) -> None:
-    """Swallow everything, as a server that hangs."""
+    """Ignore every frame to simulate a hung server."""
 
 
 def refuse(error_number: int, code: int, text: str, retry: int) -> Answer:
-    """Return an answer that refuses every request."""
+    """Return a handler that rejects every request with the given error."""
 
     def answer(server: ScriptedServer, received: Received) -> None:
         if received.type is FrameType.REQ:

@@ -41,7 +41,7 @@ def test_a_thousand_tasks_share_one_session() -> None:
 
 
 def test_answers_come_although_sending_consumed_the_news_of_them() -> None:
-    # ZeroMQ's descriptor tells each change once; a client that trusts it alone hangs here.
+    # ZeroMQ's file descriptor is edge-triggered, so a client that relied on it alone would hang here.
     async def main() -> None:
         async with AsyncClient(server.endpoint) as client:
             for number in range(300):

@@ -47,7 +47,7 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.watch import WatchCloseRequest, WatchCreateRequest
 
-#: An address nobody listens on: connecting is refused at once.
+#: An address with no listener, so connections to it are refused immediately.
 NOBODY = "tcp://127.0.0.1:9"
 
 
@@ -117,7 +117,7 @@ def test_a_transaction_is_written_as_it_is_said() -> None:
         assert body.success == (PutRequest(b"k", b"w"),)
 
 
-# --- fail-over --------------------------------------------------------------------------------------
+# --- failover ---------------------------------------------------------------------------------------
 
 
 def test_the_next_endpoint_is_used_if_the_first_refuses() -> None:
@@ -157,7 +157,7 @@ def test_nobody_at_all_is_told_at_the_deadline() -> None:
 
 def test_a_peer_that_does_not_answer_is_given_up_for_another() -> None:
     options = ClientOptions(connect_timeout=0.1)
-    # A listener that accepts and never speaks.
+    # This listener accepts connections but never sends anything.
     with ScriptedServer() as server, socket.create_server(("127.0.0.1", 0)) as silent:
         endpoint = f"tcp://127.0.0.1:{silent.getsockname()[1]}"
         with Client([endpoint, server.endpoint], options=options) as client:
@@ -170,7 +170,7 @@ def test_a_call_that_was_given_up_is_canceled_on_the_server() -> None:
             client.get(b"k")
         request = server.expect(FrameType.REQ)
         assert 0 < request.deadline_ms <= 201
-        # CANCEL may still be on its way when the call returns.
+        # CANCEL may still be in flight when the call returns.
         assert server.expect(FrameType.CANCEL).request_id == request.request_id
 
 
@@ -274,7 +274,7 @@ def test_a_refused_watch_raises_when_it_is_made() -> None:
 
 
 def answer_leases(ttls: list[int]) -> object:
-    """Return an answer that grants leases and renews with ``ttls``, the last one for ever."""
+    """Return a handler that grants leases and renews them with each of ``ttls``, repeating the last value."""
 
     def answer(server: ScriptedServer, received: Received) -> None:
         body, header = received.body, ResponseHeader(5, 2)
@@ -324,7 +324,7 @@ def test_a_session_the_server_forgot_is_replaced_without_anybody_noticing() -> N
     with ScriptedServer(hello=hello) as server, Client(server.endpoint) as client:
         client.put(b"a")
         server.expect(FrameType.HELLO)
-        # Longer than the server's patience; it is the client's own clock that is tested.
+        # Simulate being idle for longer than the server's timeout. The client must detect this using its own clock.
         client._session._last_turn -= 1.0
         client.put(b"b")
         server.expect(FrameType.HELLO)

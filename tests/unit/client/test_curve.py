@@ -1,4 +1,4 @@
-"""Clients at encrypted native endpoints: what works, and what they are told at once if it cannot."""
+"""Tests that clients either connect to encrypted native endpoints or fail immediately with a clear error."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from zetcd.common.keys.curve import write_keys
 from zetcd.errors import InvalidArgument, NotConnected
 from zetcd.runtime.native_keys import NativeKeys
 
-#: Nobody may wait for it.
+#: A timeout that no test should ever reach.
 FOR_EVER = 3600.0
 
 
 @pytest.fixture
 def files(tmp_path: Path) -> Path:
-    """A directory with keys; alice is the only client that members know."""
+    """Return a directory of key files. The members accept only alice as a client."""
     for name in ("node1", "node2", "alice", "bob"):
         write_keys(tmp_path, name)
     return tmp_path
@@ -142,7 +142,7 @@ def test_files_are_read_for_each_connection(files: Path) -> None:
 
 
 def test_a_client_in_clear_needs_no_encryption(monkeypatch: pytest.MonkeyPatch) -> None:
-    # ZeroMQ can be built without it.
+    # ZeroMQ can be built without CURVE support.
     monkeypatch.delattr(zmq, "curve_keypair")
     with ScriptedServer() as member, Client(member.endpoint) as client:
         client.put(b"k", b"v")

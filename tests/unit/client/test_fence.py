@@ -1,4 +1,7 @@
-"""What the session does beyond the dialogues of protocol/conformance: it asks which writes happened."""
+"""Tests for how a session finds out which of its writes were applied.
+
+The dialogues in protocol/conformance do not cover this behavior.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ def requests(dialogue):
 
 @pytest.fixture
 def dialogue():
-    """A session in which one put was answered."""
+    """Return a session that has completed one put."""
     dialogue = Dialogue()
     dialogue.call(PutRequest(b"first"))
     connect(dialogue, b"one")

@@ -1,4 +1,4 @@
-"""A session with several endpoints leaves a learner that refuses it."""
+"""Tests that a session with several endpoints switches away from a learner that rejects its requests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A session that speaks for a user: it logs in by itself, and again when its token has ended."""
+"""Tests that a session with credentials logs in automatically, and does so again when its token expires."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ LOGIN = AuthenticateRequest("al", "pw")
 
 
 def token_given(dialogue: Dialogue, token: str) -> None:
-    """Answer the log-in that must have been sent, alone."""
+    """Check that the session sent only a login request, and respond with the given token."""
     (login,) = dialogue.sent()
     assert login.body == LOGIN
     dialogue.feed(FrameType.RES, login.request_id, AuthenticateResponse(HEADER, token))
 
 
 def logged_in() -> tuple[Dialogue, Call]:
-    """Return a session with a token, and a call that it has sent."""
+    """Return a logged-in session and a call that it has sent."""
     dialogue = Dialogue(user="al", password="pw")
     call = dialogue.call(PUT)
     (hello,) = dialogue.sent()
@@ -51,7 +51,7 @@ def logged_in() -> tuple[Dialogue, Call]:
 
 
 def answered(dialogue: Dialogue, call: Call) -> bool:
-    """Answer the request that must have been sent, alone; say whether that ends the call."""
+    """Check that the session sent only the put, respond to it, and return whether the call succeeded."""
     (sent,) = dialogue.sent()
     assert sent.body == PUT
     dialogue.feed(FrameType.RES, sent.request_id, PutResponse(HEADER))
@@ -67,7 +67,8 @@ def test_a_mutation_refused_for_its_token_is_sent_again_with_a_new_one() -> None
     dialogue, call = logged_in()
     others = [dialogue.call(PUT), dialogue.call(PUT)]
     sent = dialogue.sent()
-    # The first refusal causes the log-in; the next ones wait for it, or come too late to matter.
+    # The first rejection triggers a login. Later rejections either wait for that login or arrive after it has
+    # completed.
     dialogue.refuse(sent[0].request_id, InvalidAuthToken())
     dialogue.refuse(sent[1].request_id, InvalidAuthToken())
     token_given(dialogue, "two")
@@ -100,7 +101,7 @@ def test_where_nobody_logs_in_everybody_is_served(error: ZetcdError) -> None:
     (login,) = dialogue.sent()
     dialogue.refuse(login.request_id, error)
     (sent,) = dialogue.sent()
-    # Authentication is turned on while the client runs.
+    # Authentication is enabled while the client is running.
     dialogue.refuse(sent.request_id, UserEmpty())
     token_given(dialogue, "one")
     assert answered(dialogue, call)
@@ -130,7 +131,7 @@ def test_a_member_that_lets_nobody_in_is_left_for_another() -> None:
     dialogue.refuse(login.request_id, RequestTooManyRequests())
     assert dialogue.endpoint != first
     dialogue.connect()
-    # Nor does one that says nothing keep it.
+    # The session also switches away from a member that does not respond.
     second = dialogue.endpoint
     dialogue.wait(5.0)
     assert dialogue.endpoint != second
@@ -190,7 +191,8 @@ def test_a_watch_refused_for_its_token_is_opened_again() -> None:
     dialogue.feed(FrameType.WATCH, sent.request_id, reason)
     token_given(dialogue, "two")
     (sent,) = dialogue.sent()
-    # A native member says it in another way, and here it is late: there is a newer token.
+    # The native protocol reports an invalid token differently. Here, the error arrives after the session has already
+    # obtained a newer token.
     dialogue.refuse(sent.request_id, InvalidAuthToken())
     token_given(dialogue, "three")
     (sent,) = dialogue.sent()

@@ -1,4 +1,4 @@
-"""Both clients ask for changes of the membership with the requests of the protocol."""
+"""Tests that the sync and async clients send the correct requests for membership changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What listens on a port is told from real sockets of each kind."""
+"""Tests for detecting which kind of service is listening on a port, using real sockets."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def zeromq(kind: int) -> Iterator[int]:
 
 @contextmanager
 def stream(serve: Callable[[socket.socket], None]) -> Iterator[int]:
-    """Serve each connection with a function, until the test ends."""
+    """Handle each connection with the given function until the test finishes."""
     with socket.create_server((HOST, 0)) as server:
 
         def accept() -> None:
@@ -59,7 +59,7 @@ def test_ports_of_a_member() -> None:
         assert "other members" in advice("tcp", HOST, peers)
         urls = [f"tcp://{HOST}:{port}" for port in (etcd, peers)]
         assert all(url in misdirected(urls) for url in urls)
-        # One that is right is enough.
+        # No problem is reported if at least one endpoint is correct.
         assert misdirected([*urls, f"tcp://{HOST}:{native}"]) == ""
 
 

@@ -62,7 +62,7 @@ def found(*kvs: KeyValue, revision: int = 50) -> RangeResponse:
 
 
 def enqueued(revision: int, oldest: KeyValue) -> TxnResponse:
-    """Answer that the contender's key was created at ``revision``."""
+    """Return a response indicating that the contender's key was created at ``revision``."""
     return TxnResponse(header(revision), True, (PutResponse(header(revision)), found(oldest)))
 
 
@@ -72,7 +72,7 @@ def deleted(key: bytes, revision: int) -> WatchResponse:
 
 
 def play(steps: Generator[Step, StepResult, object], *results: object) -> tuple[list[Step], object]:
-    """Give a recipe these results one by one; return its steps and, if it ended, its outcome."""
+    """Feed the results to a recipe one at a time, and return its steps and, if it finished, its outcome."""
     taken = [next(steps)]
     for result in results:
         try:

@@ -40,7 +40,7 @@ GET = RangeRequest(b"k")
 
 
 def ready() -> Dialogue:
-    """Return a dialogue with a session that a first read has opened."""
+    """Return a dialogue whose session has been opened by an initial read."""
     dialogue = Dialogue()
     call = dialogue.call(GET)
     dialogue.connect()
@@ -55,7 +55,7 @@ def kv(key: bytes) -> KeyValue:
     return KeyValue(key, 1, 1, 1, b"")
 
 
-# --- a session, its requests and their answers ------------------------------------------------------
+# --- sessions, requests and responses ---------------------------------------------------------------
 
 
 def test_nothing_is_sent_before_something_is_asked() -> None:
@@ -133,7 +133,8 @@ def test_no_more_requests_are_in_flight_than_the_server_allows() -> None:
 
 
 def test_a_request_beyond_the_servers_limit_is_not_sent() -> None:
-    # Its frame would exceed what the server's socket takes, and end the connection without a word.
+    # The frame would exceed the server socket's size limit, causing the connection to be dropped without an error
+    # message.
     dialogue = Dialogue()
     call = dialogue.call(PutRequest(b"k", b"v" * 2_000))
     dialogue.connect(welcome(request_bytes_max=1_000))
@@ -214,7 +215,8 @@ def test_a_refused_write_is_not_sent_again_too_late_for_an_answer(timeout) -> No
     while not call.is_done:
         for request in dialogue.sent():
             if request.type is FrameType.REQ:
-                # A member delays its refusal by up to half of the time left, and the network adds to that.
+                # A member delays its rejection by up to half of the remaining time, and the network adds further
+                # latency.
                 dialogue.wait(request.deadline_ms / 2000 + timeout / 25)
                 dialogue.refuse(request.request_id, RateLimited())
         dialogue.wait(0.001)
@@ -301,7 +303,7 @@ def test_refusals_do_not_move_the_session_while_a_mutation_is_in_flight() -> Non
     assert not mutation.is_done
 
 
-# --- fail-over --------------------------------------------------------------------------------------
+# --- failover ---------------------------------------------------------------------------------------
 
 
 def test_after_a_lost_connection_reads_go_on_and_mutations_are_unknown() -> None:
@@ -447,7 +449,7 @@ def test_ping_is_answered_with_its_own_id() -> None:
 
 
 def test_a_client_that_slept_too_long_begins_a_new_session_before_it_sends() -> None:
-    # The server has given the session up; a mutation sent into it would have an unknown outcome.
+    # The server has already dropped the session, so a write sent on it would have an unknown outcome.
     dialogue = ready()
     dialogue.now += 10.0
     dialogue.session.wake(dialogue.now)
@@ -459,7 +461,7 @@ def test_a_client_that_slept_too_long_begins_a_new_session_before_it_sends() -> 
     assert not call.is_done
 
 
-# --- what a broken server sends ---------------------------------------------------------------------
+# --- invalid frames from the server -----------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -483,7 +485,7 @@ def test_bytes_that_mean_nothing_end_the_connection_but_never_raise(frame: bytes
     assert dialogue.sent()[0].request_id == 2
     dialogue.feed_bytes(frame)
     if frame[2:3] == bytes((FrameType.WATCH,)):
-        # Of a stream that is not open: ignored unread.
+        # A frame for a stream that is not open is ignored without being decoded.
         assert dialogue.endpoint == "tcp://a:1"
     else:
         assert dialogue.endpoint == "tcp://b:1"

@@ -1,4 +1,4 @@
-"""The parts of a snapshot are put together, and compared with the digest at their end."""
+"""Tests that the parts of a snapshot are reassembled and verified against the trailing digest."""
 
 from __future__ import annotations
 

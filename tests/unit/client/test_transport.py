@@ -1,4 +1,4 @@
-"""The sockets of a client: their end, and the names of endpoints."""
+"""Tests for closing a client's sockets and for resolving endpoint host names."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from zetcd.client.options import ClientOptions
 from zetcd.client.transport import EndpointNames, Transport, has_name
 from zetcd.common.name_lookup import NameLookups
 
-# In a process of its own: the fault is a collector that never returns.
+# This runs in a separate process, because the bug being tested for hangs the garbage collector.
 PROGRAM = """
 import asyncio, gc, socket, sys, warnings
 from zetcd.client import AsyncClient, Client
@@ -108,7 +108,7 @@ def test_every_address_is_tried_and_the_one_that_works_stays_first() -> None:
     names = EndpointNames(NameLookups(NameServer("10.0.0.1", "fd00::1").resolve))
     assert names.begin(ENDPOINT) == ""
     assert looked_up(names) == "tcp://10.0.0.1:2382"
-    # It failed: the name may lead elsewhere by now.
+    # After a failed attempt, the name is resolved again in case its address has changed.
     assert names.begin(ENDPOINT) == ""
     assert looked_up(names) == "tcp://[fd00::1]:2382"
     names.works()

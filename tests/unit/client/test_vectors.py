@@ -1,4 +1,4 @@
-"""The Python client reads and refuses what protocol/vectors/codec.json says."""
+"""Tests that the Python client accepts and rejects frames as specified in protocol/vectors/codec.json."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ def feed(dialogue: Dialogue, stream: WatchStream, *responses: WatchResponse) -> 
 
 
 def read(dialogue: Dialogue, stream: WatchStream) -> list[int]:
-    """Return the revisions of all events that can be read now."""
+    """Return the revisions of all events that are currently available."""
     revisions: list[int] = []
     while (response := dialogue.session.take(stream)) is not None:
         revisions.extend(event.kv.mod_revision for event in response.events)
@@ -51,7 +51,7 @@ def read(dialogue: Dialogue, stream: WatchStream) -> list[int]:
 
 
 def reconnect(dialogue: Dialogue) -> WatchCreateRequest:
-    """Break the connection, begin the next one; return how the watch goes on."""
+    """Drop the connection, reconnect, and return the request that resumes the watch."""
     dialogue.lose()
     dialogue.wait(1.0)
     dialogue.connect()
@@ -72,7 +72,7 @@ def test_events_come_in_order_and_the_created_response_is_not_shown() -> None:
 def test_a_watch_goes_on_after_the_last_revision_it_has() -> None:
     dialogue, stream = begin()
     feed(dialogue, stream, watch_events(2, put_event(b"k", 11), revision=15))
-    # What was received but not read yet is neither lost nor asked for again.
+    # Events that have been received but not read yet are neither lost nor requested again.
     assert reconnect(dialogue).start_revision == 16
     feed(dialogue, stream, watch_created(), watch_events(2, put_event(b"k", 16)))
     assert read(dialogue, stream) == [11, 16]
@@ -191,7 +191,7 @@ def test_an_error_of_the_stream_ends_the_watch_and_nothing_else() -> None:
 
 
 def begin_needy(*features: str) -> tuple[Dialogue, WatchStream]:
-    """Return a dialogue with a watch that needs a leader, at a member with these features."""
+    """Return a dialogue with a watch that requires a leader, on a member that has the given features."""
     dialogue = Dialogue()
     stream = dialogue.session.watch(watch_request(b"k", need_leader=True), dialogue.now)
     dialogue.connect(welcome(features=features))
@@ -227,7 +227,7 @@ def test_credit_is_granted_for_what_was_read_only() -> None:
     dialogue.session.take(stream)
     (credit,) = dialogue.sent()
     assert isinstance(credit.body, WatchCredit)
-    # The created response counts as read.
+    # The response that confirms the watch's creation also counts as a consumed message.
     assert credit.body.messages == CREDIT_MESSAGES_STEP
     assert credit.body.bytes > 0
 

@@ -1,4 +1,4 @@
-"""What to type next names the commands as they can be called."""
+"""Tests that the commands suggested by the demo can be run exactly as printed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A variable that asks for encryption is never ignored without a word."""
+"""Tests that an environment variable that requests encryption is never silently ignored."""
 
 import pytest
 from click.testing import CliRunner

@@ -1,4 +1,4 @@
-"""What a member has imported when it forks its actors."""
+"""Tests that check which modules a member has imported by the time it forks its actors."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 
 from tests.ports import free_ports
 
-#: Runs the real command, and reports when it forks the spawner.
+#: A script that runs the real command and prints the imported modules just before the spawner is forked.
 _REPORTING = """
 import json, os, sys
 def report():

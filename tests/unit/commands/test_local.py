@@ -1,4 +1,4 @@
-"""The local cluster: its files, its processes, its views, and that it leaves nothing running."""
+"""Tests for the local cluster's files, processes and views, and that it leaves no processes behind."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def test_another_cluster_in_the_directory_is_refused(
 
 
 class LocalProcess:
-    """A running local cluster of small actors."""
+    """A process that runs a local cluster with lightweight test actors."""
 
     def __init__(self, directory: Path, nodes: int) -> None:
         self.directory = directory
@@ -209,7 +209,7 @@ def test_on_a_terminal_the_nodes_log_to_files_and_a_table_is_shown(cluster: Loca
 
 @pytest.mark.integration
 def test_the_demo_shows_the_state_and_commands_that_work_and_no_log(cluster: LocalProcess) -> None:
-    """What `make run` prints into a pipe."""
+    """Check the output of `make run` when it is redirected to a pipe."""
     zetcd = str(Path(sys.executable).with_name("zetcd"))
     where = ["--dir", str(cluster.directory), "--base-port", cluster.command[-1]]
     cluster.command = [zetcd, "local", "--nodes", "2", *where, "--demo"]
@@ -262,7 +262,7 @@ def test_the_rate_of_writes_is_that_between_two_looks() -> None:
     assert rates.rate(status_of("a", requests=100), 10.0) == 0.0
     assert rates.rate(status_of("a", requests=300), 12.0) == 100.0
     assert rates.rate(status_of("b", requests=300), 12.0) == 0.0
-    # apply was restarted and counts from the beginning.
+    # The apply actor has restarted, which resets its request counter.
     assert rates.rate(status_of("a", requests=10), 13.0) == 0.0
     assert rates.rate(status_of("a", requests=20), 14.0) == 10.0
 
@@ -280,7 +280,7 @@ def test_the_table_has_a_row_for_every_node() -> None:
 
 
 def test_the_table_shows_whole_numbers_in_80_columns() -> None:
-    """The pid is what one kills a node by: the last column must not be the one that is cut."""
+    """Users need the pid to kill a node, so the last column must never be truncated."""
     apply = ActorStatus("apply-0", facts={"applied": "1234567", "requests": "1"})
     raft = ActorStatus("raft-0", facts={"committed": "1234567"})
     status = replace(

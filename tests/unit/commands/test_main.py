@@ -1,4 +1,4 @@
-"""The command line: what it refuses, what it prints, and that it imports only what it needs."""
+"""Tests for the command line: argument validation, output, and avoiding unnecessary imports."""
 
 from __future__ import annotations
 
@@ -157,7 +157,7 @@ def test_every_command_shows_its_help() -> None:
 
     for program in (main, utl_root):
         for path in paths(program, ()):
-            if path != ("etcd",):  # It has etcd's own, and ends the process.
+            if path != ("etcd",):  # This command has etcd-style help, which exits.
                 for flag in ("-h", "--help"):
                     result = CliRunner().invoke(program, [*path, flag])
                     assert (result.exit_code, result.output[:6]) == (0, "Usage:"), path
@@ -177,7 +177,7 @@ def test_a_log_file_that_cannot_be_opened_is_named(tmp_path: Path, command: str)
     line = json.loads(ended.stderr.splitlines()[-1])
     assert (line["setting"], line["file"]) == ("log-outputs", str(log))
     assert line["error"] == "No such file or directory"
-    # As all other lines.
+    # The error uses the same log format as the command's other lines.
     assert ("msg" in line) == (command == "etcd")
 
 

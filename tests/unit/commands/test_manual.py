@@ -1,4 +1,4 @@
-"""The installed manual, and the messages that refer to it."""
+"""Tests for the installed manual and the messages that refer to it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Asking a node how it is, and showing the answer."""
+"""Tests for querying and displaying a node's status."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ STATUS = NodeStatus(
 
 @pytest.fixture
 def supervisor(tmp_path: Path) -> Iterator[Callable[[bytes], Config]]:
-    """Return a function that makes a control socket answer the next question with given bytes."""
+    """Return a function that makes a control socket respond to the next request with the given bytes."""
     child = 0
 
     def answer(body: bytes) -> Config:

@@ -1,4 +1,4 @@
-"""`zetcd survivor` combines data directories and the reports of other machines."""
+"""Tests that `zetcd survivor` combines local data directories with reports from other machines."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`zetcd wal dump` shows the log, verifies it, and changes nothing."""
+"""Tests that `zetcd wal dump` prints and verifies the log without modifying it."""
 
 from __future__ import annotations
 

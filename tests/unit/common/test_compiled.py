@@ -1,4 +1,7 @@
-"""What may be compiled (docs/decisions/0090-compiled-wheels.md); `make test-compiled` shows that it works."""
+"""Tests for the restrictions on compiled modules (see docs/decisions/0090-compiled-wheels.md).
+
+Use `make test-compiled` to test the compiled code itself.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +41,7 @@ def compiled_modules() -> set[str]:
 
 
 def classes_of_zetcd() -> Iterator[type]:
-    """Yield every class that a module of zetcd defines."""
+    """Yield every class defined in the zetcd package."""
     for info in pkgutil.walk_packages(zetcd.__path__, "zetcd."):
         if info.name.endswith("__main__"):
             continue
@@ -48,12 +51,12 @@ def classes_of_zetcd() -> Iterator[type]:
 
 
 def is_protocol(kind: type) -> bool:
-    """Whether a class only describes others: such a one is interpreted in any case."""
+    """Return whether a class is a protocol. Protocol classes are always interpreted."""
     return bool(getattr(kind, "_is_protocol", False))
 
 
 def test_no_interpreted_class_inherits_from_a_compiled_one() -> None:
-    """It could be defined, and would raise TypeError when the first object of it is made."""
+    """Such a class can be defined, but it raises TypeError when it is first instantiated."""
     compiled = compiled_modules()
     assert "zetcd.core.raft.raft" in compiled
     wrong = {
@@ -67,7 +70,7 @@ def test_no_interpreted_class_inherits_from_a_compiled_one() -> None:
 
 
 def test_fields_of_messages_in_compiled_modules_have_plain_types() -> None:
-    """mypyc keeps of annotations what is a class, and writes `type` for the rest: msgspec would decode anything."""
+    """mypyc replaces annotations other than plain classes with `type`, so msgspec would accept any value."""
     compiled = compiled_modules()
     wrong = {
         (each.__module__, each.__name__, name)
@@ -80,7 +83,7 @@ def test_fields_of_messages_in_compiled_modules_have_plain_types() -> None:
 
 
 def test_the_modules_are_what_the_environment_says_that_they_are() -> None:
-    """So that a run meant for compiled modules cannot use the sources by mistake."""
+    """This prevents a test run that is meant for compiled modules from accidentally using the sources."""
     assert is_compiled() == (os.environ.get("ZETCD_IS_COMPILED", "0") == "1")
     assert (EXTENSION is not None) == (is_compiled() and os.environ.get("ZETCD_EXTENSION") != "0")
     assert (DIRECT is not None) == (EXTENSION is not None)
@@ -88,7 +91,7 @@ def test_the_modules_are_what_the_environment_says_that_they_are() -> None:
 
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
-    """A copy of what a wheel is made of."""
+    """Return a directory with a copy of the files needed to build a wheel."""
     folder = tmp_path / "checkout"
     shutil.copytree(ROOT / "zetcd", folder / "zetcd", ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copytree(ROOT / "docs", folder / "docs")
@@ -98,7 +101,7 @@ def checkout(tmp_path: Path) -> Path:
 
 
 def build_wheel(folder: Path, **environment: str) -> subprocess.CompletedProcess[str]:
-    """Build as pip does, without a terminal."""
+    """Build a wheel the way pip does, without a controlling terminal."""
     return subprocess.run(
         [sys.executable, "-c", "import hatchling.build as b; b.build_wheel('dist')"],
         cwd=folder,

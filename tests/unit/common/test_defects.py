@@ -1,4 +1,4 @@
-"""Unexpected exceptions are counted, and each is reported once."""
+"""Tests that unexpected exceptions are counted, and that each one is reported only once."""
 
 from __future__ import annotations
 

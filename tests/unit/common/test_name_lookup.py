@@ -1,4 +1,4 @@
-"""Names are looked up beside everything else: one that hangs costs nobody but itself."""
+"""Tests that host names are resolved in the background, so that a hung lookup blocks nothing else."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from zetcd.common.name_lookup import NameAnswer, NameLookups, is_address, look_u
 
 
 class NameServer:
-    """Answers for one name only when it is told to."""
+    """A fake resolver that blocks lookups of one name until the test releases them."""
 
     def __init__(self) -> None:
         self.released = threading.Event()
@@ -108,7 +108,7 @@ def test_an_answer_after_the_end_is_nobodys(server: NameServer) -> None:
     lookups.start("slow")
     lookups.close()
     server.released.set()
-    # It would complain of a closed descriptor.
+    # If the lookup thread used the closed file descriptor, it would report an error here.
     wait_for_lookups("slow")
 
 

@@ -1,4 +1,4 @@
-"""Tokens are spent, come back with time, and are never more than the burst."""
+"""Tests that a token bucket drains, refills over time, and never exceeds its burst size."""
 
 from __future__ import annotations
 

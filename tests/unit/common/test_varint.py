@@ -1,4 +1,4 @@
-"""Numbers as protobuf writes them."""
+"""Tests for protobuf's varint encoding."""
 
 from __future__ import annotations
 
@@ -31,5 +31,5 @@ def test_a_negative_number_is_refused() -> None:
 
 @given(st.integers(1, 2**64 - 1))
 def test_any_number_is_written_as_by_protobuf(value: int) -> None:
-    # Field 1 of AlarmMember is a uint64; a message leaves zero out.
+    # Field 1 of AlarmMember is a uint64. Zero is not tested, because protobuf omits zero values.
     assert b"\x08" + varint(value) == pb.AlarmMember(memberID=value).SerializeToString()

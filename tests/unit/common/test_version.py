@@ -1,4 +1,4 @@
-"""Versions of etcd are said in one place."""
+"""Tests that etcd version numbers are defined in only one module."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from zetcd.common import version
 from zetcd.common.version import API_MINOR, API_VERSION, CLUSTER_VERSION, STORAGE_VERSION, minor_of
 
 PACKAGE = Path(version.__file__).parents[1]
-#: A text that is one of them, and nothing else.
+#: Matches a string that consists solely of an etcd version number.
 VERSION = re.compile(r"3\.\d+(\.\d+)?")
 
 

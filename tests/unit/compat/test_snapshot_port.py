@@ -1,4 +1,4 @@
-"""The port for members of 0.1.0 follows the cluster's version."""
+"""Tests that the snapshot port for 0.1.0 members opens and closes according to the cluster's version."""
 
 from __future__ import annotations
 

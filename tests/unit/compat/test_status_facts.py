@@ -1,4 +1,4 @@
-"""The text of a state, as earlier releases report and read it, describes that state."""
+"""Tests for converting actor states to and from the text format that earlier releases use."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `auth-token` chooses, and that whatever etcd refuses keeps a member from starting."""
+"""Tests for parsing `auth-token`. Any value that etcd rejects must prevent the member from starting."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Names of cipher suites."""
+"""Tests for cipher suite names."""
 
 from __future__ import annotations
 

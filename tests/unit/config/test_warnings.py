@@ -1,4 +1,4 @@
-"""Addresses that are told to others and not listened on."""
+"""Tests for warnings about addresses that a member advertises but does not listen on."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The transitions of a cluster's role."""
+"""Tests for cluster role transitions."""
 
 from __future__ import annotations
 

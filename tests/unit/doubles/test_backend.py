@@ -1,4 +1,7 @@
-"""The memory backend keeps its rules; what it shares with LMDB is in mvcc/test_backend."""
+"""Tests that the memory backend enforces its usage rules.
+
+Behavior shared with LMDB is tested in mvcc/test_backend.
+"""
 
 import pytest
 

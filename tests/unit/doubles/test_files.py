@@ -1,4 +1,4 @@
-"""The file system in memory loses what a real one may lose."""
+"""Tests that the in-memory file system can lose data in the same ways as a real one."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.doubles.files import MemoryFileSystem
 
 
 def written() -> MemoryFileSystem:
-    """Two pages on the disk, of which the second is then changed and not synced."""
+    """Return a disk with a two-page file whose second page has been modified since the last sync."""
     disk = MemoryFileSystem(page_bytes=4)
     file = disk.open("/d/f", is_new=True)
     disk.sync_directory("/d")

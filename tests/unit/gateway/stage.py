@@ -1,4 +1,4 @@
-"""A gateway core with a store in memory, and a neighbourhood that answers when told to."""
+"""Test harness for a gateway core, with an in-memory store and simulated actors that respond on demand."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ _BODIES = {
 
 
 def client_id(number: int) -> bytes:
-    """Return a routing id as a ROUTER assigns it."""
+    """Return a routing id in the format that a ROUTER socket assigns."""
     return b"\0" + number.to_bytes(4, "big")
 
 
@@ -97,7 +97,7 @@ def options_of(**limits: object) -> GatewayOptions:
 
 
 class Stage:
-    """Drives one gateway core; `check` runs after every step."""
+    """Drives a gateway core and runs `check` after every step."""
 
     def __init__(self, options: GatewayOptions | None = None, *, has_leader: bool = True) -> None:
         self.options = options or options_of()
@@ -125,7 +125,7 @@ class Stage:
     def new_gateway(self):
         return NativeGateway(self.options, self.now)
 
-    # --- the clock and the loop -------------------------------------------------------------------
+    # --- clock and event loop ---------------------------------------------------------------------
 
     def turn(self, seconds: float = 0.0) -> GatewayReady:
         self.now += seconds
@@ -143,13 +143,13 @@ class Stage:
         return ready
 
     def step_node(self, message: Message) -> None:
-        # As a mailbox would hand it over: decoded from bytes.
+        # Encode and decode the message, as if it had passed through a mailbox.
         kind = type(message)
         self.gateway.step_node(decoder_of(kind).decode(encode(message)), self.now)
         self.gateway.check()
 
     def restart(self, role: ActorRole) -> None:
-        """Let the gateway hear of a new incarnation."""
+        """Notify the gateway that the actor with this role has restarted."""
         self.gateway.neighbour_started(role, self.now)
         self.gateway.check()
 
@@ -185,12 +185,12 @@ class Stage:
         return self.next_request_id
 
     def received(self, routing_id: bytes = ALICE) -> list[tuple[FrameHeader, object]]:
-        """Return and forget what a client was sent, decoded as it would."""
+        """Remove the frames sent to a client and return them decoded."""
         frames = self.sent.pop(routing_id, [])
         return [decoded(frame) for frame in frames]
 
     def answer(self, request_id: int, routing_id: bytes = ALICE) -> object:
-        """Return the one final answer to a request; other frames stay."""
+        """Remove and return the final response to a request, leaving the other frames in place."""
         frames = self.sent[routing_id]
         for position, frame in enumerate(frames):
             header = unpack_header(frame)
@@ -214,7 +214,7 @@ class Stage:
     # --- the node ---------------------------------------------------------------------------------
 
     def taken(self, kind: type[Message]) -> list[Message]:
-        """Return and forget what raft was sent of one kind."""
+        """Remove and return the messages of the given type that were sent to the raft actor."""
         found = [message for message in self.to_raft if type(message) is kind]
         self.to_raft = [message for message in self.to_raft if type(message) is not kind]
         return found
@@ -223,7 +223,7 @@ class Stage:
         return [each for each in self.taken(Propose) if isinstance(each, Propose)]
 
     def commit(self, *proposals: Propose) -> None:
-        """Apply proposals (default: everything proposed) and send the results."""
+        """Apply the given proposals, or all pending ones by default, and deliver the results."""
         for proposal in proposals or self.proposals():
             self.index += 1
             entry = LogEntry(EntryType.NORMAL, TERM, self.index, proposal.data)
@@ -237,7 +237,7 @@ class Stage:
             self.commit(Propose(0, b""))
 
     def confirm_reads(self, error: int = 0) -> int:
-        """Answer every read round with what is applied; returns how many there were."""
+        """Respond to all pending read index requests with the applied index, and return their count."""
         reads = self.taken(ReadIndex)
         for read in reads:
             assert isinstance(read, ReadIndex)
@@ -245,13 +245,13 @@ class Stage:
         return len(reads)
 
     def reach(self) -> None:
-        """Answer everybody who waits for apply."""
+        """Respond to all of the gateway's pending `ApplyWait` requests."""
         for wait in self.to_apply:
             self.step_node(ApplyReached(max(wait.index, self.index)))
         self.to_apply = []
 
     def confirm(self) -> None:
-        """Let a read round pass, as a refusal needs one; nothing is committed."""
+        """Complete the read round that is required to confirm a rejection, without committing anything."""
         self.turn()
         self.turn()
         self.confirm_reads()
@@ -264,7 +264,7 @@ class Stage:
         self.step_node(LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, is_learner=True))
 
     def settle(self) -> None:
-        """Let the node answer until nothing is left to do."""
+        """Run the simulated node until all pending work is done."""
         for _ in range(20):
             self.turn(0.001)
             self.commit()
@@ -273,7 +273,7 @@ class Stage:
         self.turn()
 
     def do(self, message: Message, routing_id: bytes = ALICE) -> object:
-        """Send a request, let the node work, return the answer."""
+        """Send a request, run the simulated node and return the response."""
         request_id = self.request(message, routing_id)
         self.settle()
         return self.answer(request_id, routing_id)

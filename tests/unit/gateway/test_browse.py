@@ -1,4 +1,4 @@
-"""The calls of the console at a gateway: permissions, limits, budgets, audit lines, and the size of a page."""
+"""Tests for the gateway's console calls: permissions, limits, budgets, audit logging and page size."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ PUTS = [
 
 
 def guarded(*changes):
-    """Return a stage whose user may read the keys that begin with a."""
+    """Return a stage whose user can read the keys with prefix "a"."""
     stage = GuardedStage(*SCENE, GRANT, ENABLE, *LEASES, *PUTS, *changes)
     stage.step_node(AuthChanged(2))
     return stage

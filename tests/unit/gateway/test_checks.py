@@ -1,4 +1,4 @@
-"""What no member may be told to execute while some are of an earlier version."""
+"""Tests for requests that must be rejected while some members are running an older version."""
 
 from __future__ import annotations
 

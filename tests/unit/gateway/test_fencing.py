@@ -1,4 +1,4 @@
-"""Fences from the frame to the store."""
+"""Tests for client fences, from the incoming frame through to the store."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""A member answers only from a store that it may trust, and refuses for good only what a quorum has confirmed."""
+"""Tests that a member serves requests only from a store that it can trust.
+
+A member also returns a permanent error only after a quorum has confirmed it.
+"""
 
 from __future__ import annotations
 
@@ -83,13 +86,13 @@ NEW_LOG = LeaderInfo(0, 0, Role.FOLLOWER, is_recovering=True, serves_from=None)
 
 
 def entry_of(*requests) -> Propose:
-    """Return what another member has proposed."""
+    """Return a proposal that originates from another member."""
     origin = Origin(NODE + 1, ActorRole.GATEWAY, 0, 1)
     return Propose(0, encode(ProposalBatch(origin, 1, requests, is_internal=True)))
 
 
 class Rebuild:
-    """Puts an empty store under a running gateway, as an apply does that does not trust the old one."""
+    """Gives a running gateway an empty store, as the apply actor does when it cannot trust the old one."""
 
     def __init__(self, stage: Stage) -> None:
         self.stage = stage
@@ -113,7 +116,7 @@ class Rebuild:
 
 
 class EmptyStage(Stage):
-    """A member that has lost its disk, and finds no leader."""
+    """A member that has lost its disk and has no leader."""
 
     def step_node(self, message) -> None:
         is_first = message == LeaderInfo(0, 0, Role.FOLLOWER)
@@ -133,7 +136,7 @@ def probe(stage: EtcdStage, path: str) -> bytes:
     return stage.body_of(number)
 
 
-# --- what a read needs ------------------------------------------------------------------------------
+# --- preconditions for reads ------------------------------------------------------------------------
 
 
 def test_a_transaction_with_nothing_but_compares_sees_what_was_acknowledged(stage):
@@ -152,7 +155,7 @@ def test_a_read_keeps_its_index_while_the_store_is_rebuilt(stage):
     stage.step_node(ReadIndexResult(question.request_id, 2))
     stage.turn()
     stage.commit(new)
-    # The read is let through, and the store is replaced before its turn.
+    # The read is unblocked, but the store is replaced before the read executes.
     stage.reach()
     rebuild = Rebuild(stage)
     rebuild.replay(old)
@@ -208,7 +211,7 @@ def test_a_snapshot_has_what_was_acknowledged_if_a_quorum_can_say(stage):
     assert len(stage.snapshot_reads) == 2
 
 
-# --- a member that has nothing to say ---------------------------------------------------------------
+# --- members with no data to serve ------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("asked", [*DATA, MemberRemoveRequest(7)], ids=type)
@@ -282,7 +285,7 @@ def test_a_contradicted_member_that_has_ended_its_streams_is_not_stopping():
     assert b"other entries" in probe(stage, "/readyz/serializable_read")
 
 
-# --- users and roles of a store that is rebuilt -----------------------------------------------------
+# --- users and roles during a store rebuild ---------------------------------------------------------
 
 
 def test_a_store_from_before_the_users_authorizes_nobody():
@@ -309,7 +312,7 @@ def test_a_store_from_before_a_permission_ends_no_watch():
     assert not [body for _, body in stage.received() if isinstance(body, ErrorBody)]
 
 
-# --- refusals ---------------------------------------------------------------------------------------
+# --- rejections -------------------------------------------------------------------------------------
 
 
 def test_an_old_member_table_refuses_no_fence():

@@ -1,4 +1,4 @@
-"""An absence of the leader is due once, and only if it lasts."""
+"""Tests that the leader absence timer fires only once, and only if the absence persists."""
 
 from __future__ import annotations
 

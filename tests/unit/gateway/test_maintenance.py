@@ -1,4 +1,4 @@
-"""What operators ask of one member: status, leadership, defragmentation, snapshots."""
+"""Tests for per-member maintenance requests: status, leadership transfer, defragmentation and snapshots."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Membership changes between a client, the leader's raft and this member's apply."""
+"""Tests for relaying membership changes between a client, the leader and the local apply actor."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def stage() -> Stage:
 
 
 def asked(stage: Stage) -> ChangeMember:
-    """The one change that raft was asked for."""
+    """Return the single membership change that was sent to the raft actor."""
     stage.turn()
     (change,) = stage.taken(ChangeMember)
     assert isinstance(change, ChangeMember)
@@ -99,7 +99,7 @@ def test_other_changes_are_answered_with_the_members(
     request_id = stage.request(request_)
     change = asked(stage)
     assert (change.change.type, change.change.node_id) == (kind, NODE + 1)
-    # Only what is added or updated is described: a promotion is told by that.
+    # Only additions and updates include a member description. A promotion is recognized by not having one.
     assert bool(change.change.context) == (kind is ConfChangeType.UPDATE_NODE)
     stage.step_node(MemberChanged(change.request_id, MEMBERS))
     stage.turn()
@@ -109,7 +109,7 @@ def test_other_changes_are_answered_with_the_members(
 def test_the_leaders_reason_reaches_the_client(stage: Stage) -> None:
     request_id = stage.request(MemberAddRequest(URLS))
     refuse(stage, asked(stage), PeerURLExist.number, "whose")
-    # The leader may have been deposed: it is asked again after a read round.
+    # The leader may have been deposed, so the gateway retries the request after a read round.
     stage.confirm()
     refuse(stage, asked(stage), PeerURLExist.number, "whose")
     stage.turn()
@@ -128,7 +128,7 @@ def test_what_is_over_by_itself_is_asked_again(stage: Stage, number: int) -> Non
     stage.turn(RETRY_SECONDS)
     (again,) = stage.taken(ChangeMember)
     assert isinstance(again, ChangeMember)
-    # The same member under a new name of the question: an old refusal means nothing any more.
+    # The retry has the same member id but a new request id, so a rejection of the old request is ignored.
     assert again.change.node_id == first.change.node_id
     refuse(stage, first, PeerURLExist.number)
     assert not stage.has_answer(request_id)

@@ -1,4 +1,4 @@
-"""The Python messages are what protocol/schema.json defines, and the prose of docs/protocol.md agrees with them."""
+"""Tests that the Python message types match protocol/schema.json and the text of docs/protocol.md."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from zetcd.messages.client import (
 )
 
 DOCUMENT: Final = FILE.read_text()
-#: Messages that live beside those of clients and never leave the node.
+#: Internal messages that are defined alongside the client messages but never leave the node.
 INTERNAL: Final = {
     "AuthState",
     "Budget",
@@ -85,7 +85,7 @@ def test_requests_are_answered_and_repeated_as_the_schema_says() -> None:
     assert [each["response"] for each in requests] == names(UnaryResponse)
     repeated = {each["request"]: each["repeat"] for each in requests if each["repeat"] != "never"}
     assert repeated.pop("TxnRequest") == "if it has ranges only"
-    # The replicators' calls exist only over gRPC, so the schema does not have them.
+    # The replicator calls are available only over gRPC, so the schema does not include them.
     native = [each for each in kinds_with(Repeated.ALWAYS) if each in get_args(UnaryRequest)]
     assert repeated == {each.__name__: "always" for each in native}
 
@@ -118,7 +118,7 @@ def test_the_errors_are_those_of_the_schema() -> None:
         )
         assert error.code == each["code"] == SCHEMA["codes"][error.code.name]
     numbers = {each["number"] for each in SCHEMA["errors"]}
-    # What a client or an operator meets elsewhere, never in an ERR frame.
+    # Errors that a client or administrator may see, but that are never sent in an ERR frame.
     local = {107, 108, 111, 112, 113, 116, 117, 118, 119, 120, 130, 131, 150, 151, 152, 160, 161}
     assert set(BY_NUMBER) - numbers <= local | {121, 122, 123, 138, 139, 162, 163, 181}
 

@@ -1,4 +1,4 @@
-"""A store without room: what is refused, and when every member is told."""
+"""Tests for which requests are rejected when the store is full, and when the cluster-wide alarm is raised."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_a_full_store_refuses_what_would_grow_it() -> None:
 
 
 def test_a_store_whose_file_cannot_grow_raises_the_alarm_without_a_quota(tmp_path: Path) -> None:
-    """The alarm is replicated: all members refuse the same, and none comes to the end of its map."""
+    """The alarm is replicated, so all members reject the same writes and none exhausts its memory map."""
     backend = LmdbBackend(tmp_path, map_bytes=1 << 20)
     initialise(backend, Identity(77, NODE), MEMBERS)
     with backend.write() as transaction:
@@ -81,7 +81,7 @@ def test_free_pages_are_room_though_they_are_counted_only_when_it_matters(tmp_pa
     size = backend.size()
     assert size.used_bytes < 100_000
     assert backend.size(exact_from=size.file_bytes * 2).used_bytes > 900_000
-    # The file, free pages included, has less than half of the quota; with this value it would have more than all.
+    # Including free pages, the file uses less than half of the quota. Adding this value's size would exceed the quota.
     stage = Stage(replace(options_of(), quota_bytes=2_000_000, request_bytes_max=1 << 21))
     stage.gateway.service.set_backend(backend)
     stage.hello()
@@ -93,7 +93,7 @@ def test_free_pages_are_room_though_they_are_counted_only_when_it_matters(tmp_pa
 
 
 def almost_full() -> Stage:
-    """Return a stage with a quota, whose store has no room for another value."""
+    """Return a stage whose store is too close to its quota to accept another value."""
     stage = Stage(replace(options_of(), quota_bytes=20_000))
     stage.hello()
     stage.do(PutRequest(b"a", bytes(19_500)))
@@ -114,7 +114,7 @@ def test_an_alarm_is_not_raised_if_there_is_room_again_when_it_is_due() -> None:
     stage.confirm()
     stage.commit()
     stage.do(AlarmRequest(AlarmAction.DEACTIVATE, NODE, AlarmType.NOSPACE))
-    # Refused again, so soon that the next alarm is not due yet.
+    # The write is rejected again, but it is too soon to raise another alarm.
     refused = stage.do(PutRequest(b"b"))
     assert isinstance(refused, ErrorBody)
     assert refused.number == NoSpace.number
@@ -135,7 +135,7 @@ def test_a_full_store_raises_the_alarm_until_it_is_on_and_until_somebody_ends_it
     (proposal,) = stage.proposals()
     batch = decoder_of(ProposalBatch).decode(proposal.data)
     assert batch.requests == (AlarmRequest(AlarmAction.ACTIVATE, NODE, AlarmType.NOSPACE),)
-    # It is lost: the next one who is refused brings it on.
+    # The alarm proposal is lost, so the next rejected write raises the alarm again.
     stage.request(PutRequest(b"b"))
     stage.confirm()
     stage.turn(1.0)
@@ -145,7 +145,7 @@ def test_a_full_store_raises_the_alarm_until_it_is_on_and_until_somebody_ends_it
     stage.confirm()
     stage.turn(1.0)
     assert not stage.proposals()
-    # Room alone does not end the alarm, and it speaks for every member.
+    # Freeing space is not enough to clear the alarm, which applies to every member.
     make_room(stage, 3)
     stage.turn(1.0)
     refused = stage.do(PutRequest(b"b"))

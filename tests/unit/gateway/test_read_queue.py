@@ -1,4 +1,4 @@
-"""Whose answer is read next, and who waits when memory is short."""
+"""Tests for the order in which reads are served, and for which reads must wait when memory is low."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reading in bounded slices, and big answers in parts."""
+"""Tests that reads run in bounded slices and that large responses are sent in parts."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def filled(keys: int, value_bytes: int, **limits: object) -> Stage:
 
 
 def read_on(stage: Stage, request_id: int, turns: int = 50) -> list[tuple[FrameHeader, object]]:
-    """Take turns, answering every PING as a client would; returns the frames of the request."""
+    """Run turns, responding to each PING as a client would, and return the request's response frames."""
     frames: list[tuple[FrameHeader, object]] = []
     for _ in range(turns):
         stage.turn(0.02)
@@ -132,7 +132,7 @@ def test_parts_show_one_revision_while_the_store_changes() -> None:
 
 
 def test_a_compaction_in_between_ends_an_answer_with_an_error() -> None:
-    # Without confirmations only the first few parts leave.
+    # Without acknowledgments from the client, only the first few parts are sent.
     stage = filled(300, 50_000, fragment_bytes=400_000)
     request_id = stage.request(EVERYTHING)
     stage.turn()
@@ -175,7 +175,10 @@ def test_a_client_that_does_not_read_gets_only_a_window_and_holds_up_nobody() ->
     ids=["one key", "a range", "a transaction"],
 )
 def test_a_client_that_does_not_read_is_read_for_no_more(request_: Message) -> None:
-    """Whole answers count like parts: else a few requests fill the memory with what nobody takes."""
+    """Complete responses count against the flow-control window, just as partial ones do.
+
+    Otherwise, a few requests could fill memory with responses that the client never reads.
+    """
     stage = filled(2, 50_000)
     asked = [stage.request(request_, ALICE) for _ in range(200)]
     for _ in range(20):
@@ -204,7 +207,7 @@ def test_a_read_does_not_time_out_while_its_client_reads_other_answers() -> None
     answered: set[int] = set()
     pings: list[int] = []
     for _ in range(40):
-        # A slow client: it reads a MiB in two seconds, and requests time out after seven.
+        # Simulate a slow client that reads 1 MiB every two seconds. The request timeout is seven seconds.
         stage.turn(2.0)
         for header, body in stage.received():
             assert not isinstance(body, ErrorBody), body

@@ -1,4 +1,4 @@
-"""What becomes of requests: proposals, reads, questions, and what restarts and leader changes do to them."""
+"""Tests for handling proposals, reads and leader requests, including across restarts and leader changes."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ def put(stage: Stage, key: bytes, value: bytes = b"") -> None:
     assert isinstance(stage.do(PutRequest(key, value)), PutResponse)
 
 
-# --- checks ---------------------------------------------------------------------------------------
+# --- validation -----------------------------------------------------------------------------------
 
 _LONG = tuple(RangeRequest(b"a") for _ in range(129))
 
@@ -264,7 +264,7 @@ def test_a_proposed_mutation_without_result_times_out_as_ambiguous(stage: Stage)
     error = stage.error(request_id)
     assert (error.number, error.text) == (Timeout.number, "etcdserver: request timed out")
     assert error.retry == RetryClass.AMBIGUOUS
-    # A late result finds nobody.
+    # A result that arrives after the timeout is discarded.
     stage.commit()
     stage.turn()
     assert not stage.has_answer(request_id)
@@ -358,7 +358,8 @@ def test_what_a_new_leader_does_not_have_is_given_up_once_its_log_is_applied(sta
     stage.turn()
     stage.confirm_reads()
     stage.turn()
-    # Only apply's own word, behind its results on the same pipe, tells that nothing more will come.
+    # The gateway knows that no more results are coming only when the apply actor confirms it, because the confirmation
+    # follows the results on the same pipe.
     assert stage.to_apply
     stage.commit(kept_proposal)
     stage.reach()
@@ -514,11 +515,11 @@ def test_a_round_without_answer_is_asked_again_under_a_new_id(stage: Stage) -> N
     assert isinstance(first, ReadIndex)
     assert isinstance(second, ReadIndex)
     assert first.request_id != second.request_id
-    # Both were asked after the read had arrived.
+    # Both read index requests were sent after the read arrived, so either response is valid.
     stage.step_node(ReadIndexResult(first.request_id, 0))
     stage.turn()
     assert isinstance(stage.answer(read), RangeResponse)
-    # What answers a finished round does not answer the next one.
+    # A response for a finished read round does not complete the next round.
     other = stage.request(RangeRequest(b"a"))
     stage.turn()
     stage.step_node(ReadIndexResult(second.request_id, 0))
@@ -563,7 +564,7 @@ def test_serializable_reads_need_no_leader() -> None:
 
 
 def test_a_serializable_read_of_a_revision_not_heard_of_yet_asks_the_leader(stage: Stage) -> None:
-    """Another member has answered with that revision already; this one lags a moment behind."""
+    """Another member has already returned the revision, but this member is lagging slightly."""
     before = stage.do(PutRequest(b"b", b"0"))
     assert isinstance(before, PutResponse)
     revision = before.header.revision + 1
@@ -577,7 +578,7 @@ def test_a_serializable_read_of_a_revision_not_heard_of_yet_asks_the_leader(stag
     assert isinstance(answer, RangeResponse)
     assert [each.value for each in answer.kvs] == [b"1"]
     assert isinstance(stage.answer(txn), TxnResponse)
-    # What the leader has not heard of either does lie in the future.
+    # If the leader does not have the revision either, it really is a future revision.
     future = stage.request(RangeRequest(b"a", revision=revision + 1, serializable=True))
     stage.settle()
     assert stage.error(future).number == FutureRev.number
@@ -620,7 +621,7 @@ def test_leases_are_listed_by_granted_ttl(stage: Stage) -> None:
 
 
 def test_a_short_ttl_is_raised_before_it_is_proposed(stage: Stage) -> None:
-    """So that members whose election timeouts differ store the same lease."""
+    """Raising the TTL first ensures that members with different election timeouts store the same lease."""
     generous = Stage(replace(stage.options, lease_ttl_seconds_min=40))
     generous.hello()
     answer = generous.do(LeaseGrantRequest(3, 5))

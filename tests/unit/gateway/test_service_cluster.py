@@ -1,4 +1,4 @@
-"""What the leader and the membership answer: leases and members."""
+"""Tests for lease and member requests, which depend on the leader and the cluster membership."""
 
 from __future__ import annotations
 

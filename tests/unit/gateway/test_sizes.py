@@ -1,4 +1,4 @@
-"""Sizes and searches at a gateway: permissions, budgets, short steps, small pages, and wrong requests."""
+"""Tests for size and search requests: permissions, budgets, step and page limits, and invalid requests."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from zetcd.messages.limits import Budget, BudgetLimitSetRequest, Limit
 
 
 def steps_of(stage, request):
-    """Yield the steps of one page, each read in a transaction of its own."""
+    """Yield the steps that produce one page, running each in a separate read transaction."""
     turn = Turn(GatewayConfig())
     steps = measure_children(turn, request, Meter(Budget()), [(b"\0", None)])
     while True:

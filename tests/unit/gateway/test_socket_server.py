@@ -1,4 +1,4 @@
-"""The turns of a server of sockets; what it speaks is HTTP/1.1 here."""
+"""Tests for the socket server's processing loop, using HTTP/1.1 as the protocol."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ PATIENCE_SECONDS = 20.0
 
 
 class Application:
-    """Keeps what it is handed; can fail first."""
+    """Records incoming requests, and optionally raises an exception on the first call."""
 
     def __init__(self, failure: Exception | None = None) -> None:
         self.failure = failure
@@ -48,7 +48,7 @@ async def started(
 ) -> tuple[HttpServer, HttpTransport, socket.socket]:
     """Return a server, its transport and its listener."""
     loop = asyncio.get_running_loop()
-    # As in the gateway, where a socket's trouble is only its own.
+    # As in the gateway, an error on one socket must not affect anything else.
     loop.set_exception_handler(lambda _loop, _context: None)
     transport = HttpTransport({}, {each: frozenset({"/metrics"}) for each in Surface}, options)
     server = HttpServer(transport, application, loop=loop)
@@ -58,14 +58,14 @@ async def started(
 
 
 async def ask(listener: socket.socket) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Send a request on a connection of its own."""
+    """Send a request on a new connection."""
     reader, writer = await asyncio.open_connection(*listener.getsockname())
     writer.write(REQUEST)
     return reader, writer
 
 
 async def end(server: HttpServer, *writers: asyncio.StreamWriter) -> None:
-    """Close everything."""
+    """Close the client connections and stop the server."""
     for writer in writers:
         writer.close()
         await writer.wait_closed()
@@ -97,7 +97,8 @@ def test_an_answer_outside_of_a_turn_sets_the_timer_that_it_makes_necessary() ->
         reader, writer = await ask(listener)
         async with asyncio.timeout(PATIENCE_SECONDS):
             request = await application.requests.get()
-            # While it waits for its answer nothing is due, so the timer that there was has run out.
+            # No timeout applies while the request awaits its response, so the existing timer expires without being
+            # rearmed.
             while server._timer is not None:  # noqa: ASYNC110  # timers tell nobody
                 await asyncio.sleep(0.01)
             transport.respond(request.token, ANSWER)
@@ -123,7 +124,7 @@ def test_an_exception_in_a_handshake_ends_that_connection_and_is_reported_once()
                 assert await asyncio.wait_for(reader.read(), PATIENCE_SECONDS) == b""
             writer.close()
         server.admits = None
-        # The request also comes in many slices.
+        # Also make the request arrive in many small reads.
         server.read_bytes_max = 3
         reader, writer = await ask(listener)
         request = await asyncio.wait_for(application.requests.get(), PATIENCE_SECONDS)

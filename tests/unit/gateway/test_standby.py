@@ -1,4 +1,4 @@
-"""What a standby tells the clients that belong to the primary."""
+"""Tests for how a standby responds to clients that should be using the primary."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What clients of each protocol are told by a member that steps aside, or whose writes are stalled."""
+"""Tests for what clients of each protocol see when a member steps aside or its writes stall."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ def test_reads_and_renewals_pass_the_writes_that_fill_a_gateway():
 def test_stalled_writes_do_not_keep_the_window_of_their_connection_closed():
     stage = EtcdStage(options_of(batch_bytes_max=4096, batches_inflight_max=1))
     peer = stage.peer()
-    # 16 MiB may wait before the window stays closed.
+    # Up to 16 MiB can be queued before the server stops reopening the window.
     for _ in range(325):
         stage.begin(peer, "KV/Put", pb.PutRequest(key=b"k", value=bytes(60_000)))
         stage.turn()

@@ -1,4 +1,7 @@
-"""What a gateway counts for ``top``: exactly while it is quiet, by bounded samples in a flood."""
+"""Tests for the gateway's ``top`` counters, which are exact under light load and sampled under heavy load.
+
+The number of samples is bounded.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +53,7 @@ def test_a_quiet_gateway_counts_each_call_by_user_and_prefix_for_a_minute():
 
 
 def test_the_first_put_is_found_beyond_the_recursion_limit():
-    """Python 3.13 decodes such a request, and it is sampled before its depth is checked."""
+    """Python 3.13 can decode a request nested this deeply, and sampling happens before the depth check."""
     request = PutRequest(b"first")
     for _ in range(2000):
         request = TxnRequest(success=(RangeRequest(b"read"), request), failure=(PutRequest(b"b"),))

@@ -1,4 +1,4 @@
-"""A gateway knows whether its clients can write, and an idle one stays idle."""
+"""Tests that a gateway detects whether its clients can write, without generating load when it is idle."""
 
 from __future__ import annotations
 
@@ -29,10 +29,10 @@ PUT = PutRequest(b"key", b"value")
 
 
 class Checked(Stage):
-    """Checks every second, as the actor does twice as often."""
+    """A stage that runs the write check once per second. The real actor runs it twice per second."""
 
     def run(self, seconds, each_second=lambda: None, listeners=""):
-        """Return what each check has found."""
+        """Run for the given number of seconds and return the result of each check."""
         found = []
         for _ in range(int(seconds)):
             self.turn(1.0)

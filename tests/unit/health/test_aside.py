@@ -1,4 +1,4 @@
-"""When a member steps aside, and when it returns."""
+"""Tests for when a member steps aside and when it resumes serving clients."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _STEP = 0.05
 
 
 class Member:
-    """A member of a cluster that commits ten entries in each step."""
+    """A simulated member whose cluster commits ten entries per step."""
 
     def __init__(self) -> None:
         self.rule = AsideRule(1.0)
@@ -19,7 +19,7 @@ class Member:
         self.run(1, speed=10)
 
     def run(self, seconds: float, *, speed: int, **observed) -> list[str]:
-        """Apply ``speed`` entries in each step; return the rule's reason after each."""
+        """Apply ``speed`` entries per step and return the reason for stepping aside, if any, after each step."""
         reasons = []
         for _ in range(round(seconds / _STEP)):
             self.cluster += 10

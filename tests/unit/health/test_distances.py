@@ -1,4 +1,4 @@
-"""Round trips and clock differences, as two members measure them."""
+"""Tests for measuring the round-trip time and clock offset between two members."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from zetcd.messages.health import Distance
 
 
 def measured(delays: list[tuple[float, float]], ahead: float) -> Distance:
-    """Exchange reports with these delays there and back. The other machine has booted earlier."""
+    """Exchange reports using the given outbound and return delays. The other machine has a longer uptime."""
     own, other, now = Distances(1), Distances(2), 5.0
     for there, back in delays:
         other.received(1, own.times(now, now), now + there + 900, now + there + ahead)

@@ -1,4 +1,4 @@
-"""The rule for whether a member may answer, and what the verdict makes of it."""
+"""Tests for the rule that decides whether a member may serve requests, and its effect on the verdict."""
 
 from __future__ import annotations
 

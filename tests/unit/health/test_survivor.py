@@ -1,4 +1,4 @@
-"""The rule that plans a member's recovery, and ranks the members."""
+"""Tests for planning a member's recovery and ranking the members."""
 
 from __future__ import annotations
 

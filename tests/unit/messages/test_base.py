@@ -1,4 +1,4 @@
-"""Secrets in messages: whatever shows a message hides them."""
+"""Tests that secrets are redacted wherever a message is displayed."""
 
 from __future__ import annotations
 

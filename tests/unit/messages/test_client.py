@@ -1,4 +1,4 @@
-"""Frames of the native client protocol: the fixed header."""
+"""Tests for the fixed frame header of the native client protocol."""
 
 from __future__ import annotations
 

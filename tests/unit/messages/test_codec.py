@@ -1,4 +1,4 @@
-"""The codec: the tag registry, the documented bytes, and how old and new versions read each other."""
+"""Tests for the codec's tag registry, documented encodings and cross-version compatibility."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ PEERS = UnionDecoder(PeerMessage)
 
 
 class NewPut(Message, frozen=True, tag=2):
-    """`PutRequest` as a later version may have it."""
+    """A hypothetical future version of `PutRequest` with an extra field."""
 
     key: bytes
     value: bytes = b""
@@ -89,17 +89,17 @@ def test_memory_views_are_decoded_like_bytes() -> None:
     [
         b"",
         b"\xc1",
-        encode(RangeRequest(b"a")),  # another union's
-        msgspec.msgpack.encode([255]),  # nobody's tag
-        msgspec.msgpack.encode(["2", b"a"]),  # a tag is a number
+        encode(RangeRequest(b"a")),  # belongs to a different union
+        msgspec.msgpack.encode([255]),  # unknown tag
+        msgspec.msgpack.encode(["2", b"a"]),  # the tag is not an integer
         msgspec.msgpack.encode([2]),  # the key is missing
         msgspec.msgpack.encode([2, "text"]),
         msgspec.msgpack.encode([2, b"a", b"", 1.5]),
         msgspec.msgpack.encode([2, b"a", b"", 1 << 63, 0]),
         msgspec.msgpack.encode({"key": b"a"}),
-        encode(PutRequest(b"a")) + b"x",  # something behind it
-        b"\xdd\xff\xff\xff\xff\x02",  # an array of 4 billion
-        b"\x92\x02\xc6\xff\xff\xff\xff",  # a key of 4 GiB
+        encode(PutRequest(b"a")) + b"x",  # trailing data
+        b"\xdd\xff\xff\xff\xff\x02",  # claims to have 4 billion elements
+        b"\x92\x02\xc6\xff\xff\xff\xff",  # claims to have a 4 GiB key
     ],
 )
 def test_what_is_no_message_of_the_union_is_an_error(body: bytes) -> None:

@@ -1,4 +1,4 @@
-"""What a log may show of a request: keys, never values, always one line."""
+"""Tests that a request is logged as a single line that includes keys but never values."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def test_what_is_long_is_cut() -> None:
 
 
 class Unseen:
-    """Cannot be shown."""
+    """An object that fails the test if it is converted to a string."""
 
     def __str__(self) -> str:
         raise AssertionError

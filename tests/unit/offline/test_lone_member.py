@@ -1,4 +1,4 @@
-"""A stopped member becomes the only one of its cluster, or is left as it is with a reason."""
+"""Tests that a stopped member either becomes a single-member cluster or is left unchanged with an error."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from zetcd.offline.lone_member import BUMP_REVISION, LoneMember, make_lone
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.runtime_directory import DataDirectory
 
-#: Nobody answers at port 1.
+#: Nothing listens on port 1.
 MEMBERS = (
     Member(MEMBER_ID, "a", ("http://127.0.0.1:1",)),
     Member(0xB2, "b", ("http://127.0.0.1:1",)),
@@ -36,7 +36,7 @@ MEMBERS = (
 
 
 def log_of(*members: Member) -> list[LogEntry]:
-    """Return the founders and some writes."""
+    """Return a log with the bootstrap entries followed by some writes."""
     founders = bootstrap_entries(members)
     puts = [entry(index, PutRequest(b"%d" % index, b"v")) for index in range(len(founders) + 1, 20)]
     return [*founders, *puts]
@@ -55,7 +55,7 @@ def whole(files: MemberFiles) -> LogContent:
 
 
 def members_of(files: MemberFiles) -> ConfState:
-    """Return who is a member at the end of the log, all of which must be committed."""
+    """Assert that the entire log is committed, and return the membership as of its last entry."""
     with closing(whole(files)) as content:
         mark, last = content.index.snapshot, content.index.last_index
         assert content.index.hard_state.commit == last
@@ -100,7 +100,7 @@ def test_the_revision_is_raised_and_compacted_unless_told_not_to(tmp_path, flags
 
 
 def test_a_loss_of_power_leaves_it_as_it_was_or_alone(tmp_path: Path) -> None:
-    """Any part of what is written may be missing."""
+    """A power failure can interrupt the write at any point."""
     files = files_of(tmp_path, log_of(*MEMBERS))
     path = files.segments()[-1]
     before = path.read_bytes()
@@ -116,7 +116,7 @@ def test_a_loss_of_power_leaves_it_as_it_was_or_alone(tmp_path: Path) -> None:
 
 
 def test_what_only_the_store_has_is_kept(tmp_path: Path) -> None:
-    """The processes died while the disk was behind: the store has applied what the log never got."""
+    """The node crashed while log writes were lagging, so the store has entries that never reached the log."""
     log = log_of(*MEMBERS)
     files = files_of(tmp_path, log[:15])
     files.write_store([*log[:14], *(entry(each, PutRequest(b"new"), term=2) for each in (15, 16))])
@@ -125,13 +125,13 @@ def test_what_only_the_store_has_is_kept(tmp_path: Path) -> None:
     with closing(whole(files)) as content:
         assert (content.index.snapshot.index, content.index.snapshot.term) == (16, 2)
         assert content.index.first_index == 17
-    # The store may be discarded now: the checkpoint has everything.
+    # The checkpoint contains all of the data, so the store could now be discarded.
     report = check_member(files.paths, CheckOptions(prefers_oldest=True))
     assert report.verdict is CheckResult.OK, report
 
 
 def refusal(files: MemberFiles, kind: type[Exception]) -> str:
-    """Return why nothing was done; no file may have changed."""
+    """Assert that the operation fails without modifying the log, and return the error message."""
     before = [each.read_bytes() for each in files.segments()]
     with pytest.raises(kind) as caught:
         make_lone(files.paths)

@@ -1,4 +1,7 @@
-"""A restore and a forced new cluster begin a history; a foreign one can be dismissed."""
+"""Tests that restoring or forcing a new cluster starts a new history.
+
+They also cover dismissing a foreign history.
+"""
 
 from __future__ import annotations
 

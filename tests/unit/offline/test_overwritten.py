@@ -1,4 +1,4 @@
-"""A member returns to a copy that was copied over its directory, also if later checkpoints are still there."""
+"""Tests that a member reverts to a backup copied over its data directory, even if newer checkpoints remain."""
 
 from __future__ import annotations
 

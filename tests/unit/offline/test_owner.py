@@ -1,4 +1,4 @@
-"""What root writes in a member's directory belongs to the member."""
+"""Tests that files created by root in a member's data directory are owned by the member's user."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from zetcd.offline.owner import as_owner_of
 
-#: A user and a group that need no name.
+#: A uid and a gid, which do not have to exist on the system.
 MEMBER = (4711, 4712)
 
 
@@ -18,7 +18,7 @@ def test_files_belong_to_the_owner_of_the_directory(tmp_path: Path) -> None:
     directory = tmp_path / "data"
     directory.mkdir()
     os.chown(directory, *MEMBER)
-    # Of the directories above it nothing is known.
+    # Use a directory descriptor, because the parent directories may not be accessible to that user.
     descriptor = os.open(directory, os.O_RDONLY)
     with as_owner_of(directory):
         os.close(os.open("theirs", os.O_CREAT | os.O_WRONLY, 0o600, dir_fd=descriptor))

@@ -1,4 +1,4 @@
-"""An export has everything that a stopped member has, whether that is in its store, its log or its checkpoints."""
+"""Tests that an export includes all of a stopped member's data from its store, log and checkpoints."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ LAST = len(LOG)
 
 
 def revision_after(entries: Sequence[LogEntry], directory: Path) -> int:
-    """Return the revision that ``entries`` lead to."""
+    """Return the store revision after applying ``entries``."""
     files = MemberFiles(directory)
     files.write_store(entries)
     backend = LmdbBackend(files.paths.store_dir, map_bytes=MAP_BYTES, readonly=True)
@@ -37,7 +37,10 @@ def revision_after(entries: Sequence[LogEntry], directory: Path) -> int:
 
 
 def exported_revision(files: MemberFiles, *flags: str) -> int:
-    """Export a member and return the revision in the file; nothing may be changed or left behind."""
+    """Export a member and return the exported revision.
+
+    The export must not modify the data directory or leave temporary files behind.
+    """
     before = files.contents()
     file = files.paths.data_dir.parent / "out" / "saved.db"
     file.parent.mkdir()
@@ -64,7 +67,7 @@ def test_the_log_has_what_the_store_lacks(
     tmp_path: Path, case: str, said: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     files = MemberFiles(tmp_path / "member")
-    # Of the last entries it is not known that they are committed.
+    # The last few entries are not known to be committed.
     files.write_log(LOG, commit=LAST - 5, life=Life(1))
     files.write_store(LOG[:20] if case == "behind" else LOG)
     if case == "gone":

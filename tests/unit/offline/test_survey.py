@@ -1,4 +1,7 @@
-"""A survey finds what damaged files still hold, and an export or a forced cluster recovers all of it."""
+"""Tests that a survey finds the data that can be salvaged from damaged files.
+
+Exporting the member or forcing a new cluster must recover all of that data.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An apiserver on loopback, and clients that can reach no other."""
+"""Fixtures for a mock API server on loopback, and for clients that can connect only to that server."""
 
 import asyncio
 
@@ -12,7 +12,7 @@ from zetcd.operator.effects import kube, lease
 @pytest.fixture
 def apiserver(tmp_path, monkeypatch):
     with serving(tmp_path) as server:
-        # In a pod, lightkube would prefer the service account to any kubeconfig.
+        # Inside a pod, lightkube would use the service account instead of the kubeconfig.
         config = lightkube.KubeConfig.from_file(server.kubeconfig)
         monkeypatch.setattr(lightkube.KubeConfig, "from_env", lambda: config)
         monkeypatch.setenv("no_proxy", "127.0.0.1")
@@ -23,7 +23,7 @@ def apiserver(tmp_path, monkeypatch):
 
 @pytest.fixture
 def wait():
-    """Return a function that runs a coroutine to its end."""
+    """Return a function that runs a coroutine to completion."""
     with asyncio.Runner() as runner:
         yield runner.run
 

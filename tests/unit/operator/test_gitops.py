@@ -1,4 +1,4 @@
-"""What the operator does when users' tools replace, delete, restore or copy a resource."""
+"""Tests for how the operator reacts when external tools replace, delete, restore or copy a resource."""
 
 import pytest
 from msgspec.structs import replace
@@ -23,7 +23,7 @@ def run():
 
 
 def restored(run, order):
-    """Carry out an order, and return the history that serves then."""
+    """Perform a restore and return the history that the cluster serves afterward."""
     before = run.model.served
     run.edit(restore=order)
     run.settle()
@@ -32,13 +32,13 @@ def restored(run, order):
 
 
 def held(run):
-    """Return what the operator says when it has come to rest without starting anything."""
+    """Assert that the operator reaches the Stuck state without starting anything, and return its advice."""
     assert actions_until(run, "Stuck", STARTS) == []
     return run.status["next"]
 
 
 def take(run, way):
-    """Follow one of the ways in NEXT."""
+    """Carry out one of the options that the operator suggests as the next step (NEXT)."""
     (chosen,) = [each for each in run.status["next"].split(" To ") if each.startswith(way)]
     run.choose(chosen)
     run.settle()
@@ -80,7 +80,7 @@ def test_an_old_manifest_does_not_replace_the_authority_again(run):
         return [each.generation for each in actions_within(run, seconds, a.NewAuthority)]
 
     assert [authorities_for(each) for each in (2, 1, 2, 3)] == [[2], [], [], [3]]
-    # One that is replaced for its age keeps the number.
+    # A certificate authority that is replaced because of its age keeps its generation number.
     run.edit(tls=Tls(authority=1))
     run.model.now += 3300 * DAY
     assert [authorities_for(each) for each in (1, 3)] == [[3], []]

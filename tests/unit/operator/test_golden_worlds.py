@@ -1,6 +1,6 @@
-"""What the operator says and does, pass by pass, in some common stories.
+"""Golden-file tests for the operator's status and actions on each reconcile pass in common scenarios.
 
-``ZETCD_REWRITE=1`` records the files in tests/testdata/operator again; review their diff.
+Set ``ZETCD_REWRITE=1`` to regenerate the files in tests/testdata/operator, then review the diff.
 """
 
 import os

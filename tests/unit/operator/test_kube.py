@@ -1,4 +1,4 @@
-"""The calls to the apiserver and the Lease, while a webhook hangs or a connection is dead."""
+"""Tests for API server calls and Lease handling when a webhook hangs or a connection is dead."""
 
 import pytest
 
@@ -25,7 +25,7 @@ def test_writes_outlast_a_webhook_that_hangs(apiserver, new_client, wait, holds,
     assert holds(lease)
     apiserver.webhook_seconds = seconds
     for _ in range(2):
-        # Not before the Lease covers a longer call.
+        # The call keeps timing out until the Lease has been extended to cover a longer call.
         with pytest.raises(KubeError, match="Timeout"):
             wait(client.create("Pod", "prod", POD))
     assert holds(lease)

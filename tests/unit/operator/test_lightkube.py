@@ -1,4 +1,7 @@
-"""What the operator assumes of lightkube and its HTTP client. No request leaves the process."""
+"""Tests for the operator's assumptions about lightkube and its HTTP client.
+
+These tests make no network requests.
+"""
 
 import json
 from functools import partial

@@ -1,4 +1,4 @@
-"""The files, commands and objects that the operator writes, and how it reads them back."""
+"""Tests for how the operator generates files, commands and objects, and how it reads them back."""
 
 import json
 import ssl
@@ -291,7 +291,7 @@ def test_metrics_give_the_archive_and_the_certificates_in_use():
 
 
 def handshake(tmp_path, server, client, host):
-    """Connect in memory; each side is its certificate, its key and the authorities that it trusts."""
+    """Perform an in-memory TLS handshake. Each side is a (certificate, key, trusted CAs) tuple."""
     contexts = [ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)]
     for context, (certificate, key, trusted) in zip(contexts, (server, client), strict=True):
         (tmp_path / "pair").write_bytes(certificate + key)
@@ -357,5 +357,5 @@ def test_without_client_certificates_only_peers_show_one_and_zetcdctl_has_the_pa
         "containers"
     ]
     names = [each["name"] for each in member["env"]]
-    # The kubelet expands only variables that come earlier.
+    # The kubelet expands only variables that are defined earlier in the list.
     assert names.index("ZETCD_ROOT_PASSWORD") < names.index("ETCDCTL_USER")

@@ -1,4 +1,4 @@
-"""What platforms ask of the operator: their user ids, limits, placement, mounts, issuers and meshes."""
+"""Tests for platform requirements: user ids, limits, placement, mounts, issuers and service meshes."""
 
 import time
 from pathlib import PurePosixPath
@@ -35,7 +35,7 @@ def owner_of(spec):
 
 
 def pods_of(**fields):
-    """Return the pod of a member, and that of a restore."""
+    """Return the manifests for a member pod and a restore pod."""
     spec = spec_with(**fields)
     template, order = template_of(spec), Restore("a", Source(archive="s3://bucket"))
     return (
@@ -122,7 +122,7 @@ def test_both_services_get_the_address_families_and_no_pod_changes():
 
 
 def issued(hosts):
-    """Return the files of the members' Secret, and of the client's."""
+    """Return the contents of the member Secret and the client Secret."""
     authority = pki.new_authority(NAMES, time.time(), 0)
     trusted = (pki.authority_of({"data": pki.encoded(authority), "metadata": {}}).expires,)
     return [
@@ -138,7 +138,7 @@ def test_certificates_have_the_full_names_and_addresses_of_ipv6(tmp_path):
     full = ("main.prod.svc.cluster.local", "main-1.main-members.prod.svc.cluster.local")
     for host in (*full, "::1", "fd00::7"):
         assert handshake(tmp_path, *sides, host) == "root"
-    # Otherwise they would be issued again in every pass.
+    # If the names did not round-trip, the certificates would be reissued on every reconcile pass.
     secret = {"data": pki.encoded(members), "metadata": {}}
     assert pki.bundle_of(secret, is_of_members=True).names == hosts
 
@@ -166,7 +166,7 @@ def test_a_member_finds_each_file_of_provided_certificates():
 
 @pytest.fixture
 def observed(new_client, wait):
-    """Return a function that reads the world of a new resource from the apiserver."""
+    """Return a function that reads a new resource's observed state from the API server."""
     client = new_client()
 
     def observe(spec):

@@ -1,4 +1,4 @@
-"""Updates follow what the members say of scrubs, repairs, formats and log-ins."""
+"""Tests that rolling updates take into account the scrubs, repairs, formats and logins that members report."""
 
 import pytest
 from msgspec.structs import replace

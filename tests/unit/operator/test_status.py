@@ -1,4 +1,4 @@
-"""The record and the report share the status of the resource, and neither overwrites the other."""
+"""Tests that the operator's record and report do not overwrite each other in the resource's status."""
 
 import pytest
 

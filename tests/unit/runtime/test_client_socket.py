@@ -1,4 +1,4 @@
-"""The ROUTER socket of a gateway, against real DEALER sockets."""
+"""Tests for the gateway's ROUTER socket, using real DEALER sockets."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PATIENCE_SECONDS = 10.0
 
 
 class Clients:
-    """DEALER sockets that are closed at the end."""
+    """Creates DEALER sockets and closes them when the test finishes."""
 
     def __init__(self) -> None:
         self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
@@ -148,12 +148,12 @@ def test_a_client_that_does_not_read_fills_its_pipe_and_nobody_elses(
     [(slow_id, _, *_)] = receive(server)
     good.send(b"good")
     [(good_id, _, *_)] = receive(server)
-    # Far more than the pipe and the buffers of both kernels hold.
+    # Send far more than the pipe and the kernel buffers on both sides can hold.
     sent = (server.send(slow_id, bytes(50_000)) for _ in range(20_000))
     assert SendResult.FULL in sent
     assert server.send(good_id, b"fine") is SendResult.SENT
     assert good.recv() == b"fine"
-    # Reading makes room again, and nothing of what was taken is missing.
+    # Reading frees up buffer space, and none of the accepted messages are lost.
     assert len(slow.recv()) == 50_000
 
     def drain() -> bool:
@@ -162,7 +162,7 @@ def test_a_client_that_does_not_read_fills_its_pipe_and_nobody_elses(
         return server.send(slow_id, b"end") is SendResult.SENT
 
     wait_until(drain)
-    # On a busy machine what was taken before may still be on its way.
+    # On a busy machine, messages that were accepted earlier may still be in transit.
     while (frame := slow.recv()) != b"end":
         assert len(frame) == 50_000
 

@@ -1,4 +1,4 @@
-"""Clocks: only monotonic time, and one that a test moves."""
+"""Tests for the monotonic system clock and the manually advanced test clock."""
 
 from __future__ import annotations
 

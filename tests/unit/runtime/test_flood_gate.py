@@ -1,4 +1,4 @@
-"""New connections wait while the process grows and its socket is never empty."""
+"""Tests that new connections are held back while memory usage is growing and the socket never drains."""
 
 from __future__ import annotations
 

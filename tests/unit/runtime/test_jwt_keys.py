@@ -1,4 +1,4 @@
-"""JSON web tokens: every method of etcd, what is refused, and keys that are replaced while members run."""
+"""Tests for JSON web tokens: all of etcd's signing methods, invalid tokens and live key rotation."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from zetcd.messages.auth import AuthState, Caller
 from zetcd.runtime.jwt_keys import RECHECK_SECONDS, TOKEN_CHARS_MAX, JwtTokens, PrivateKey
 
 NOW = 1_700_000_000
-#: A user of revision 7 who logged in now, with the default TTL.
+#: The claims for a user who has just logged in at auth revision 7, with the default TTL.
 CLAIMS = {"username": "al", "revision": 7, "exp": NOW + 300}
 SECRET = bytes(range(48, 112)) + b"\n"
 RECORDS = AuthTables(MemoryBackend().read())
@@ -59,7 +59,7 @@ def public_pem(key: PrivateKey, *, is_old: bool = False) -> bytes:
 
 
 class Files:
-    """Key files, and a clock."""
+    """Manages the key files and a simulated clock for a test."""
 
     def __init__(self, directory: Path) -> None:
         self.private, self.public = directory / "private", directory / "public"
@@ -83,7 +83,7 @@ class Files:
         return self._made[-1]
 
     def replace(self, file: Path, content: bytes) -> None:
-        """Write a file anew, as whoever renews keys does; a second passes."""
+        """Replace a file atomically, as a key rotation tool would, and advance the clock by one second."""
         new = file.with_suffix(".new")
         new.write_bytes(content)
         new.replace(file)
@@ -120,14 +120,14 @@ def test_other_programs_read_our_tokens_and_we_read_theirs(files: Files, method:
 
 
 def test_a_secret_may_look_like_a_public_key(files: Files) -> None:
-    """Go takes any file; only the token may not choose the method."""
+    """Go accepts any file as a secret. What matters is that the token cannot choose the signing method."""
     files.private.write_bytes(public_pem(_RSA))
     tokens = files.tokens("HS256", with_public=False)
     assert who(tokens, tokens.issue("al", AuthState(revision=7))) == Caller("al", 7)
 
 
 def forged(files: Files) -> dict[str, str]:
-    """Tokens that prove nothing, by what is wrong with them."""
+    """Return invalid tokens, keyed by a description of the defect."""
     other = rsa.generate_private_key(65537, 2048)
     head, body = segment(b'{"alg":"HS256","typ":"JWT"}'), segment(json.dumps(CLAIMS).encode())
     signed = jwt.PyJWS().get_algorithm_by_name("HS256")

@@ -1,4 +1,4 @@
-"""The kernel says why nobody can connect."""
+"""Tests for querying the kernel to find out why clients cannot connect."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A URL that is taken, or that this machine cannot have, is named before anything starts."""
+"""Tests that a listen URL that is in use or not available on this host is reported before startup."""
 
 from __future__ import annotations
 

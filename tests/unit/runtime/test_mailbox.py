@@ -1,4 +1,7 @@
-"""Mailboxes: hellos, order, incarnations, bounds; the same promises over ZeroMQ and in memory."""
+"""Tests for mailbox handshakes, ordering, incarnations and limits.
+
+The ZeroMQ and in-memory mailboxes must provide the same guarantees.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +37,7 @@ DECODER = UnionDecoder(_Inbox)
 
 
 class ZmqNode:
-    """Makes mailboxes over ipc in a directory of its own; a path must be short."""
+    """Creates IPC mailboxes in a dedicated directory, because socket paths must be short."""
 
     def __init__(self) -> None:
         self.directory = tempfile.mkdtemp(dir="/tmp")
@@ -60,7 +63,7 @@ class ZmqNode:
         box.close()
 
     def intruder(self, to: Address) -> zmq.Socket[bytes]:
-        """A socket that writes whatever it likes into an inbox."""
+        """Return a raw socket that can send arbitrary data to an inbox."""
         socket = self.context.socket(zmq.PUSH)
         socket.connect(f"ipc://{socket_path(self.directory, to)}")
         self.intruders.append(socket)
@@ -76,7 +79,7 @@ class ZmqNode:
 
 
 class MemoryNode:
-    """Makes mailboxes in memory."""
+    """Creates in-memory mailboxes."""
 
     def __init__(self) -> None:
         self.post = MemoryPost(DECODER)
@@ -91,7 +94,7 @@ class MemoryNode:
         self.post.remove(box.address)
 
     def close(self) -> None:
-        """Nothing to close."""
+        """Do nothing, because in-memory mailboxes need no cleanup."""
 
 
 @pytest.fixture(params=[ZmqNode, MemoryNode])
@@ -109,7 +112,7 @@ def zmq_node() -> Iterator[ZmqNode]:
 
 
 def wait_until(is_done, box):
-    """Wait for input of ``box`` until ``is_done``."""
+    """Poll ``box`` for input until ``is_done`` returns true."""
     waiting.wait_until(
         is_done,
         pause=lambda: isinstance(box, ZmqMailbox) and zmq.zmq_poll([(box.inbox, zmq.POLLIN)], 10),
@@ -129,7 +132,7 @@ def receive(box: Mailbox, count: int) -> list[Received]:
 
 
 def introduce(one: Mailbox, other: Mailbox) -> list[Received]:
-    """Wait until both know each other; return what came out."""
+    """Wait until both mailboxes have completed the handshake, and return the messages received."""
     received: list[Received] = []
 
     def is_done() -> bool:
@@ -145,18 +148,18 @@ def ids(received: list[Received]) -> list[int]:
 
 
 def frame(sender: Address, incarnation: int, meant_for: int, message: Message) -> bytes:
-    """A message in its envelope, as documented."""
+    """Return a message wrapped in the documented envelope format."""
     return struct.pack(">BBHII", *sender, 0, incarnation, meant_for) + encode(message)
 
 
-# --- promises of both kinds -----------------------------------------------------------------------
+# --- guarantees of both implementations -----------------------------------------------------------
 
 
 def test_neighbours_learn_of_each_other_whoever_starts_first(node: ZmqNode | MemoryNode) -> None:
     raft = node.start(RAFT, 4, WAL)
     wal = node.start(WAL, 5, RAFT)
     hellos = introduce(raft, wal)
-    # Each comes out once, although more than one is said.
+    # Each side receives exactly one Hello, even though more than one is sent.
     assert sorted(hellos) == [Received(RAFT, 4, Hello()), Received(WAL, 5, Hello())]
     assert (raft.incarnation_of(WAL), wal.incarnation_of(RAFT)) == (5, 4)
     assert raft.send(WAL, ReadIndex(1))
@@ -203,7 +206,7 @@ def test_at_most_the_limit_is_received_and_the_rest_stays(node: ZmqNode | Memory
 def test_it_says_whether_it_looked_until_there_was_nothing_left(
     node: ZmqNode | MemoryNode,
 ) -> None:
-    """Nothing tells of messages that were there when it stopped looking."""
+    """Messages that are still queued when the mailbox stops reading do not trigger another wakeup."""
     raft, wal = node.start(RAFT, 1, WAL), node.start(WAL, 2, RAFT)
     introduce(raft, wal)
     assert not wal.receive(9)
@@ -223,7 +226,7 @@ def test_a_new_incarnation_gets_nothing_that_was_meant_for_the_old(
     node.kill(wal)
     raft.send(WAL, ReadIndex(1))
     new = node.start(WAL, 3, RAFT)
-    # What the dead one was sent before its end is known is lost.
+    # Messages sent to the old incarnation before its death is detected are lost.
     raft.send(WAL, ReadIndex(2))
     assert receive(raft, 1) == [Received(WAL, 3, Hello())]
     assert raft.send(WAL, ReadIndex(3))
@@ -246,7 +249,7 @@ def test_a_restarted_sender_is_heard_at_once(node: ZmqNode | MemoryNode) -> None
 
 
 def test_an_actor_that_is_no_neighbour_has_no_incarnation(node: ZmqNode | MemoryNode) -> None:
-    # The log names gateways of earlier configurations.
+    # The log may refer to gateways that existed only in an earlier configuration.
     assert node.start(APPLY, 1, RAFT).incarnation_of(GATEWAY) == 0
 
 
@@ -293,7 +296,7 @@ def test_a_stranger_is_a_defect(zmq_node: ZmqNode) -> None:
 
 
 def fill(raft: ZmqMailbox) -> int:
-    """Send until nothing is taken any more; return how many were."""
+    """Send until the mailbox rejects a message, and return the number of messages accepted."""
     count = 0
     while raft.send(WAL, ReadIndex(count)):
         count += 1
@@ -326,7 +329,7 @@ def test_what_waits_for_a_dead_incarnation_is_forgotten(zmq_node: ZmqNode) -> No
     zmq_node.kill(wal)
     new = zmq_node.start(WAL, 3, RAFT)
     assert receive(raft, 1) == [Received(WAL, 3, Hello())]
-    # At most the greeting may wait behind what the pipe still holds.
+    # Only the Hello may still be queued, waiting for the pipe to drain.
     assert raft.backlog(WAL) <= 1
     assert raft.send(WAL, ReadIndex(7))
     received: list[Received] = []

@@ -1,4 +1,4 @@
-"""An encrypted native port, against real sockets: who may connect, and whose key it was."""
+"""Tests for client authentication and key identification on an encrypted native port, using real sockets."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ PING = pack_frame(FrameType.PING, 0)
 
 
 class Port:
-    """A native port with keys, and sockets of clients."""
+    """An encrypted native port, along with its keys and client sockets."""
 
     def __init__(self, directory: Path, *, asks_clients: bool = True) -> None:
         self.directory = directory
@@ -40,7 +40,7 @@ class Port:
         )
 
     def allow(self, name: str) -> KeyPair:
-        """Make a key, and let it in."""
+        """Generate a client key pair and add it to the allowed keys."""
         pair = KeyPair.new(name)
         with self.clients_file.open("a") as file:
             file.write(f"curve-public {pair.public.decode()} {name}\n")
@@ -73,7 +73,7 @@ def opened(directory: Path, *, asks_clients: bool = True) -> Iterator[Port]:
 
 def test_a_session_begins_with_the_name_of_its_user(tmp_path: Path) -> None:
     with opened(tmp_path) as port:
-        # A name need not be ASCII, and need not be there.
+        # A name may be non-ASCII or empty.
         pairs = {name: port.allow(name) for name in ("älice", "")}
         for name, pair in pairs.items():
             port.connect(pair).send(PING)
@@ -154,7 +154,7 @@ def test_a_key_that_is_withdrawn_after_the_handshake_opens_no_session(tmp_path: 
         port.clients_file.write_text(f"curve-public {bob.public.decode()} bob\n")
         port.keys.follow_files()
         port.keys.follow_files()
-        # Another HELLO begins another session.
+        # A second HELLO starts a new session.
         client.send(HELLO)
         client.send(PING)
         assert [each.frame for each in receive(port.socket)] == [PING]
@@ -191,7 +191,7 @@ def test_a_port_that_is_taken_leaves_nothing_open(tmp_path: Path) -> None:
         other: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         with pytest.raises(zmq.ZMQError):
             ZmqClientSocket(other, taken, frame_bytes_max=1000, keys=port.keys)
-        # Would wait for a socket that is open.
+        # This would block if a socket had been left open.
         other.term()
 
 
@@ -218,7 +218,8 @@ def test_the_routing_id_of_a_closed_connection_serves_no_other_one(tmp_path: Pat
         owner.close(0)
         wait_until(lambda: not read() and port.socket.has_closed, "the close is noticed")
         other = connect(second, b"a request")
-        # It is identified once ZeroMQ has let go of the old connection, and ignored from then on.
+        # The new connection gets its routing id once ZeroMQ has released the old connection, and is ignored from then
+        # on.
         for _ in range(50):
             assert read() == []
             assert port.socket.send(b"\0same", b"an event") is SendResult.GONE

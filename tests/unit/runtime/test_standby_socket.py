@@ -1,4 +1,4 @@
-"""Where a replicator looks for its member."""
+"""Tests for how a replicator locates its member's socket."""
 
 from __future__ import annotations
 

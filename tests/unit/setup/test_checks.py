@@ -1,4 +1,4 @@
-"""The grades of the machine's check."""
+"""Tests for how the host checks are graded."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What init, renew and rotate do to the files of a machine, without a running member."""
+"""Tests for how init, renew and rotate modify a host's files when no member is running."""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""How ``zetcd standby prepare`` reads etcd's settings, places the member, and words the edit of etcd's file."""
+"""Tests for ``zetcd standby prepare``.
+
+They cover reading etcd's settings, choosing the member's addresses and describing the changes to make to etcd's
+configuration file.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +73,7 @@ def test_listeners_that_no_standby_can_stand_in_front_of(found, codes):
 
 def test_the_member_takes_the_port_only_after_etcd_has_left_it():
     before = layout.layout_of(etcd(PUBLIC), 0)
-    # Its file was edited, but it has not restarted yet.
+    # etcd's configuration file has been edited, but etcd has not been restarted yet.
     assert before.pass_to(etcd(HIDDEN)) == ""
     for url in ("https://0.0.0.0:12379", "http://127.0.0.1:12379"):
         with pytest.raises(SetupError):

@@ -1,4 +1,7 @@
-"""Ways to an etcd that a hold would not close. This process stands for the etcd."""
+"""Tests for detecting routes to etcd that would bypass a cutover's hold on client traffic.
+
+The test process stands in for etcd.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the check finds between a member and the etcd that it is to replace."""
+"""Tests for detecting differences between a member and the etcd server that it will replace."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Why an attempt ends. `tests/search/test_cutover.py` has the orders of events."""
+"""Tests for the conditions that end a cutover attempt.
+
+Event orderings are tested in `tests/search/test_cutover.py`.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +61,7 @@ def test_a_forced_promotion_leaves_the_source_held():
         (SourceState(9, (1,)), True),
         (SourceState(12, is_standby=True), True),
         (SourceState(9, (), ("NOSPACE",)), False),
-        # etcd 3.5 still lists a fence that another alarm has lifted.
+        # etcd 3.5 continues to list a fence even after another alarm has lifted it.
         (SourceState(10, (1,)), False),
     ],
 )

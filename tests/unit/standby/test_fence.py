@@ -1,4 +1,4 @@
-"""Settling an attempt at a slow source."""
+"""Tests for resolving a cutover attempt when the source is slow to respond."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a replicator proposes, and what it reports."""
+"""Tests for the replicator's proposals and status reports."""
 
 from __future__ import annotations
 

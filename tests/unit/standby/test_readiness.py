@@ -1,4 +1,4 @@
-"""Whether etcd's clients could shake hands with this member after a cutover."""
+"""Tests for checking that etcd's clients could complete a TLS handshake with this member after a cutover."""
 
 from __future__ import annotations
 

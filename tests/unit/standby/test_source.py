@@ -1,4 +1,4 @@
-"""Which name the certificate of the member at ``pass-to`` must have."""
+"""Tests for choosing the host name used to verify the certificate of the ``pass-to`` member."""
 
 from __future__ import annotations
 

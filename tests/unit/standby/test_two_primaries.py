@@ -1,4 +1,4 @@
-"""Which pairs of clusters conflict, and which one is stopped."""
+"""Tests for detecting a conflict between two clusters and choosing which one to stop."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def promoted(own, peer, revision, attempt=None):
 
 
 REPLACEMENT = promoted(WEST, EAST, 40)
-#: Two primaries, and the id of the one that must stop.
+#: Each case lists two primaries and the id of the one that must stop, if any.
 PAIRS = {
     "replaced": (PRIMARY, REPLACEMENT, EAST),
     "replaced in turn": (promoted(EAST, WEST, BILLION + 40), REPLACEMENT, WEST),

@@ -1,4 +1,4 @@
-"""The supervisor notices gateways that are down, and an archiver that is dead or behind."""
+"""Tests that the supervisor detects gateways that are down and an archiver that is dead or lagging."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The supervisor sums its node up, and does not assess by an old view."""
+"""Tests that the supervisor summarizes its node's health and never bases a verdict on a stale view."""
 
 from __future__ import annotations
 

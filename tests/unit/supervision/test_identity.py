@@ -1,4 +1,4 @@
-"""Who a node is: by its configuration, by its log, or by the word of others."""
+"""Tests for how a node determines its identity from its configuration, its log or other members."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from zetcd.supervision.identity import identified, log_identity
 
 @pytest.fixture
 def stop() -> Iterator[tuple[int, int]]:
-    """Reader and writer of a pipe that tells to stop."""
+    """Yield the read and write ends of a pipe that is used to signal shutdown."""
     reader, writer = os.pipe()
     yield reader, writer
     os.close(reader)
@@ -142,7 +142,7 @@ def test_a_founder_may_write_its_url_with_a_name(
         f'initial-advertise-peer-urls = ["http://{other}:2380"]\n'
     )
     assert identified(config, stop[0], refuse_to_ask) is config
-    # All members compute the same ids, from what they all have.
+    # All members derive the same ids from their shared configuration.
     assert config.member_id() in {each.id for each in config.initial_members()}
 
 

@@ -1,4 +1,4 @@
-"""The verdict remembers the cluster's archive and the authorities of certificates."""
+"""Tests that the verdict's record of the cluster's archive and certificate authorities survives restarts."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_a_restart_of_the_wal_actor_ends_nothing_and_keeps_the_lag(tmp_path):
     ],
 )
 def test_a_certificate_that_leaves_its_authority_is_noticed(tmp_path, story, warnings):
-    """Each step names the signer and the trusted authorities."""
+    """Each step specifies the signing CA and the trusted CAs."""
     known = {each: Authority(tmp_path / each) for each in "ab"}
     known |= {"c": Authority(tmp_path, "other"), "i": Authority(tmp_path, "middle", known["a"])}
     watch, seen = settled(AuthorityWatch(tmp_path)), ""

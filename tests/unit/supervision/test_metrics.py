@@ -1,4 +1,4 @@
-"""Metrics of processes for /metrics."""
+"""Tests for the process metrics reported on /metrics."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the supervisor puts into an overview."""
+"""Tests for the information that the supervisor includes in an overview."""
 
 import pytest
 

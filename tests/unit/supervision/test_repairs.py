@@ -1,4 +1,4 @@
-"""Which damaged files a member keeps."""
+"""Tests for which damaged files a member retains."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class StoreOnAnotherDisk(OSFileSystem):
 
 @pytest.fixture
 def config(tmp_path: Path) -> Config:
-    """The only voter, with a store."""
+    """Return the configuration of a sole voter that has a store on disk."""
     config = Config(name="a", data_dir=str(tmp_path), wal_dir=str(tmp_path / "wal"))
     Path(config.store_dir()).mkdir()
     for name in ("data.mdb", "lock.mdb"):
@@ -53,7 +53,7 @@ def config(tmp_path: Path) -> Config:
 
 
 def settle(repairs: Repairs, seen: Seen, now: float = 0.0) -> str:
-    """Run all jobs that are due; return why the member stops."""
+    """Run all jobs that are due, and return the reason that the member must stop, if any."""
 
     def is_idle():
         return repairs.advance(seen, NOBODY, now) or not repairs.is_busy

@@ -1,4 +1,4 @@
-"""Which actors are restarted together, when the member gives up, and whose silence counts."""
+"""Tests for which actors restart together, when the member gives up and when an actor counts as hung."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ CONFIG = SupervisorConfig(
 
 
 class Node:
-    """A policy whose actors do as told: `start_due` forks and reports, `kill` dies on request."""
+    """A restart policy with simulated actors that start, report and exit under the test's control."""
 
     def __init__(self, config: SupervisorConfig = CONFIG) -> None:
         self.now = 100.0
-        #: What the kernel says of an actor at a time; the others sleep.
+        #: Maps an actor to a function that returns its process state at a given time. Unlisted actors are sleeping.
         self.kernel = {}
         self.policy = RestartPolicy(config, ALL, self.now)
 
@@ -49,7 +49,7 @@ class Node:
         return actions
 
     def run(self) -> None:
-        """Let every actor start and report that it is ready."""
+        """Start every actor and have it report that it is ready."""
         self.ready()
         self.report(*ALL)
 
@@ -64,7 +64,7 @@ class Node:
         return self.ready()
 
     def wait(self, seconds: float, *, silent: tuple[ActorKey, ...] = ()) -> Actions:
-        """Let time pass in small steps, in which all but ``silent`` report."""
+        """Advance the clock in small steps, with every actor except those in ``silent`` reporting at each step."""
         found = Actions()
         end = self.now + seconds
         while self.now < end - 1e-9:
@@ -116,7 +116,8 @@ def test_these_restart_alone_after_the_pause(node: Node, key: ActorKey) -> None:
 @pytest.mark.parametrize(("key", "other"), [(RAFT, WAL), (WAL, RAFT)])
 def test_raft_and_wal_share_fate(node: Node, key: ActorKey, other: ActorKey) -> None:
     assert node.exit(key, 1) == Actions(gone=(key,), kill=(other,))
-    # The pause is over, but the other one still lives: two truths about the disk must not meet.
+    # The restart delay has elapsed, but the other actor is still alive. Restarting now could leave the two with
+    # conflicting views of the disk.
     assert node.wait(1.0) == Actions()
     assert node.exit(other, KILLED) == Actions(gone=(other,), start=(RAFT, WAL))
 
@@ -202,7 +203,7 @@ def test_an_endless_loop_is_killed(node):
 def test_an_actor_may_wait_for_a_disk_for_any_time(node, actor):
     node.kernel[actor] = lambda _: Activity(b"D")
     assert node.wait(3600.0, silent=(actor,)) == Actions()
-    # The time of the stall does not count against it afterwards.
+    # The time spent waiting for the disk does not count against the actor afterward.
     node.kernel[actor] = lambda _: Activity(b"S")
     assert node.wait(1.0, silent=(actor,)) == Actions()
 

@@ -1,4 +1,4 @@
-"""A member finds out what runs it."""
+"""Tests for how a member detects the service manager or tool that is running it."""
 
 from __future__ import annotations
 

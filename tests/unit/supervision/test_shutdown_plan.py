@@ -1,4 +1,4 @@
-"""The order of a stop: who is asked when, and when waiting ends."""
+"""Tests for the order in which actors are stopped and for the shutdown timeouts."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def test_a_stage_that_does_not_end_gives_way() -> None:
 
 
 def test_an_actor_that_had_its_time_delays_no_later_stage() -> None:
-    """What does not stop costs the log none of the time to be synced and closed."""
+    """An actor that fails to stop does not reduce the time available for syncing and closing the log."""
     plan = ShutdownPlan(ALL, 10.0, 2.0)
     assert asked(plan, 10.0) == GATEWAYS
     assert asked(plan, 11.0) == (RAFT,)

@@ -1,4 +1,4 @@
-"""A supervisor collects traffic only on demand, and waits for gateways and members for a bounded time."""
+"""Tests that the supervisor collects traffic data only on demand, with timeouts for gateways and members."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ MEMBERS = tuple(Member(number, name) for number, name in enumerate("abcd", 1))
 
 
 def view(**condition):
-    """Return a's view: b reports, c runs the previous release, and d is down."""
+    """Return member a's view, in which b is reporting, c is running the previous release and d is down."""
     reports = (
         MemberReport(2, "b", "0.4.0", condition=NodeCondition(**condition)),
         MemberReport(3, "c", "0.3.0"),

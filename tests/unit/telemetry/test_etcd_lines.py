@@ -1,4 +1,4 @@
-"""The lines that tools wait for in etcd's log."""
+"""Tests for the etcd log lines that external tools wait for."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The structured log: its keys, its formats, its level, and that it never stops a process."""
+"""Tests for the structured log's keys, formats and levels, and that logging never stops a process."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from zetcd.telemetry import log as telemetry
 
 @pytest.fixture(autouse=True)
 def restored() -> Iterator[None]:
-    """Leave the process as it was."""
+    """Restore the process's logging configuration after each test."""
     handlers = list(logging.getLogger().handlers)
     yield
     structlog.reset_defaults()
@@ -117,7 +117,7 @@ def test_an_output_that_fails_loses_lines_and_nothing_else(path: Path) -> None:
 
 
 def test_a_log_file_that_was_moved_away_is_followed_by_a_new_one(path: Path) -> None:
-    """What logrotate does."""
+    """Rename the log file, as logrotate does."""
     telemetry.configure_process(outputs=(str(path),))
     log = telemetry.get_logger()
     log.info("old")

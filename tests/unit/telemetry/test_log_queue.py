@@ -1,4 +1,4 @@
-"""A blocked log output holds up neither a process nor another output."""
+"""Tests that a blocked log output does not block the process or other outputs."""
 
 import os
 from concurrent.futures import ThreadPoolExecutor

@@ -1,4 +1,4 @@
-"""Troubles that repeat are told once in a while."""
+"""Tests that repeated warnings are rate limited."""
 
 from __future__ import annotations
 

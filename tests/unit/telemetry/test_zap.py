@@ -1,4 +1,4 @@
-"""Lines of the log in the shape of etcd's."""
+"""Tests for writing log lines in etcd's format."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Background work keeps up with writers that never pause."""
+"""Tests that background work keeps up with a continuous stream of writes."""
 
 from contextlib import closing
 
@@ -29,7 +29,7 @@ def test_history_does_not_pile_up_while_entries_always_wait(tmp_path, keys, size
     with closing(MemoryCluster(tmp_path, "a", "[apply]\nbatch-entries-max = 1\n")) as cluster:
         alone, records = Alone(cluster.nodes[0]), []
         alone.raft.send(APPLY, StorageApply(tuple(entries), ENTRIES))
-        # The clock stands still, so no slice ever becomes due by time.
+        # The clock is frozen, so slices of background work are never triggered by a timer.
         while dict(alone.actor.facts())["applied"] != str(ENTRIES):
             alone.actor.turn()
             with alone.backend.read() as transaction:

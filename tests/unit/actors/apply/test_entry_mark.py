@@ -1,4 +1,4 @@
-"""The mark of an entry is read by other processes, and its loss harms nobody."""
+"""Tests that other processes can read the entry mark, and that a missing mark is harmless."""
 
 from zetcd.actors.apply.entry_mark import EntryMark
 

@@ -1,4 +1,4 @@
-"""The apply actor keeps leases alive during a long entry."""
+"""Tests that the apply actor keeps leases alive while it is applying a long-running entry."""
 
 from contextlib import closing
 from pathlib import Path
@@ -36,7 +36,7 @@ KEYS = [b"k%04d" % number for number in range(3_000)]
 
 @pytest.fixture
 def alone(tmp_path):
-    """It leads. Lease 7 has a checkpoint of 20 s, and lease 8 has many keys."""
+    """The leader's apply actor, where lease 7 is checkpointed at 20 s and lease 8 has many keys."""
     with closing(MemoryCluster(tmp_path, "a")) as cluster:
         Path(cluster.nodes[0].config.runtime_dir).mkdir(parents=True, exist_ok=True)
         alone = Alone(cluster.nodes[0], slice_keys=10)
@@ -103,7 +103,8 @@ def test_a_checkpoint_is_cleared_and_then_the_whole_ttl_is_promised(alone):
 def test_a_new_leader_expires_nothing_before_it_has_caught_up(alone):
     alone.raft.send(APPLY, LeaderInfo(2, 1, Role.LEADER))
     alone.actor.turn()
-    # The former leader has renewed the lease, behind a long entry that outlasts the checkpoint.
+    # The previous leader renewed the lease, but the renewal is queued behind an entry that takes longer to apply than
+    # the checkpointed TTL.
     commit(alone, 3, DeleteRangeRequest(b"k", b"l"), checkpoint(0))
     commit(alone, 5, PutRequest(b"a"), term=2)
     alone.actor.clock.advance(90.0)

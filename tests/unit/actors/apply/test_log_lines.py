@@ -1,4 +1,4 @@
-"""The log says who changed which user, and no secret."""
+"""Tests that changes to users are logged along with who made them, and that no secrets are logged."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The apply actor during a long entry, and with an entry that it cannot execute."""
+"""Tests how the apply actor handles long-running entries and entries that it cannot execute."""
 
 from contextlib import closing
 from pathlib import Path
@@ -33,7 +33,7 @@ def node(tmp_path):
 
 @pytest.fixture
 def deleting(node):
-    """An actor that has received a large deletion, and executes it in its next `act`."""
+    """An apply actor that has received a large delete and will execute it on the next call to `act`."""
     alone = Alone(node)
     alone.apply(1, *[PutRequest(b"k%06d" % number) for number in range(KEYS)])
     batch = ProposalBatch(Origin(1, GATEWAY.role, 0, 1), 1, (DeleteRangeRequest(b"k", b"l"),))

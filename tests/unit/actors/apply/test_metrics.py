@@ -1,4 +1,4 @@
-"""What apply counts for /metrics."""
+"""Tests the metrics that the apply actor reports at /metrics."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Slices take the time that they may, whatever their content costs, and rest when they can afford it."""
+"""Tests that work slices fit their time budget regardless of item cost, and are throttled when possible."""
 
 from __future__ import annotations
 
@@ -40,14 +40,14 @@ def test_what_a_busy_machine_has_held_up_is_made_up_for_within_limits() -> None:
     pace = Pace(1000, pause_seconds=0.01)
     pace.due = 100.0
     done = 0
-    # Woken up every 10 ms only, it still removes what it would have removed with punctual slices.
+    # Even if the task is woken only every 10 ms, it gets as much done as if every slice had run on time.
     for turn in range(100):
         now = 100.0 + turn / 100
         while now >= pace.due:
             done += pace.size
             pace.did_slice(now, 3e-6 * pace.size)
     assert 80_000 < done < 110_000
-    # After a long sleep, it does not work for as long at a stretch.
+    # After a long sleep, the task does not try to make up all of the lost time in one burst.
     now, slices = 1000.0, 0
     while now >= pace.due:
         pace.did_slice(now, 3e-6 * pace.size)
@@ -56,7 +56,7 @@ def test_what_a_busy_machine_has_held_up_is_made_up_for_within_limits() -> None:
 
 
 def pause_after_slice(pace: Pace) -> int:
-    """Do a slice when it is due, with a rest of 9; return the time until the next one, in slices."""
+    """Run a slice with a throttle factor of 9, and return the time until the next one, in slice lengths."""
     now = pace.due
     pace.did_slice(now, SLICE_SECONDS, 9.0)
     return round((pace.due - now) / SLICE_SECONDS)

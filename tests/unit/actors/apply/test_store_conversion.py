@@ -1,4 +1,4 @@
-"""A store gets checksums and loses them again while it is written, and holds the same at all times."""
+"""Tests that adding and removing checksums during concurrent writes never changes a store's contents."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ UPGRADED, DOWNGRADED = ClusterVersion(4), ClusterVersion(3, is_downgrade=True)
 
 
 class Scene:
-    """A store with its conversion, and the same writes in memory."""
+    """A store under conversion, and an in-memory model that receives the same writes."""
 
     def __init__(self, store, *, is_large):
         self.store, self.model, self.rng = store, MemoryBackend(), Random(1)
@@ -67,7 +67,7 @@ class Scene:
                 self.conversion.file_ended(failure, 100.0)
 
     def format(self):
-        """Return whether it has checksums, whether a downgrade waits, and its schema version."""
+        """Return whether the store has checksums, whether a downgrade is pending, and the schema version."""
         with self.store.read() as transaction:
             identity = decoder_of(Identity).decode(transaction.table(Table.META).get(IDENTITY_KEY))
             waits = awaits_conversion(transaction)

@@ -1,4 +1,4 @@
-"""A store is encrypted, gets another key and is in clear again while it is used; its hash stays the same."""
+"""Tests that encrypting, rekeying and decrypting a live store does not change its hash."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def put(store: DefragmentableStore, count: int) -> None:
 
 
 def encrypt(store: DefragmentableStore, encryption: StoreEncryption) -> list[str]:
-    """Do what apply does until there is nothing left; return the percentages that were shown."""
+    """Run encryption to completion as the apply actor would, and return the reported progress percentages."""
     shown = [str(encryption.progress().percent)]
     while encryption.wake_at() < float("inf"):
         encryption.advance()
@@ -80,11 +80,11 @@ def test_a_store_in_use_is_encrypted_gets_another_key_and_is_in_clear_again(tmp_
             assert shown[-1] == "100"
             assert "49" in shown
             assert hash_of(store, 0) == before
-            # Nothing is left to do, now and at the next start.
+            # No work remains, even after a restart.
             again = StoreEncryption(store, keys, lambda: 0.0)
             again.follow({}, is_caught_up=True)
             assert encrypt(store, again) == ["100"]
-        # Not even in pages that are not used any more.
+        # An encrypted file must not contain plaintext, even in unused pages.
         assert (b"secret" in file.read_bytes()) == (stage[0] is None)
         if stage[0] == NEW:
             with pytest.raises(MissingEncryptionKey), opened(directory, EncryptionKeys([OLD])):

@@ -1,4 +1,4 @@
-"""Which errors are reported as damage, and which stop the member."""
+"""Tests which store errors are reported as damage and which ones stop the member."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_errors(
 
 
 def test_a_store_without_a_directory_is_left_alone(config: Config, tmp_path: Path) -> None:
-    """Somebody removed it: there is nothing left to distrust."""
+    """If the directory has been deleted, there is no store to mark as untrusted."""
     (tmp_path / "db" / "trust").unlink()
     (tmp_path / "db").rmdir()
     distrust_store(config)

@@ -1,4 +1,4 @@
-"""The store that apply starts with: restored, adopted, and believed only when it is this member's."""
+"""Tests how the apply actor restores or adopts a store at startup, and that it trusts only its own store."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def config_of(name: str, data_dir: Path) -> Config:
 
 @pytest.fixture
 def config(tmp_path: Path) -> Config:
-    """A member with nothing but a checkpoint at index 7 that the other member has made."""
+    """A member whose only data is a checkpoint at index 7 that was created by the other member."""
     mine, other = config_of("a", tmp_path / "a"), config_of("b", tmp_path / "b")
     store = Path(other.store_dir())
     store.mkdir(parents=True)
@@ -67,7 +67,7 @@ def index_of(backend: LmdbBackend) -> int:
 
 
 def is_own(backend: LmdbBackend, config: Config) -> bool:
-    """Whether the store is this member's; raises otherwise."""
+    """Check that the store belongs to this member, raising an error if it belongs to another one."""
     return not initialise(backend, Identity(config.cluster_id(), config.member_id()), ())
 
 
@@ -81,7 +81,7 @@ def test_a_checkpoint_of_another_member_is_adopted(config: Config) -> None:
 @pytest.mark.interpreted
 def test_a_death_before_it_is_adopted_leaves_nothing_to_believe(config: Config) -> None:
     class Killed(BaseException):
-        """The process dies."""
+        """Simulates a process crash."""
 
     class Dying(LmdbBackend):
         def write(self) -> LmdbWriteTransaction:

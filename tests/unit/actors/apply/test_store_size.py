@@ -1,4 +1,4 @@
-"""The size that apply reports follows the store."""
+"""Tests that the store size reported by the apply actor remains up to date."""
 
 from contextlib import closing
 
@@ -12,7 +12,7 @@ from zetcd.actors.actor import APPLY
 def test_a_slow_measurement_does_not_leave_an_old_size_for_long(
     tmp_path, monkeypatch, cpu_seconds, age_max
 ):
-    """Between two readings of the clock 100 ms pass, in which the process works, or waits for a core."""
+    """The clock advances by 100 ms per reading, which the process spends either running or waiting for a CPU."""
     with closing(MemoryCluster(tmp_path, "a")) as cluster:
         node = cluster.start()
         apply, clock = node.actors[APPLY], cluster.clock

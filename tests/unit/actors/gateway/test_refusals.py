@@ -1,4 +1,4 @@
-"""Refusals are logged at a limited rate, and none is left out of the count."""
+"""Tests that log messages about rejected requests are rate-limited but still count every rejection."""
 
 from __future__ import annotations
 

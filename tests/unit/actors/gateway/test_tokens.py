@@ -1,4 +1,4 @@
-"""The kind of tokens that the configuration chooses."""
+"""Tests how the configuration selects the type of authentication token."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Answers reach the gateway that asked, and no other."""
+"""Tests that each response is delivered only to the gateway that sent the request."""
 
 from __future__ import annotations
 

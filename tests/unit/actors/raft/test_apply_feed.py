@@ -1,4 +1,7 @@
-"""When apply gets what is committed: at once if a client may wait for it."""
+"""Tests when committed entries are passed to the apply actor.
+
+They must be passed immediately if a client may be waiting for them.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ def applied(node: MemoryNode) -> int:
 def test_what_was_batched_for_a_gone_apply_is_not_handed_to_the_next(
     cluster: MemoryCluster,
 ) -> None:
-    """Even if a request that would hurry it on comes right before the new one's greeting."""
+    """The batch is dropped even if a request that would flush it arrives just before the new actor's `Hello`."""
     leader = cluster.start()
     follower = cluster.others(leader)[0]
     cluster.advance(2.0)
@@ -60,7 +63,7 @@ def test_a_follower_whose_clients_wait_applies_at_once(
     follower, other = cluster.others(leader)
     if interest == "watch":
         assert follower.tell(RAFT, WatchInterest(is_wanted=True), sender=follower.watch)
-        # The leader learns of it with the next heartbeat.
+        # The leader learns about the follower's watchers during the next heartbeat.
         cluster.advance(0.2)
     elif interest == "put":
         follower.put(b"own")

@@ -1,4 +1,4 @@
-"""Members whose clocks differ agree on one time."""
+"""Tests that members with different clocks agree on a common cluster time."""
 
 from __future__ import annotations
 

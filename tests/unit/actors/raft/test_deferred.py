@@ -1,4 +1,4 @@
-"""A follower's proposal that the leader cannot append now happens later, and once."""
+"""Tests that a forwarded proposal that the leader cannot append yet is applied later, exactly once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Raft tells the gateways which index a store needs before it is served."""
+"""Tests that the raft actor notifies the gateways of the index that the store must reach before serving."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def serves_from(node: MemoryNode) -> int | None:
 
 
 def write(node: MemoryNode) -> int:
-    """Write some keys; return the index of the last one."""
+    """Write a few keys and return the log index of the last write."""
     for number in range(5):
         node.put(b"k%d" % number)
     node.cluster.advance(0.5)
@@ -57,7 +57,7 @@ def test_a_new_log_serves_from_what_the_cluster_had(cluster: MemoryCluster) -> N
 def test_a_member_that_starts_alone_serves_from_what_it_had(cluster: MemoryCluster) -> None:
     leader = cluster.start()
     index = write(leader)
-    # The commit index reaches the disk with the next entry.
+    # The commit index is not persisted until the next entry is written.
     leader.put(b"last")
     for node in cluster.nodes:
         node.kill()

@@ -1,4 +1,4 @@
-"""A member that may hold the only copy of acknowledged writes logs that."""
+"""Tests that a member logs a message if it may have the only copy of acknowledged writes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""A leader beside which wal or apply stands still gives leadership away: real actors in one thread."""
+"""Tests that a leader transfers leadership if its wal or apply actor stalls.
+
+The tests run the real actors in a single thread.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ def cluster(tmp_path: Path) -> Iterator[MemoryCluster]:
 
 
 def test_a_leader_whose_apply_stands_still_hands_over(cluster: MemoryCluster) -> None:
-    """Within two election timeouts; when it goes on, it is a follower's apply."""
+    """The transfer takes at most two election timeouts, and the apply actor later resumes on a follower."""
     leader = cluster.start()
     cluster.advance(1.0)
     term = leader.info.term
@@ -47,7 +50,7 @@ def test_a_leader_whose_apply_stands_still_hands_over(cluster: MemoryCluster) ->
 def test_a_leader_whose_disk_is_slow_stays_until_a_write_has_waited_too_long(
     cluster: MemoryCluster,
 ) -> None:
-    """The process of wal runs (here it is this one), so it can only be the disk."""
+    """The wal process (here, the test process) is running, so the stall is attributed to the disk."""
     leader = cluster.start()
     cluster.advance(1.0)
     wal = leader.actors.pop(WAL)
@@ -62,14 +65,14 @@ def test_a_leader_whose_disk_is_slow_stays_until_a_write_has_waited_too_long(
     new.put(b"after")
     leader.actors[WAL] = wal
     cluster.advance(0.5)
-    # One that stalls now and then would move leadership to and fro.
+    # The member remains unfit for now. Otherwise, an intermittently stalling disk would make leadership flap.
     assert dict(leader.raft.facts())["fit"] == "no"
 
 
 def test_a_leader_whose_wal_is_stopped_hands_over_after_an_election_timeout(
     cluster: MemoryCluster,
 ) -> None:
-    """The kernel tells a stopped process from one that waits for a disk."""
+    """The kernel's process state distinguishes a stopped process from one that is blocked on disk I/O."""
     leader = cluster.start()
     cluster.advance(1.0)
     program = "input()"
@@ -80,7 +83,7 @@ def test_a_leader_whose_wal_is_stopped_hands_over_after_an_election_timeout(
             assert time.monotonic() < deadline
         try:
             wal = leader.actors.pop(WAL)
-            # What wal would have said of its process.
+            # Report the stopped process's PID as if it belonged to the wal actor.
             assert wal.mailbox.send(RAFT, LivenessAnswer(process.pid))
             cluster.advance(0.5)
             before = leader.is_leader
@@ -93,13 +96,13 @@ def test_a_leader_whose_wal_is_stopped_hands_over_after_an_election_timeout(
 
 
 def test_nobody_hands_over_when_nobody_is_fit(cluster: MemoryCluster) -> None:
-    """An election would cost, and gain nothing; what still works goes on."""
+    """An election would be disruptive and would not help, so the current leader serves as best it can."""
     leader = cluster.start()
     cluster.advance(1.0)
     term = leader.info.term
     nodes, applies = [*cluster.others(leader), leader], []
     for node in nodes:
-        # What the leader knows of a follower is up to a heartbeat old.
+        # The leader's view of a follower can be up to one heartbeat out of date.
         cluster.advance(0.4)
         applies.append(node.actors.pop(APPLY))
     cluster.advance(5.0)
@@ -112,7 +115,7 @@ def test_nobody_hands_over_when_nobody_is_fit(cluster: MemoryCluster) -> None:
 
 
 def test_a_silent_neighbour_is_asked_once(cluster: MemoryCluster) -> None:
-    """A process that was stopped for an hour finds one question."""
+    """Even a process that was suspended for an hour has only one liveness query in its inbox."""
     leader = cluster.start()
     cluster.advance(1.0)
     apply = leader.actors.pop(APPLY)
@@ -124,7 +127,7 @@ def test_a_silent_neighbour_is_asked_once(cluster: MemoryCluster) -> None:
 
 
 def test_wal_and_apply_say_which_process_they_are(cluster: MemoryCluster) -> None:
-    """All they are asked for while nothing happens; so that a stopped one can be told."""
+    """On an idle node, the actors are queried only for their PIDs, which are needed to detect a stopped process."""
     leader = cluster.start()
     cluster.advance(3.0)
     assert leader.raft._liveness.wal_pid == os.getpid()

@@ -1,4 +1,7 @@
-"""Changes of the membership among real raft, wal and apply actors: who decides, and who has to go."""
+"""Tests how membership changes are decided and how removed members exit.
+
+The tests use the real raft, wal and apply actors.
+"""
 
 from __future__ import annotations
 
@@ -37,9 +40,9 @@ _PEER = UnionDecoder(PeerMessage)
 
 
 def started(cluster: MemoryCluster) -> MemoryNode:
-    """Start all, let them publish their names; return the leader."""
+    """Start all nodes, publish their names, and return the leader."""
     leader = cluster.start()
-    # Apply publishes by itself, too, two seconds after it has started; here nobody waits.
+    # Publish explicitly instead of waiting two seconds for the apply actor to do it.
     for node in cluster.nodes:
         leader.propose(PublishRequest(Member(node.id, node.config.name)))
     cluster.advance(0.5)
@@ -47,7 +50,7 @@ def started(cluster: MemoryCluster) -> MemoryNode:
 
 
 def ask(node: MemoryNode, kind: ConfChangeType, node_id: int, member: Member | None = None) -> int:
-    """Ask for a change as the gateway of ``node``; return the name of the question."""
+    """Request a membership change through the gateway of ``node``, and return the request id."""
     mailbox = node.gateway.mailbox
     origin = Origin(node.id, GATEWAY.role, 0, mailbox.incarnation)
     node.last_batch_id += 1
@@ -69,7 +72,7 @@ def remove(node: MemoryNode, removed: MemoryNode) -> int:
 
 
 def error_of(node: MemoryNode, request_id: int) -> int:
-    """Return why a change was refused, 0 = it was not; it is done then."""
+    """Return the error number with which a change was rejected, or 0 if it was applied."""
     node.cluster.advance(0.1)
     refused = [
         each for each in node.gateway.of(ChangeMemberRefused) if each.request_id == request_id
@@ -80,7 +83,7 @@ def error_of(node: MemoryNode, request_id: int) -> int:
 
 
 def remove_leader(node: MemoryNode, leader: MemoryNode) -> None:
-    """Have the leader removed, as a gateway does: a passing refusal is asked again."""
+    """Remove the leader, retrying on transient errors as a gateway would."""
     for _ in range(50):
         error = error_of(node, remove(node, leader))
         if not error:
@@ -90,7 +93,7 @@ def remove_leader(node: MemoryNode, leader: MemoryNode) -> None:
 
 
 def forget(cluster: MemoryCluster, is_lost: Callable[[PeerMessage], bool]) -> None:
-    """Lose the messages of raft that are on their way and that ``is_lost`` chooses."""
+    """Drop the in-flight Raft messages that match ``is_lost``."""
     frames = cluster.network.in_flight
     kept = [
         each for each in frames if each.kind != KIND_RAFT or not is_lost(_PEER.decode(each.body))
@@ -104,14 +107,14 @@ def is_admission(message: PeerMessage) -> bool:
 
 
 def ids_of(node: MemoryNode) -> list[int]:
-    """Return the members as apply of ``node`` knows them."""
+    """Return the member ids known to the apply actor of ``node``."""
     actor = node.actors[APPLY]
     assert isinstance(actor, apply_actor.ApplyActor)
     return [each.id for each in actor._applier.members]
 
 
 def exit_codes(node: MemoryNode) -> set[ExitCode]:
-    """Return the exit codes of the actors that have ended."""
+    """Return the exit codes of the actors that have exited."""
     return {actor.exit_code for actor in node.actors.values() if not actor.is_running}
 
 
@@ -122,7 +125,7 @@ def test_a_member_is_added_whoever_is_asked(cluster: MemoryCluster, is_at_leader
     assert error_of(node, add(node, "tcp://10.0.0.100:2380")) == 0
     cluster.advance(0.5)
     assert all(NEW in ids_of(each) for each in cluster.nodes)
-    # Raft sends to the new one, and wal may answer it.
+    # The raft actor can now send to the new member, and the wal actor can respond to it.
     assert leader.links.peers[NEW] == ("tcp://10.0.0.100:2380",)
 
 
@@ -134,7 +137,7 @@ def test_the_leader_says_why_not(cluster: MemoryCluster) -> None:
     assert error_of(node, add(node, "tcp://10.0.0.100:2380")) == 0
     second = add(node, "tcp://10.0.0.101:2380", node_id=0xE)
     assert error_of(node, second) == TooManyLearners.number
-    # It has not got a single entry.
+    # The learner has not received any entries yet.
     assert error_of(node, ask(node, ConfChangeType.ADD_NODE, NEW)) == LearnerNotReady.number
     found = leader.raft.metrics()
     assert value_of(found, "etcd_server_learner_promote_failures", LearnerNotReady.text) == 1
@@ -175,7 +178,7 @@ def test_a_member_with_a_new_log_does_not_count_as_there(cluster: MemoryCluster)
     lost.kill()
     lost.disk = MemoryFileSystem()
     shutil.rmtree(lost.config.data_dir)
-    # The leader's word that the new log counts from now on does not come through.
+    # Drop the leader's messages that would admit the recovering member.
     cluster.network_filter = lambda: forget(cluster, is_admission)
     lost.start()
     cluster.advance(0.5)
@@ -204,9 +207,9 @@ def test_a_removed_follower_ends_and_does_not_start_again(cluster: MemoryCluster
 def test_a_removed_leader_ends_and_the_others_elect_another(cluster: MemoryCluster) -> None:
     leader = started(cluster)
     other = cluster.others(leader)[0]
-    # Asked elsewhere: the answer comes from there.
+    # Send the request through a follower, which also returns the response.
     remove_leader(other, leader)
-    # It was not the leader any more when that was proposed.
+    # The old leader had already stepped down by the time its removal was proposed.
     assert leader.id not in ids_of(other)
     assert other.info.leader not in (0, leader.id)
     cluster.advance(6.0)
@@ -220,7 +223,7 @@ def test_a_leader_that_nobody_relieves_is_removed_all_the_same(cluster: MemoryCl
     leader = started(cluster)
     term = leader.info.term
     other, third = cluster.others(leader)
-    # The others never hear that one of them is to take over.
+    # Drop the leadership transfer messages so that no follower takes over.
     cluster.network_filter = lambda: forget(
         cluster, lambda message: isinstance(message, TimeoutNow)
     )
@@ -240,7 +243,7 @@ def test_a_member_that_was_away_when_it_was_removed_is_told_so(cluster: MemoryCl
     assert error_of(leader, remove(leader, away)) == 0
     away.start()
     cluster.advance(3.0)
-    # Its own log does not say so: the others do.
+    # The removal is not in the member's own log, so it learned about it from its peers.
     assert exit_codes(away) == {ExitCode.REMOVED}
     assert away.id in ids_of(away)
     assert leader.put(b"k").header.revision == 2

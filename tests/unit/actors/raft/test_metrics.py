@@ -1,4 +1,4 @@
-"""What raft counts for /metrics."""
+"""Tests the metrics that the raft actor reports at /metrics."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A member without a leader says for whom it waits."""
+"""Tests that a member without a leader reports which members it is waiting for."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from zetcd.messages.node import LeaderInfo
 
 
 def missing(node: MemoryNode) -> tuple[str, ...]:
-    """Return whom the gateway was told of last."""
+    """Return the missing members that were most recently reported to the gateway."""
     return node.gateway.of(LeaderInfo)[-1].missing
 
 
@@ -45,11 +45,11 @@ def test_members_that_are_silent_are_named(tmp_path: Path) -> None:
     leader.kill()
     cluster.advance(5.0)
     assert missing(kept) == tuple(sorted((gone.config.name, leader.config.name)))
-    # A gateway that comes later is told, too.
+    # A gateway that starts later is also notified.
     kept.restart_gateway()
     cluster.advance(1.5)
     assert len(missing(kept)) == 2
-    # One that is there without its disk is not missing, though it cannot help.
+    # A member that returns with an empty disk is not reported as missing, even though it cannot vote.
     gone.disk = MemoryFileSystem()
     gone.start()
     cluster.advance(2.0)
@@ -58,7 +58,7 @@ def test_members_that_are_silent_are_named(tmp_path: Path) -> None:
 
 
 def test_no_advice_is_to_delete_data(tmp_path: Path) -> None:
-    """Founders that wait cannot know whether a silent member has the only copy."""
+    """The waiting founders cannot know whether an unreachable member has the only copy of the data."""
     cluster = MemoryCluster(tmp_path)
     cluster.start()
     for node in cluster.nodes:

@@ -1,4 +1,4 @@
-"""A member whose disk is an old copy gets back in by itself."""
+"""Tests that a member restored from an old copy of its disk rejoins the cluster automatically."""
 
 from __future__ import annotations
 

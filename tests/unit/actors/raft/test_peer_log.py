@@ -1,4 +1,4 @@
-"""The log names a peer that this member hears but cannot connect to."""
+"""Tests that a warning is logged when a member receives messages from a peer but cannot connect to it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a raft actor and other members say to each other beside raft."""
+"""Tests the messages that the raft actor exchanges with peers outside of the Raft protocol."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def own_introduction(*fields) -> PeerIntroduction:
 
 
 class Scene:
-    """One node's peers, and what it has sent."""
+    """One node's peer state and the messages that it has sent."""
 
     def __init__(self) -> None:
         self.config = parse_config("")
@@ -95,7 +95,7 @@ def test_who_is_silent_is_told_where_this_member_is(scene: Scene) -> None:
 
 
 def test_a_member_that_moved_says_so_also_to_who_sends_to_its_old_address(scene: Scene) -> None:
-    """It may listen there, too; then nobody is ever silent, and nothing else would correct it."""
+    """If the member still listens on its old address, no traffic is lost and nothing else triggers an update."""
     at_new_url = replace(scene.config, initial_advertise_peer_urls=("https://10.0.0.9:2380",))
     restarted = Peers(at_new_url, scene.links, 0.0, scene.wanted.append)
     restarted.update(MemberTable((scene.me, OTHER)), 0.0)

@@ -1,4 +1,4 @@
-"""Proposals of one turn go to the core, and to other members, together."""
+"""Tests that proposals from the same loop iteration are passed to the core and to peers as one batch."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_proposals_are_forwarded_in_frames_that_a_peer_accepts(tmp_path: Path) -
     batches = [follower.propose(PutRequest(b"%d" % each, bytes(3_000))) for each in range(10)]
     follower.turn()
     frames = [len(f.body) for f in cluster.network.in_flight if f.sender == follower.id]
-    # The limit of the configuration: an append and one more batch.
+    # A frame may exceed the configured append size limit by at most one batch.
     assert 3_000 < max(frames) <= 4_096 + 3_100
     cluster.settle()
     answers = [follower.answers(each)[0] for each in batches]

@@ -1,4 +1,4 @@
-"""Reads and lease questions: answered once the leader is confirmed, refused without one."""
+"""Tests that reads and lease queries succeed once leadership is confirmed, and fail without a leader."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A connection for entries is replaced when it is dead, and kept when it is slow."""
+"""Tests that the connection for log entries is replaced if it is dead, but not if it is merely slow."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An idle member wakes up for heartbeats only, and its clock keeps its pace."""
+"""Tests that an idle member wakes up only for heartbeats, and that its tick count remains accurate."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from zetcd.actors.raft.ticker import Ticker
 
 
 def sleep(cluster, nodes):
-    """Let the time pass until the first of ``nodes`` wants to wake up."""
+    """Advance the clock to the earliest wakeup time of any of ``nodes``."""
     now = cluster.clock.now()
     cluster.clock.advance(min(each.raft.wait_seconds(now) for each in nodes) + 1e-6)
     cluster.settle()

@@ -1,4 +1,4 @@
-"""Writes reach wal in order, and only a limited number of bytes at a time."""
+"""Tests that writes reach the wal actor in order, with a limit on the number of bytes in flight."""
 
 from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from tests.unit.core.raft.nodes import entry

@@ -1,4 +1,4 @@
-"""Three stores and their comparisons; raft is played."""
+"""Provides three stores that run divergence checks against each other, with Raft stubbed out."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ corrupt-check-time = "1s"
 
 
 class CheckedMember:
-    """A member's store, and its side of the comparison; raft is played by the cluster."""
+    """One member's store and divergence check. The test cluster stands in for Raft."""
 
     def __init__(self, cluster: CheckedCluster, at: int) -> None:
         config = parse_config(config_text(at))
@@ -91,14 +91,14 @@ class CheckedMember:
 
 
 class CheckedCluster:
-    """Three members; carries what they say to each other, and their proposals into the log."""
+    """Connects three members by relaying their messages and appending their proposals to the log."""
 
     def __init__(self) -> None:
         self.clock = ManualClock()
         self.members = [CheckedMember(self, at) for at in range(3)]
         self.index = 0
         self.log: list[LogEntry] = []
-        #: Alarms proposed.
+        #: The alarms that have been proposed.
         self.alarms: list[AlarmRequest] = []
         self.apply(*(PutRequest(b"k%d" % at, b"v") for at in range(20)))
 

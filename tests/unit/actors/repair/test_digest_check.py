@@ -1,4 +1,7 @@
-"""With a running digest, a member that differs from the majority is repaired; what is unclear raises the alarm."""
+"""Tests that a member is repaired if its running digest differs from the majority's.
+
+If it is unclear which member is wrong, an alarm is raised instead.
+"""
 
 from __future__ import annotations
 
@@ -25,11 +28,11 @@ def cluster() -> CheckedCluster:
 
 
 def diverge(cluster: CheckedCluster, *wrong: int) -> None:
-    """Let each of some members forget another key, and write these keys."""
+    """Delete a different key from the index of each given member, then write to those keys."""
     for at in wrong:
         with cluster.members[at].backend.write() as transaction:
             transaction.table(Table.INDEX).delete(index_key(b"k%d" % at))
-        # Else apply remembers the key, and finds the damage itself.
+        # Without a restart, the apply actor would remember the key and detect the damage on its own.
         cluster.members[at].restart()
     cluster.apply(*(PutRequest(b"k%d" % at) for at in wrong))
 

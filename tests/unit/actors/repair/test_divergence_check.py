@@ -1,4 +1,8 @@
-"""Without a digest, the leader compares all members' histories and has the alarm raised; what failed is not passed."""
+"""Tests for the divergence check that runs when there is no running digest.
+
+The leader compares the key histories of all members and raises an alarm if they differ. A check that fails to complete
+does not count as passed.
+"""
 
 from __future__ import annotations
 
@@ -81,7 +85,7 @@ def test_a_member_that_differs_is_named_also_the_leader(
     cluster.lead(0)
     cluster.run(6)
     suspect = cluster.members[wrong].id
-    # Proposed once: from then on the store shows it.
+    # The alarm is proposed only once, because after that it is recorded in the store.
     assert cluster.alarms == [AlarmRequest(AlarmAction.ACTIVATE, suspect, AlarmType.CORRUPT)]
     facts = cluster.members[0].facts()
     assert int(facts["checks_different"]) >= 2
@@ -154,7 +158,7 @@ def test_who_does_not_lead_any_more_drops_its_round(cluster: CheckedCluster) -> 
     assert [alarm.member_id for alarm in cluster.alarms] == [cluster.members[1].id]
 
 
-# --- the hashes themselves -----------------------------------------------------------------------
+# --- hash computation ----------------------------------------------------------------------------
 
 
 def query(round_id: int = 1, sender: int = 8, revision: int = 21) -> HashQuery:

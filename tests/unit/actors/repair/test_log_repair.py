@@ -1,4 +1,4 @@
-"""The repair of a log that is in use."""
+"""Tests for repairing a log while it is in use."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The scrubber reads a member's real files at its pace, and reports damage and nothing else."""
+"""Tests that the scrubber reads a member's files at a limited rate and reports only actual damage."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ ENTRIES = history()
 
 
 class BusyClock(ManualClock):
-    """Each reading of the processor time is a little later."""
+    """A clock whose CPU time advances slightly each time it is read."""
 
     step = 0.0
 
@@ -36,7 +36,7 @@ class BusyClock(ManualClock):
 
 
 class Scene:
-    """A log that is open for writing, a checkpoint and a store."""
+    """A scrubber with a checkpoint, a store, and a log that is open for writing."""
 
     def __init__(self, directory: Path) -> None:
         self.files, self.clock, self.reports = MemberFiles(directory), BusyClock(), []
@@ -59,7 +59,7 @@ class Scene:
         self.scrubber.log_size(LogSize(0, 0, 0, 0, self.log.segment_ends()), self.clock.now())
 
     def run(self, seconds: int) -> None:
-        """Let time pass; wal speaks once a second."""
+        """Advance the clock, reporting the log size once per second as the wal actor would."""
         for _ in range(seconds):
             self.clock.advance(1.0)
             while self.scrubber.wake_at() <= self.clock.now():

@@ -1,4 +1,8 @@
-"""The leader's snapshot actor proposes compactions; everybody samples; what is off stays off."""
+"""Tests for automatic compaction.
+
+Every member samples revisions, but only the leader's snapshot actor proposes compactions. Nothing happens if automatic
+compaction is disabled.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Checkpoints of a member: when one is due, marked, given up."""
+"""Tests for scheduling, marking and abandoning a member's checkpoints."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ CONF_STATE = ConfState((1, 2, 3))
 
 
 class Copy:
-    """Sixteen bytes that take four slices."""
+    """A fake 16-byte copy of the store that is read in four slices."""
 
     bytes_total = 16
 
@@ -35,7 +35,7 @@ class Copy:
         self._content = content
         self._clock = clock
         self.is_open = True
-        #: When each slice had been read, which takes a while.
+        #: The time at which each slice finished being read. Every read advances the clock.
         self.read_at: list[float] = []
 
     def pread(self, size: int, offset: int) -> bytes:
@@ -49,7 +49,7 @@ class Copy:
 
 
 class Store:
-    """Tables that are nothing but an index and a term."""
+    """A fake store that contains only an index and a term."""
 
     def __init__(self, disk: MemoryFileSystem, clock: ManualClock) -> None:
         self._disk = disk
@@ -83,7 +83,7 @@ class Store:
 
 
 class Bench:
-    """A checkpointer, the wal played by the test."""
+    """A harness that runs a checkpointer, with the test acting as the wal actor."""
 
     def __init__(self) -> None:
         self.disk = MemoryFileSystem()
@@ -91,7 +91,7 @@ class Bench:
         self.clock = ManualClock()
         self.store = Store(self.disk, self.clock)
         self.marks: list[CheckpointMark] = []
-        #: What wal was told of the log that the kept checkpoints need.
+        #: The indexes reported to the wal actor, above which the retained checkpoints still need the log.
         self.kept: list[int] = []
         self.is_wal_there = True
         self.damage: list[DamageFound] = []
@@ -161,7 +161,10 @@ def test_a_checkpoint_yields_to_a_slow_log(bench, pause, log_growth, wanted, yie
 
 
 def test_without_room_a_checkpoint_is_given_up_counted_and_made_later(bench: Bench) -> None:
-    """What is left of the disk is for log and store; the pages of the store are let go of at once."""
+    """The remaining disk space is left for the log and the store, and the copy is closed immediately.
+
+    Closing the copy releases the store's pages.
+    """
     bench.disk.room_bytes = Copy.bytes_total - 1
     bench.store.apply(20)
     bench.log()
@@ -232,7 +235,7 @@ def test_a_mark_is_asked_for_again_until_it_is_confirmed(bench: Bench) -> None:
 
 
 def begin_with_an_unmarked_one(bench: Bench) -> None:
-    """Let an earlier process have made the checkpoint at 20, and not have had it marked."""
+    """Simulate a previous process that created a checkpoint at index 20 but never got it marked."""
     bench.store.apply(20)
     bench.log()
     bench.turns(12)
@@ -249,7 +252,7 @@ def test_what_an_earlier_process_made_is_verified_and_then_marked(bench: Bench) 
 
 
 def test_what_was_verified_while_a_newer_one_was_marked_is_not_offered(bench: Bench) -> None:
-    """The newer one came from another member."""
+    """The newer checkpoint was received from another member."""
     begin_with_an_unmarked_one(bench)
     bench.checkpointer.marked(CheckpointMarked(SnapshotMetadata(30, 1, CONF_STATE), 31))
     bench.turns(12)
@@ -257,7 +260,7 @@ def test_what_was_verified_while_a_newer_one_was_marked_is_not_offered(bench: Be
 
 
 def test_a_copy_is_given_up_when_its_store_closes(bench: Bench) -> None:
-    """Its pages are used again by whoever writes the store: what is read of them is torn."""
+    """The store's writer may reuse the pages being copied, so further reads would return torn data."""
     bench.store.apply(20)
     bench.log()
     bench.turns(2)
@@ -281,7 +284,7 @@ def test_what_is_copied_is_finished_without_the_store(bench: Bench) -> None:
 
 
 def test_a_mark_whose_confirmation_was_lost_is_seen_in_the_size_of_the_log(bench: Bench) -> None:
-    """Else this member would never make another checkpoint."""
+    """If a lost confirmation went unnoticed, the member would never create another checkpoint."""
     bench.store.apply(20)
     bench.log()
     bench.turns(12)
@@ -293,7 +296,7 @@ def test_a_mark_whose_confirmation_was_lost_is_seen_in_the_size_of_the_log(bench
 
 
 def make(bench: Bench, index: int) -> None:
-    """Make a checkpoint and confirm its mark."""
+    """Create a checkpoint and confirm that it has been marked in the log."""
     bench.store.apply(index)
     bench.clock.seconds += 10.0
     bench.turns(14)
@@ -303,12 +306,12 @@ def make(bench: Bench, index: int) -> None:
 
 
 def test_the_log_is_kept_above_the_oldest_checkpoint_that_is(bench: Bench) -> None:
-    """If the newest is damaged, a restart begins with the one before, and replays what follows it."""
+    """If the newest checkpoint is damaged, a restart loads the previous one and replays the log from there."""
     bench.log()
     for index in (20, 40, 60):
         make(bench, index)
     assert bench.indexes() == [40, 60]
-    # Before the second one there was nothing but the whole log to fall back to.
+    # Until the second checkpoint exists, the only fallback is to replay the entire log.
     assert bench.kept == [0, 0, 20, 40]
 
 

@@ -1,4 +1,4 @@
-"""Snapshots that clients save: made a slice at a time, read in parts, removed when nobody needs them."""
+"""Tests that client snapshots are built in slices, read in parts, and removed when no longer needed."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class Stage:
         self.backups.read(sender, request, self.now)
 
     def settle(self) -> SnapshotPart:
-        """Work until there is nothing to do; return the last part."""
+        """Run until no work is pending, and return the last snapshot part."""
         while self.backups.wake_at() <= self.now:
             self.backups.advance(self.source, self.now)
         return self.parts[-1][1]
@@ -100,7 +100,7 @@ def test_under_cpu_pressure_it_is_throttled_until_any_client_is_in_a_hurry(tmp_p
 
 def test_a_snapshot_is_what_the_store_held_when_it_was_asked_for(stage: Stage) -> None:
     stage.read(0, 0)
-    # The first slice fixes the state.
+    # The snapshot captures the state of the store as of the first slice.
     stage.backups.advance(stage.source, stage.now)
     stage.store.put(b"later", b"1")
     part = stage.settle()
@@ -113,7 +113,7 @@ def test_a_snapshot_is_what_the_store_held_when_it_was_asked_for(stage: Stage) -
         content += part.blob
     assert hashlib.sha256(content[:-32]).digest() == content[-32:]
     assert status_of(reader_of(content[:-32])).revision == 401
-    # What was read to the end is gone, and so is its file.
+    # Once a snapshot has been read completely, it is closed and its file is removed.
     assert stage.names() == []
     assert dict(stage.backups.facts()) == {"backups_made": "1", "backups_open": "0"}
 

@@ -1,4 +1,4 @@
-"""A replaced file stays until its readers have had time to let go of it."""
+"""Tests that a replaced store file is retained until its readers have had time to close it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def test_what_was_replaced_goes_after_a_while_and_nothing_else(tmp_path: Path) -
     stores = ReplacedStores(tmp_path / "db", OSFileSystem())
     stores.advance(5.0)
     stores.store_replaced(10.0)
-    # Another one is replaced while this one waits: it has a message of its own.
+    # A second store is replaced while the first awaits removal. It will be reported in a separate message.
     (tmp_path / "db.replaced-7-2").mkdir()
     stores.advance(stores.wake_at() - 0.001)
     assert {each.name for each in tmp_path.iterdir()} == {*names, "db.replaced-7-2"}

@@ -1,4 +1,4 @@
-"""What the snapshot actor finds in a store reaches the verdict, without the name of any key."""
+"""Tests that the snapshot actor's findings on store growth appear in the verdict, without any key names."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CONFIG = config_from_table({"quota-backend-bytes": 2**22})
 
 
 def finding_after(minutes, key_of):
-    """Write 20 kB a minute; return the verdict's only finding."""
+    """Write 20 kB per minute, and return the only finding in the verdict."""
     backend, clock = MemoryBackend(), ManualClock()
     store = SmallStore(backend)
     watch = SpaceWatch(CONFIG, 1, clock=clock, send_to_raft=[].append)

@@ -1,4 +1,4 @@
-"""Snapshots from one member to another: what is here already, what is damaged, what is gone."""
+"""Tests for snapshot transfers between members, including existing, damaged and missing checkpoints."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ URL = "tcp://127.0.0.1:2381"
 
 
 class Wire:
-    """The connections to one member, one at a time; what is sent has arrived."""
+    """A fake link to one member that allows one connection at a time and delivers messages instantly."""
 
     def __init__(self) -> None:
         self.requests: deque[Asked] = deque()
@@ -33,7 +33,7 @@ class Wire:
 
 
 class Listener:
-    """The sender's end."""
+    """The sending side of a fake snapshot connection."""
 
     urls = (URL,)
 
@@ -52,7 +52,7 @@ class Listener:
 
 
 class Fetcher:
-    """The receiver's end."""
+    """The receiving side of a fake snapshot connection."""
 
     def __init__(self, wire: Wire) -> None:
         self._wire = wire
@@ -73,7 +73,7 @@ class Fetcher:
 
 
 class Member:
-    """One end of a transfer, raft played by the test."""
+    """One side of a snapshot transfer, with the test acting as the raft actor."""
 
     def __init__(self, config: Config, clock: ManualClock, there: Wire, back: Wire) -> None:
         self.disk = MemoryFileSystem()
@@ -112,7 +112,7 @@ class Member:
 
 
 class Bench:
-    """A leader that has the checkpoint at 20, and a follower that is offered it."""
+    """A leader with a checkpoint at index 20, and a follower to which it offers that checkpoint."""
 
     def __init__(self) -> None:
         self.clock = ManualClock(10.0)
@@ -124,7 +124,7 @@ class Bench:
         self.offer = InstallSnapshot(2, 1, 1, self.checkpoint.description.snapshot, (URL,))
 
     def run(self) -> SnapshotFetched:
-        """Offer it to the follower and return what its raft hears."""
+        """Offer the checkpoint to the follower, and return the result sent to the follower's raft actor."""
         self.follower.transfer.fetch(self.offer, self.clock.now())
         for _ in range(1000):
             self.clock.seconds += 0.1
@@ -156,7 +156,7 @@ def test_what_is_here_already_is_not_fetched(bench: Bench) -> None:
 
 
 def test_what_is_here_but_damaged_is_fetched(bench: Bench) -> None:
-    """raft would begin its log anew on the strength of it, and apply could not start."""
+    """Trusting the damaged file would reset the log to a checkpoint that the apply actor cannot start from."""
     bench.follower.damage(bench.follower.make(20))
     assert bench.run() == SnapshotFetched(bench.offer)
     assert bench.wire.connected == [URL]
@@ -171,7 +171,7 @@ def test_what_is_here_but_does_not_even_say_what_it_is_is_fetched(bench: Bench) 
 
 
 def test_an_offer_that_is_repeated_meanwhile_is_answered_in_the_newer_term(bench: Bench) -> None:
-    """For what is here as for what is on its way."""
+    """This applies whether the checkpoint already exists locally or is still being transferred."""
     bench.follower.make(20)
     bench.follower.transfer.fetch(bench.offer, bench.clock.now())
     bench.offer = replace(bench.offer, term=2)
@@ -223,7 +223,7 @@ def test_a_snapshot_for_which_there_is_no_room_is_fetched_later(bench: Bench) ->
 def test_a_disk_that_fails_while_a_snapshot_arrives_ends_the_fetch_only(
     bench: Bench, call: str
 ) -> None:
-    """What has come is removed: it would fill the disk."""
+    """The partially received snapshot is removed so that it does not fill the disk."""
 
     def fail(kind: str) -> None:
         if kind == call:
@@ -240,7 +240,7 @@ def test_a_disk_that_fails_while_a_snapshot_arrives_ends_the_fetch_only(
 
 
 def test_a_transfer_that_ends_lets_go_of_its_files(bench: Bench) -> None:
-    """Also in the middle of a verification."""
+    """The files are released even if a verification is in progress."""
     bench.follower.make(20)
     bench.follower.transfer.fetch(bench.offer, bench.clock.now())
     assert bench.follower.transfer.wake_at() == 0.0

@@ -1,4 +1,4 @@
-"""Header blocks: the RFC's examples, the table's limits, and what must be refused."""
+"""Tests for HPACK header blocks: the RFC examples, table size limits, and invalid input."""
 
 from __future__ import annotations
 

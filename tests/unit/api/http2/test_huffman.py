@@ -1,4 +1,4 @@
-"""The Huffman code is the RFC's, in both directions of doubt."""
+"""Tests that the Huffman decoder follows the RFC, both in what it accepts and in what it rejects."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Length-prefixed messages: taken whole, limited, decompressed within limits."""
+"""Tests for length-prefixed messages: reading complete messages, size limits and bounded decompression."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_a_bomb_costs_no_more_memory_than_the_limit() -> None:
         (message(gzip.compress(b"a") + b"more", flag=1), True, "failed to decompress"),
         (message(b"", flag=1), True, "failed to decompress"),
     ],
-    # Compressed bytes hold the time of day, and names of tests must not.
+    # Use explicit ids, because gzip output contains a timestamp and test names must be stable.
     ids=["not agreed", "unknown flag", "no gzip", "cut short", "more after it", "empty"],
 )
 def test_other_bad_messages_are_internal_errors(data: bytes, is_gzip: bool, text: str) -> None:

@@ -1,4 +1,4 @@
-"""No request of these tests may leave this machine, whatever its environment has."""
+"""Fixtures that keep all requests on the local machine, regardless of its environment variables."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ SECRET = "c2VjcmV0LXNlY3JldA"
 
 @pytest.fixture(autouse=True)
 def closed_port(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> str:
-    """Point every service of every cloud to a port on loopback where nothing listens."""
+    """Point all cloud service endpoints at an unused loopback port."""
     for name in list(os.environ):
         is_cloud = name.startswith(("AWS_", "GOOGLE_", "GCE_", "AZURE_", "IDENTITY_", "ZETCD_"))
         if is_cloud or name.lower().endswith("_proxy") or name == "SERVICE_ACCOUNT":

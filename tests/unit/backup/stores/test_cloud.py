@@ -1,4 +1,4 @@
-"""Archives in an object store: a small S3 server on loopback, with credentials that mean nothing."""
+"""Tests for archives in an object store, using a small S3 server on loopback and dummy credentials."""
 
 from __future__ import annotations
 
@@ -113,7 +113,7 @@ def test_wrong_credentials_are_told_in_the_words_of_the_store(
         (told,) = logs
         assert "SignatureDoesNotMatch" in told["error"]
         assert SECRET not in told["error"]
-        # A person has corrected them.
+        # By now, an administrator has fixed the credentials.
         assert following.turn(is_last=False) == POLL_SECONDS
     assert len([each for each in server.objects if each.endswith(".zlog")]) == 1
     history.close()

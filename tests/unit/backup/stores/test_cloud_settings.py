@@ -1,6 +1,6 @@
-"""Credentials, certificates and proxies as platforms hand them out, and the cause of each failure.
+"""Tests for platform-provided credentials, certificates and proxies, and for diagnosing each failure.
 
-Every service is a stand-in on loopback: see ``conftest.py``.
+All services are fakes that listen on loopback. See ``conftest.py``.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _ROLES = "/latest/meta-data/iam/security-credentials/"
 
 
 class Metadata(S3Server):
-    """Answers as the metadata services of the three clouds do."""
+    """A fake server that mimics the metadata services of AWS, Google Cloud and Azure."""
 
     def answer(self, method: str, path: str, head: dict[str, str], body: bytes) -> Answer:
         has_token = head.get("x-aws-ec2-metadata-token") == "imds"
@@ -173,7 +173,7 @@ def test_only_large_transfers_get_more_time_and_only_by_default() -> None:
 
 def test_a_time_out_is_taken_from_the_environment(server: S3Server, monkeypatch) -> None:
     monkeypatch.setenv("AWS_TIMEOUT", "50ms")
-    # The server cannot answer while this is held.
+    # The server cannot respond while its lock is held.
     with server.lock:
         assert "did not answer in time" in failure()
 

@@ -1,4 +1,4 @@
-"""Backups as files: whole or not there, and never changed."""
+"""Tests that backup files are created atomically and never modified."""
 
 from __future__ import annotations
 

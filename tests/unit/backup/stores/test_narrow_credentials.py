@@ -1,4 +1,7 @@
-"""Archivers whose credentials cannot list the root of the archive keep archiving, and keep copies apart."""
+"""Tests for archivers whose credentials do not allow listing the root of the archive.
+
+These archivers must continue to work, and must still archive each copy of a cluster separately.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ pytest.importorskip("zetcd.backup.stores.cloud", reason="zetcd[backup] is not in
 
 URL = "s3://bucket/prod"
 EVERYTHING, ONE_CLUSTER = ("",), (f"prod/{FIRST}",)
-#: The only folders that an archiver of 0.4.0 touches.
+#: The only folders that a version 0.4.0 archiver accesses.
 ONE_HISTORY = (f"prod/{FIRST}/", f"prod/{LATER}/")
 
 

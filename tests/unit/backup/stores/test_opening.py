@@ -1,4 +1,4 @@
-"""The place that a URL names."""
+"""Tests for opening an object store from its URL."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The server's end of gRPC in memory, beside a client's connection; a test says when bytes travel."""
+"""An in-memory gRPC server paired with a client connection. The test controls when data is delivered."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ BIDI = "/etcdserverpb.Watch/Watch"
 
 
 class Pair:
-    """A client and a server; what they say is cut into random chunks on its way."""
+    """A client and a server whose traffic is split into random chunks in transit."""
 
     def __init__(self, methods: list[Method] | None = None, **options: float) -> None:
         self.client = Connection(authority="h:1", scheme="http", agent="test/1")
@@ -43,7 +43,7 @@ class Pair:
         return chunks
 
     def exchange(self) -> list[Event]:
-        """Carry bytes to and fro until nobody has any; return what the client heard."""
+        """Transfer data in both directions until none is pending, and return the client's events."""
         events: list[Event] = []
         is_moving = True
         while is_moving:
@@ -60,11 +60,11 @@ class Pair:
         return events
 
     def last_token(self) -> int:
-        """Return the token of the last call."""
+        """Return the token of the most recent call."""
         token = [each.token for each in self.seen if isinstance(each, Call | Opened)][-1]
         assert isinstance(token, int)
         return token
 
     def messages(self) -> list[bytes]:
-        """Return what the server was told."""
+        """Return the messages that the server has received."""
         return [each.message for each in self.seen if isinstance(each, Call | StreamMessage)]

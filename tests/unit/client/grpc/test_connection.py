@@ -1,4 +1,7 @@
-"""The client's end of HTTP/2 beside the gateway's, which has its own tests against other clients."""
+"""Tests for the HTTP/2 client, run against the gateway's HTTP/2 server.
+
+The server is tested separately against other clients.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,7 @@ from zetcd.errors import Code
 from zetcd.gateway.transport.grpc import Ending, GrpcStatus
 from zetcd.gateway.transport.grpc.events import Call, Closed, HalfClosed
 
-LARGE = bytes(range(256)) * 20_000  # 5 MB: more than any window.
+LARGE = bytes(range(256)) * 20_000  # 5 MB, which exceeds every flow-control window.
 
 
 def test_a_call_and_its_answer() -> None:
@@ -103,7 +106,7 @@ def test_whoever_does_not_read_a_stream_holds_up_that_stream_only() -> None:
         received += len(pair.exchange())
     assert UNREAD_BYTES_MAX <= received * len(part) <= 2 * UNREAD_BYTES_MAX
     assert sent < 100
-    # Another call goes on, and so does this one when its messages are read.
+    # Other calls are unaffected, and the blocked stream resumes once its messages have been read.
     pair.client.call(UNARY, b"", {})
     pair.exchange()
     pair.server.answer(pair.last_token(), b"")
@@ -113,7 +116,7 @@ def test_whoever_does_not_read_a_stream_holds_up_that_stream_only() -> None:
 
 
 def settled() -> Connection:
-    """Return a connection with one call, to a server that said its settings."""
+    """Return a connection that has received the server's settings and has one call in progress."""
     connection = Connection(authority="h:1", scheme="http", agent="test/1")
     assert connection.receive(pack_settings({SETTINGS_MAX_CONCURRENT_STREAMS: 7})) == []
     assert connection.calls_max == 7

@@ -1,4 +1,4 @@
-"""What the session sends in frames reaches the etcd API as calls, and comes back as frames."""
+"""Tests that session frames are translated into etcd API calls, and the responses back into frames."""
 
 from __future__ import annotations
 
@@ -51,13 +51,13 @@ HEADER = pb.ResponseHeader(cluster_id=2**64 - 1, member_id=2**64 - 2, revision=9
 
 
 class Member(Pair):
-    """A member's etcd API that answers as the test says, behind a translation."""
+    """A fake etcd API server with scripted responses, accessed through a `Translation`."""
 
     def __init__(self, **credentials: str) -> None:
         super().__init__(list(etcd_methods().values()))
         self.translation = Translation(self.client, **credentials)
         self.frames: list[bytes] = []
-        # What arrives goes through the translation, which hands it on.
+        # Route incoming data through the translation layer, which forwards it to the connection.
         self.client = cast(Connection, _Tapped(self.client, self.translation, self.frames))
 
     def say(self, kind: FrameType, request_id: int = 0, body: Message | None = None) -> None:
@@ -76,7 +76,7 @@ class Member(Pair):
         self.exchange()
 
     def heard(self, kind: type[M], frame_type: FrameType, request_id: int = 0) -> M:
-        """Return the one frame that the session got since the last time."""
+        """Return the single frame that the session has received since the previous call."""
         (frame,) = self.frames
         self.frames.clear()
         header = unpack_header(frame)
@@ -85,7 +85,7 @@ class Member(Pair):
 
 
 class _Tapped:
-    """The client's connection of a `Pair`, read by a translation."""
+    """Wraps the client connection of a `Pair` so that incoming data passes through a `Translation`."""
 
     def __init__(
         self, connection: Connection, translation: Translation, frames: list[bytes]
@@ -213,7 +213,7 @@ def test_a_cancelled_request_is_cancelled_there_too() -> None:
 
 
 def test_a_watch_never_promises_more_than_it_has_sent() -> None:
-    """While a watch catches up, etcd names the store's revision with every part of the history."""
+    """While a watch is catching up, etcd reports the store's current revision with every batch of old events."""
     member = greeted()
     member.say(FrameType.WATCH, 6, WatchCreateRequest(6, b"k", start_revision=2))
     opened = next(each for each in member.seen if isinstance(each, Opened))
@@ -302,7 +302,7 @@ def test_a_snapshot_that_breaks_off() -> None:
 
 
 def test_pings_without_a_call_are_not_sent() -> None:
-    """etcd ends connections that are pinged while nothing is under way."""
+    """etcd closes a connection if the client pings it while no call is in progress."""
     member = greeted()
     member.say(FrameType.PING)
     assert [unpack_header(each).type for each in member.frames] == [FrameType.PONG]

@@ -1,4 +1,7 @@
-"""Both clients over real sockets to the etcd API: with TLS, without, refused, lost and found again."""
+"""Tests that connect both clients to the etcd API over real sockets.
+
+They cover TLS, plaintext, refused connections, and reconnecting after a connection is lost.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,7 @@ HEADER = pb.ResponseHeader(cluster_id=1, member_id=2, revision=3, raft_term=4)
 
 
 class EtcdLike:
-    """Answers Status, Put and Range like a store of one key; breaks the connection on a key ``break``."""
+    """A fake single-key server for Status, Put and Range. The key ``break`` makes it drop the connection."""
 
     def __init__(self, context: ssl.SSLContext | None = None) -> None:
         self._context = context
@@ -67,7 +70,7 @@ class EtcdLike:
 
 @contextmanager
 def listening(server: EtcdLike) -> Iterator[int]:
-    """Serve one connection after the other, until the test ends."""
+    """Serve connections one at a time until the test finishes."""
     with socket.create_server((HOST, 0)) as listener:
 
         def accept() -> None:

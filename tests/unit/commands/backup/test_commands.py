@@ -1,4 +1,4 @@
-"""What ``zetcd backup`` says to people who mistype, and to those who do not."""
+"""Tests for the output of ``zetcd backup``, with both valid and invalid arguments."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def run(*arguments: str | Path) -> Result:
 
 @pytest.fixture
 def archive(tmp_path: Path) -> Path:
-    """Make an archive with the history of a member that does not run."""
+    """Create an archive from the log of a stopped member."""
     history = History(tmp_path / "member")
     history.add_entries(10)
     history.close()
@@ -189,7 +189,7 @@ def test_the_unit_archives(archive: Path) -> None:
     places = {"/etc/zetcd/config.toml": archive.parent / "config.toml"}
     places["/var/backups/zetcd-archive"] = archive
     done = CliRunner().invoke(main, [*(str(places.get(each, each)) for each in typed), "--once"])
-    # The unit asks for base backups, and the member of this test does not run.
+    # The systemd unit requests base backups, which fail here because the member is not running.
     assert done.exit_code == ExitCode.FAILED
     assert "not the base backup" in done.output
 

@@ -1,4 +1,4 @@
-"""What etcd refuses, in etcd's words."""
+"""Tests that settings that etcd rejects are also rejected by zetcd, with the same error messages."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ CLIENTS = ["--listen-client-urls=http://127.0.0.1:1", "--advertise-client-urls=h
 
 
 def check_all(settings: Settings) -> None:
-    """Check what a new member is started with."""
+    """Run all checks that apply to the settings of a new member."""
     check(settings)
     check_initial_cluster(settings)
 
@@ -119,7 +119,7 @@ def test_refuses(arguments: list[str], why: str) -> None:
         ["--name=a/b"],
         ["--log-level=WARN"],
         ["--log-level="],
-        # As `member add` prints them for a cluster that zetcd's own configuration founded.
+        # `member add` prints URLs like these for a cluster that was bootstrapped from a native zetcd configuration.
         [
             "--initial-advertise-peer-urls=tcp://10.0.0.2:2380",
             "--initial-cluster=default=tcp://10.0.0.2:2380,b=tcp://10.0.0.1:2380",

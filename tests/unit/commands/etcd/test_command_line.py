@@ -1,4 +1,4 @@
-"""A command line is read as Go's flag package reads it."""
+"""Tests that command-line parsing matches the behavior of Go's flag package."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""etcd's YAML files."""
+"""Tests for reading etcd's YAML configuration files."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def test_what_etcd_takes_beyond_plain_yaml() -> None:
 
 
 def test_what_etcd_looks_for_on_the_command_line_only_is_ignored() -> None:
-    """Its own sample asks for the proxy of an API that is gone."""
+    """etcd's own sample file contains proxy settings for an API that has been removed."""
     settings = read("discovery-fallback: 'proxy'\nproxy: 'off'\nproxy-read-timeout: 0\n")
     assert settings.values() == {}
     assert [each.split('"')[1] for each in settings.warnings] == [
@@ -135,7 +135,7 @@ def test_scalars_that_go_and_pyyaml_read_differently(key, text, value):
     assert read(f"{key}: {text}").given == {key: value}
 
 
-# --- yaml text ------------------------------------------------------------------------------------
+# --- YAML parsing ---------------------------------------------------------------------------------
 
 
 def test_an_empty_text_has_no_content() -> None:

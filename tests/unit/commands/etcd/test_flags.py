@@ -1,4 +1,4 @@
-"""The table of flags holds every flag of etcd 3.6, with its default, and says what becomes of it."""
+"""Tests that the flag table lists every etcd 3.6 flag, along with its default and how zetcd handles it."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ from zetcd.config.tree import SECTIONS
 
 ROOT = Path(__file__).parents[4]
 
-#: etcd 3.6's flags with their defaults, one per line, typed in from its reference and not from the table.
+#: The flags of etcd 3.6 and their defaults, one per line. They were copied from etcd's reference documentation,
+#: independently of zetcd's flag table.
 ETCD_FLAGS = """
 name default
 data-dir

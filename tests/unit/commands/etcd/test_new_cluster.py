@@ -1,4 +1,4 @@
-"""``--force-new-cluster`` acts once each time that it is put there."""
+"""Tests that ``--force-new-cluster`` takes effect only once each time it is added to the settings."""
 
 from __future__ import annotations
 

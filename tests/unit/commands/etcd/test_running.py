@@ -1,4 +1,4 @@
-"""What `zetcd etcd` prints, and its exit codes, without a member that runs."""
+"""Tests for the output and exit codes of `zetcd etcd` in cases where no member is started."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What was set as for etcd becomes a configuration of zetcd, or is warned of, or refused."""
+"""Tests that each etcd setting is translated into zetcd's configuration, warned about, or rejected."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_nothing_set_is_etcds_single_member() -> None:
     assert config.name == "default"
     assert config.data_dir.endswith("/default.etcd")
     assert config.initial_cluster == "default=http://localhost:2380"
-    # What etcd 3 computes from its defaults.
+    # These are the ids that etcd 3 computes from its default settings.
     assert f"{config.member_id():x}" == "8e9e05c52164694d"
     assert f"{config.cluster_id():x}" == "cdf818194e3a8c32"
     assert config.gateway.native_processes == 0

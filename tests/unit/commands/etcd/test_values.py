@@ -1,4 +1,4 @@
-"""Values of flags in Go's notation."""
+"""Tests for parsing flag values in Go syntax."""
 
 from __future__ import annotations
 

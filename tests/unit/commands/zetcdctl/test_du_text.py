@@ -1,4 +1,4 @@
-"""What du prints for people."""
+"""Tests for the human-readable output of the du command."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Endpoint commands against members that are in trouble, or say that they are all one."""
+"""Tests for the endpoint commands when members are unhealthy or all advertise the same address."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from zetcd.messages.cluster import (
 
 
 def answer_of(alarms: tuple[AlarmMember, ...] = (), members: tuple[Member, ...] = ()) -> object:
-    """Return what answers a server with these alarms and members, and otherwise with its store."""
+    """Return a handler that reports the given alarms and members, and serves other requests from the store."""
 
     def answer(server: ScriptedServer, received: Received) -> None:
         if isinstance(received.body, AlarmRequest):
@@ -37,7 +37,7 @@ def answer_of(alarms: tuple[AlarmMember, ...] = (), members: tuple[Member, ...] 
 
 
 def test_a_member_with_an_alarm_is_not_healthy(capfd: pytest.CaptureFixture[str]) -> None:
-    """The texts and the exit code are etcdctl's."""
+    """The messages and the exit code match those of etcdctl."""
     alarms = (AlarmMember(1, AlarmType.NOSPACE), AlarmMember(2, AlarmType.CORRUPT))
     with ScriptedServer(answer_of(alarms)) as server:  # type: ignore[arg-type]
         at = ["--endpoints", server.endpoint, "endpoint", "health"]
@@ -66,7 +66,7 @@ def test_a_member_without_one_is(capfd: pytest.CaptureFixture[str]) -> None:
 def test_members_at_one_address_are_not_taken_for_several(
     typed: list[str], capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """Each machine says 127.0.0.1: whoever asks them all would ask the same one three times."""
+    """All three members advertise 127.0.0.1, so querying each of them would reach the same one three times."""
     url = "tcp://127.0.0.1:2382"
     members = tuple(Member(each, f"n{each}", native_urls=(url,)) for each in (1, 2, 3))
     with ScriptedServer(answer_of((), members)) as server:  # type: ignore[arg-type]

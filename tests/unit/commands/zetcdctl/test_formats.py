@@ -1,4 +1,4 @@
-"""Every output format, of everything that is printed, against a golden file."""
+"""Tests that render every kind of result in every output format and compare it with a golden file."""
 
 from __future__ import annotations
 
@@ -216,7 +216,7 @@ SHOWN: dict[str, Printable] = {
 
 
 def rendered(name: str) -> str:
-    """Return everything in one format, each part under its title; bytes that are no text as escapes."""
+    """Render all sample results in the given format, each under its title, with non-UTF-8 bytes escaped."""
     render = renderer_of(name)
     parts = []
     for title, what in SHOWN.items():

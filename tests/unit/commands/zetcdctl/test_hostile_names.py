@@ -1,4 +1,4 @@
-"""A name of a user, role, prefix or member never controls the terminal."""
+"""Tests that terminal control characters are escaped in user, role, prefix and member names."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""zetcdctl as a process against a scripted server: arguments in, bytes and exit code out."""
+"""Tests that run zetcdctl as a process against a scripted server, and check its output and exit code."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from zetcd.messages.client import FrameType
 from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
-#: Names of members are looked up, and nobody answers.
+#: Flags for an unreachable endpoint, used with commands that try to look up member names.
 NOBODY = ("--endpoints=tcp://127.0.0.1:9", "--command-timeout=100ms")
 
 
@@ -103,7 +103,7 @@ def test_a_transaction_is_read_from_stdin() -> None:
 
 
 def answer_watch(server: ScriptedServer, received: Received) -> None:
-    """Deliver one event, then cancel because of compaction."""
+    """Deliver one event, and then cancel the watch because of a compaction."""
     if isinstance(received.body, WatchCreateRequest):
         server.send(received, FrameType.WATCH, watch_created())
         server.send(received, FrameType.WATCH, watch_events(2, put_event(b"k", 11, b"a b")))
@@ -223,7 +223,7 @@ def test_what_is_not_implemented_says_so(
         (["replace"], "needs one argument"),
         (["replace", "n", "--peer-urls=h:2380"], "--peer-urls has 'h:2380'"),
         (["replace", "n", "--peer-urls=https://h"], "--peer-urls has 'https://h'"),
-        # As before there was `replace`.
+        # This abbreviation keeps the meaning that it had before `replace` was added.
         (["re"], "member ID is not provided"),
         (["promote", "1ffffffffffffffff", *NOBODY], "bad member ID arg"),
     ],
@@ -296,7 +296,7 @@ def test_the_store_of_the_scripted_server_is_what_put_wrote() -> None:
 def test_commands_are_found_and_missed_as_by_etcdctl(
     typed: list[str], said: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """The texts are those of etcdctl 3.6, with our name."""
+    """The messages match those of etcdctl 3.6, apart from the program name."""
     assert run(typed) != 0
     assert said in capsys.readouterr().err
 
@@ -327,7 +327,7 @@ def test_every_command_shows_its_help(flag: str, capfdbinary: pytest.CaptureFixt
 
 
 def test_help_for_something_unknown(capfdbinary: pytest.CaptureFixture[bytes]) -> None:
-    """As with etcdctl this is no error, and the list of commands follows."""
+    """As in etcdctl, an unknown topic is not an error, and the list of commands is printed."""
     assert run(["help", "nosuch"]) == 0
     captured = capfdbinary.readouterr()
     assert captured.err == b"Unknown help topic 'nosuch'\n"

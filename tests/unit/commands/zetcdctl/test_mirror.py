@@ -1,4 +1,4 @@
-"""What make-mirror writes together, and what it refuses."""
+"""Tests for how make-mirror batches its writes and validates its arguments."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def test_changes_are_written_in_transactions_that_a_member_takes() -> None:
     changes = [put(b"a", b"1"), delete(b"b"), put(b"c", b"x" * 90), put(b"d", b"2"), put(b"e")]
     assert list(batches(changes, 2)) == [changes[:2], changes[2:4], changes[4:]]
     assert list(batches(changes, 128)) == [changes]
-    # One that is too large by itself goes alone.
+    # A change that exceeds the size limit gets its own batch.
     assert list(batches(changes, 128, 50)) == [changes[:2], changes[2:3], changes[3:]]
     assert list(batches([], 2)) == []
 

@@ -1,4 +1,4 @@
-"""Why `zetcdctl member replace` can use none of its endpoints."""
+"""Tests for the explanation that `zetcdctl member replace` gives when none of its endpoints is usable."""
 
 import pytest
 from msgspec.structs import replace

@@ -1,4 +1,4 @@
-"""What others can see of a zetcdctl that runs."""
+"""Tests for what other users can see of a running zetcdctl process."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ import sys
 
 import pytest
 
-#: Runs zetcdctl, then prints what the process list shows, and whether a core file may be written.
+#: A script that runs zetcdctl, and then prints its command line as shown in the process list and whether core dumps are
+#: allowed.
 PROGRAM = """
 import atexit, ctypes, pathlib
 from zetcd.commands.zetcdctl.main import main

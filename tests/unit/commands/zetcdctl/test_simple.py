@@ -1,4 +1,4 @@
-"""What `member add` prints, pasted where it says it belongs."""
+"""Tests that the settings printed by `member add` work when they are pasted as instructed."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from zetcd.messages.kv import ResponseHeader
 
 
 def added(old: str, new: str, client: str = "http://10.0.0.1:2379") -> MemberAdded:
-    """Return the addition of a member beside one that is there."""
+    """Return the result of adding a second member to a single-member cluster."""
     member = Member(2, "", tuple(new.split(",")))
     members = (Member(1, "n1", (old,), (client,)), member)
     response = MemberAddResponse(ResponseHeader(0, 1), member, members)
@@ -31,14 +31,14 @@ def added(old: str, new: str, client: str = "http://10.0.0.1:2379") -> MemberAdd
 
 
 def pasted_configuration(what: MemberAdded, path: Path) -> Config:
-    """Load what stands below the heading as a file."""
+    """Save the configuration file section of the output to a file, and load it."""
     lines = list(added_lines(what))
     path.write_text("\n".join(lines[lines.index("# For zetcd's configuration file:") :]))
     return load_config(path)
 
 
 def pasted_environment(what: MemberAdded) -> Config:
-    """Configure `zetcd etcd` with the variables, read as a shell reads them."""
+    """Configure `zetcd etcd` from the printed environment variables, parsing them as a shell would."""
     words = [shlex.split(each) for each in added_lines(what) if each.startswith("ETCD_")]
     environment = dict(word.split("=", 1) for (word,) in words)
     settings = Settings()

@@ -1,4 +1,4 @@
-"""The commands that `zetcdctl status` advises reach the cluster that it has asked."""
+"""Tests that the commands suggested by `zetcdctl status` target the same cluster that it queried."""
 
 from zetcd.commands.zetcdctl.status import with_program
 from zetcd.health import Finding, Severity, Step, unknown

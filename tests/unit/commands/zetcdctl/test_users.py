@@ -1,4 +1,4 @@
-"""The commands for users, roles and authentication: what they ask for, and what they refuse by themselves."""
+"""Tests for the user, role and auth commands: the requests they send and their client-side validation."""
 
 from __future__ import annotations
 
@@ -49,13 +49,13 @@ RESPONSES: dict[type[Message], type[Message]] = {
 
 
 def agree(server: ScriptedServer, received: Received) -> None:
-    """Answer each request as if it had succeeded."""
+    """Send a success response to every request."""
     if received.type is FrameType.REQ:
         server.send(received, FrameType.RES, RESPONSES[type(received.body)](server.header()))  # type: ignore[call-arg]
 
 
 def requested(arguments: list[str]) -> Message | None:
-    """Return the request that a command makes."""
+    """Run a command and return the request that it sends."""
     with ScriptedServer(agree, hello=welcome(features=(WRITE_RATE,))) as server:
         assert run(["--endpoints", server.endpoint, *arguments]) == 0
         return server.expect(FrameType.REQ).body
@@ -63,7 +63,7 @@ def requested(arguments: list[str]) -> Message | None:
 
 @pytest.fixture
 def typed(monkeypatch: pytest.MonkeyPatch) -> io.BytesIO:
-    """Take the place of stdin."""
+    """Replace stdin with an in-memory buffer."""
     stdin = io.BytesIO()
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(stdin))
     return stdin

@@ -1,9 +1,12 @@
-"""Data directories that a real etcd wrote. As a program it records them:
+"""Data directories written by a real etcd.
+
+To record them again, run:
 
     python -m tests.unit.commands.zetcdutl.etcd_directories DIRECTORY_WITH_ETCD_AND_ETCDCTL
 
-``n1`` to ``n3`` are a cluster that grew as kubeadm grows it, and was stopped. ``killed`` acknowledged
-`KILLED_WRITES` puts and was killed before its store had any; ``recovered`` is the same after a start and a stop.
+``n1`` to ``n3`` are the members of a cluster that was built up the way kubeadm does it and then stopped. ``killed``
+acknowledged `KILLED_WRITES` puts but was killed before any of them reached its store. ``recovered`` is the same
+directory after etcd was restarted and stopped.
 """
 
 from __future__ import annotations
@@ -26,7 +29,7 @@ def peer_url(number: int) -> str:
 
 
 def kubeadm_settings(number: int) -> dict[str, str]:
-    """Return the settings of a member; it lists only those that were there before it."""
+    """Return a member's settings, in which the initial cluster omits the members that joined later."""
     return {
         "name": f"n{number}",
         "listen-peer-urls": peer_url(number),
@@ -81,7 +84,7 @@ def _record(scratch: Path) -> None:
 
 
 def _plain(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
-    """Leave out the next WAL file, and most of the zeros that etcd reserves."""
+    """Exclude the preallocated next WAL file, and most of the zero padding that etcd reserves."""
     entry.uid = entry.gid = entry.mtime = 0
     entry.uname = entry.gname = ""
     entry.size = min(entry.size, 1 << 17)

@@ -1,4 +1,7 @@
-"""Imports of directories that a real etcd wrote: no write is lost silently, and a cluster stays one."""
+"""Tests for importing data directories written by a real etcd.
+
+An import must never lose a write silently, and the imported members must still form a single cluster.
+"""
 
 from __future__ import annotations
 
@@ -72,7 +75,7 @@ def advice(directory: Path, settings: dict[str, str]) -> str:
 
 def test_the_printed_commands_make_one_cluster_from_kubeadms_flags(etcd: Path, capsys) -> None:
     for number in (1, 2, 3):
-        # etcd ignores the token of a member that joins.
+        # etcd ignores the cluster token when a member joins an existing cluster.
         settings = kubeadm_settings(number) | {"initial-cluster-token": f"token-{number}"}
         command = advice(etcd / f"n{number}", settings).split("zetcdutl ")[1].split("   ")[0]
         assert run(shlex.split(command)) == 0

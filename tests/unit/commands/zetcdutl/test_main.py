@@ -1,4 +1,4 @@
-"""zetcdutl on files: status, restore, import, export, defrag, and everything it must refuse."""
+"""Tests for zetcdutl's status, restore, import, export and defrag commands, including invalid input."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def restored(file: Path, directory: Path, name: str, url: str, *more: str) -> in
 
 
 def opened_store(directory: Path, cluster_id: int, target: Path) -> LmdbBackend:
-    """Do what apply does at its start: restore the newest checkpoint."""
+    """Restore and open the newest checkpoint, as the apply actor does at startup."""
     files = CheckpointFiles(OSFileSystem(), str(directory / "member" / "snap"), cluster_id)
     target.mkdir()
     files.restore(files.names()[-1], str(target))
@@ -93,7 +93,7 @@ def test_each_member_of_a_cluster_restores_the_same_store(
         storage = open_log(OSFileSystem(), str(directory / "wal"), options)
         assert (storage.last_index, storage.hard_state.commit, storage.snapshot.index) == (4, 4, 4)
         assert len(storage.snapshot.conf_state.voters) == 3
-        # A member that is added later must get the checkpoint, as no entry has what was restored.
+        # A member that is added later must be sent the checkpoint, because the restored data is not in any log entry.
         assert storage.first_index == 5
         assert storage.life.restored_revision == history.applier.state.current_revision
         storage.close()
@@ -123,7 +123,7 @@ def test_a_directory_that_is_not_empty_is_refused_and_an_empty_one_is_not(
     assert [each.name for each in target.iterdir()] == ["mine"]
     (target / "mine").unlink()
     assert restored(file, target, "a", "tcp://127.0.0.1:1") == 0
-    # And only once.
+    # A second restore into the same directory fails.
     assert restored(file, target, "a", "tcp://127.0.0.1:1") == ExitCode.DATA_DIR
 
 
@@ -162,7 +162,7 @@ def test_import_takes_the_database_of_a_stopped_etcd(file: Path, tmp_path: Path)
     (etcd / "db").write_bytes(file.read_bytes()[:-32])
     assert run(["import", str(tmp_path / "etcd"), "--data-dir", str(tmp_path / "z")]) == 0
     assert (tmp_path / "z" / "wal").is_dir()
-    # What was cut off looks like it, and a person has to say that it is not.
+    # A database without a digest looks like a truncated snapshot, so the user must confirm that it is intact.
     bare = etcd / "db"
     assert run(["snapshot", "restore", str(bare), "--data-dir", str(tmp_path / "y")]) == (
         ExitCode.CORRUPTION
@@ -203,7 +203,7 @@ def test_wrong_members_are_a_matter_of_configuration(file: Path, tmp_path: Path)
 
 
 def stopped_member(directory: Path, history: History) -> None:
-    """Leave what a member leaves that was stopped cleanly."""
+    """Create the files that a member leaves behind after a clean shutdown."""
     store = directory / "db"
     lmdb_trust.open_directory(store, "boot")
     backend = LmdbBackend(store, map_bytes=MAP_BYTES)
@@ -268,7 +268,7 @@ def test_members_with_tls_are_restored(file: Path, tmp_path: Path, command: str)
 
 
 def test_a_directory_that_cannot_be_renamed_is_filled(file: Path, tmp_path: Path) -> None:
-    """The root of a disk, behind a link, and the log on another one."""
+    """The data directory is a symlink to the root of a disk, and the log is on a different disk."""
     disk, logs = tmp_path / "disk", tmp_path / "logs"
     (disk / "lost+found").mkdir(parents=True)
     (tmp_path / "data").symlink_to(disk)

@@ -1,4 +1,4 @@
-"""Which key a member uses for its store and for its proposals."""
+"""Tests for how a member chooses the encryption keys for its store and its proposals."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Files of keys: what is made can be read, and what cannot be used is named with what to do."""
+"""Tests that generated key files can be read back, and that unusable ones produce actionable errors."""
 
 from __future__ import annotations
 

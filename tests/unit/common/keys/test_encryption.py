@@ -1,4 +1,7 @@
-"""What goes to disk encrypted: nobody reads it without its key, moves it or alters it; and the file of keys."""
+"""Tests for encryption at rest and its key file.
+
+Encrypted data cannot be read without its key, and cannot be moved or modified without detection.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ SECRET = b"a value that nobody may read"
 
 
 def using(*keys: bytes | None) -> EncryptionKeys:
-    """Return keys of which the first encrypts."""
+    """Return a key set that encrypts with the first of the given keys."""
     made = EncryptionKeys(keys, "disk.keys")
     made.use(made.choice(made.ids))
     return made

@@ -1,4 +1,4 @@
-"""An applier over the memory backend, with requests in and decoded answers out."""
+"""A test harness that sends requests to an in-memory applier and decodes the responses."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _RESPONSES = UnionDecoder(
 
 
 class Machine:
-    """Applies one entry per call."""
+    """A wrapper around an applier that applies one entry per call."""
 
     def __init__(self, backend: Backend | None = None, **applier_options: int) -> None:
         self.applier_options = ApplierOptions(NODE_ID, **applier_options)
@@ -55,7 +55,7 @@ class Machine:
         budgets: tuple[Budget, ...] = (),
         **fencing: object,
     ) -> LogEntry:
-        """Return the next entry of the log."""
+        """Return the next log entry, containing the given requests."""
         self.index += 1
         origin = Origin(node, ActorRole.GATEWAY, 0, 1)
         data = encode(
@@ -66,7 +66,7 @@ class Machine:
         return LogEntry(EntryType.NORMAL, self.term, self.index, data)
 
     def change(self, change: ConfChange) -> LogEntry:
-        """Return the next entry, a membership change."""
+        """Return the next log entry, containing the given membership change."""
         self.index += 1
         return LogEntry(EntryType.CONF_CHANGE, self.term, self.index, encode(change))
 
@@ -76,7 +76,7 @@ class Machine:
         return self.output
 
     def ask(self, *requests: Proposal, **batch: object) -> list[Message]:
-        """Apply one batch; return its decoded answers."""
+        """Apply one batch and return its decoded responses."""
         output = self.apply(self.entry(*requests, **batch))
         [due] = output.results
         return [_RESPONSES.decode(bytes(body)) for body in due.results.bodies]

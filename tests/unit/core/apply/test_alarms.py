@@ -1,4 +1,4 @@
-"""An alarm forbids what etcd's does, on every member, until it is turned off."""
+"""Tests that an alarm blocks the same requests as in etcd, on every member, until it is disarmed."""
 
 from __future__ import annotations
 

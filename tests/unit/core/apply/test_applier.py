@@ -1,4 +1,4 @@
-"""Entries are executed once, in order, together with the consistent index."""
+"""Tests that entries are applied exactly once, in order, and atomically with the consistent index."""
 
 from __future__ import annotations
 
@@ -224,7 +224,7 @@ def test_an_applier_needs_only_its_tables() -> None:
     assert again.output.results[0].results.bodies == ()
 
 
-# --- later entries --------------------------------------------------------------------------------
+# --- entries from newer versions ------------------------------------------------------------------
 
 
 def execute(request, needs: Requirement | None) -> Applier:

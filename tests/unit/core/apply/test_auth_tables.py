@@ -1,4 +1,4 @@
-"""Users and roles come back from the table as they were stored, and reports show no secret."""
+"""Tests that users and roles round-trip through their table, and that reports never reveal secrets."""
 
 from __future__ import annotations
 

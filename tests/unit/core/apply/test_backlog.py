@@ -1,4 +1,7 @@
-"""During a long entry a keep-alive is answered, unless an entry that waits could make the answer untrue."""
+"""Tests for keep-alives that arrive while a long-running entry is being applied.
+
+Such a keep-alive gets a response unless a pending entry could invalidate that response.
+"""
 
 from contextlib import closing
 
@@ -37,7 +40,10 @@ _BODY = decoder_of(tuple[LeaseKeepAliveResponse | LeaseTimeToLiveResponse | Erro
 
 @pytest.fixture
 def machine():
-    """Lease 7 has no keys, lease 8 has many, leases 9 and 10 end with their keys."""
+    """Return a machine with four leases.
+
+    Lease 7 has no keys, lease 8 has many, and leases 9 and 10 are removed along with their keys.
+    """
     machine = Machine(slice_keys=10)
     machine.lessor.promote(0.0, 0.0)
     machine.ask(LeaseGrantRequest(60, 7), LeaseGrantRequest(60, 8))
@@ -51,7 +57,10 @@ def checkpoint(lease, remaining_ttl):
 
 
 def in_pause(machine, long_request, following, asked, now=30.0, **batch):
-    """Ask within a long entry, then apply all; return the queries, and what the first pause made ready."""
+    """Submit a lease query during a long-running entry, and then apply the remaining entries.
+
+    Return the queries and the responses that were ready at the first pause.
+    """
     queries, turns = LeaseQueries(machine.applier, machine.backend), []
     backlog = Backlog(machine.index)
     entries = [machine.entry(long_request, **batch), machine.entry(*following, **batch)]
@@ -68,7 +77,7 @@ def in_pause(machine, long_request, following, asked, now=30.0, **batch):
 
 
 def ttls(ready):
-    """Return the TTL of each answer; None = the question is left open."""
+    """Return the TTL from each response, or None for a request that was left unanswered."""
     (answer,) = ready.answers
     bodies = _BODY.decode(answer.body)
     assert bool(answer.error) == (None in bodies)
@@ -97,7 +106,7 @@ MANY_RANGES = [DeleteRangeRequest(b"x%d" % number, b"y") for number in range(RAN
         (DELETION, [PutTTLRequest(b"t", b"v", ttl=60, id=11)], 10, None, 0),
         (DELETION, [DeleteRangeRequest(b"s", b"\0")], 10, None, 0),
         (DELETION, [TxnRequest((), (TxnRequest((), (DeleteRangeRequest(b"t"),)),))], 10, None, 0),
-        # They would have expired at 60 s without the renewal during the wait.
+        # These leases would have expired at 60 s if they had not been renewed while the keep-alive was waiting.
         (DELETION, [TxnRequest((), (), (PutRequest(b"t"),))], 10, None, 60),
         (DELETION, MANY_RANGES, 10, None, 60),
     ],

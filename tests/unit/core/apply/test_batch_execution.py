@@ -1,4 +1,4 @@
-"""Each kind of request, alone and beside one that fails."""
+"""Tests for executing each kind of request, both alone and in a batch with a failing request."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Budgets in entries: all members refuse the same requests, before any change. Entries without one are executed."""
+"""Tests for the budgets in log entries.
+
+All members reject the same requests, and do so before making any changes. Entries without a budget are always executed.
+"""
 
 import pytest
 
@@ -30,13 +33,13 @@ UNCHANGED = Compare(CompareResult.EQUAL, CompareTarget.VALUE, b"/a/", b"v", b"/a
 INNER = TxnRequest(compare=(UNCHANGED,) * 4)
 #: Visits 3 x 3 x 4 x 20 keys.
 MANY_COMPARES = TxnRequest(success=(PutRequest(b"x"), *[TxnRequest(success=(INNER,) * 3)] * 3))
-#: Answers 50 x 1019 bytes.
+#: Returns 50 x 1019 bytes.
 MANY_READS = TxnRequest(success=(PutRequest(b"x"), *[RangeRequest(b"big")] * 50))
 DELETION = DeleteRangeRequest(b"/a/", b"/a0")
 
 
 def machine(**options):
-    """Return a member with 20 live keys below /a/, as many tombstones, and a large value."""
+    """Return a member with 20 live keys and 20 tombstones under /a/, plus one large value."""
     made = Machine(**options)
     made.ask(*[PutRequest(b"/a/%02d" % number, b"v") for number in range(40)])
     made.ask(DeleteRangeRequest(b"/a/10", b"/a/30"), PutRequest(b"big", bytes(1000)))
@@ -109,7 +112,7 @@ def test_a_lease_that_is_granted_after_a_long_deletion_counts_from_then():
     first, second = member.entry(DELETION, LeaseGrantRequest(10, 7)), member.entry(PutRequest(b"y"))
     output = member.applier.apply_entries([first, second], 0.0, lambda: 100.0)
     assert member.lessor.leases[7].expiry == 110.0
-    # The transaction has ended with the long entry.
+    # The transaction ended right after the long-running entry.
     assert (output.counts.entries, member.applier.state.consistent_index) == (1, first.index)
 
 

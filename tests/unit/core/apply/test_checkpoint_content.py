@@ -1,4 +1,4 @@
-"""Checkpoints of format 2, from a store in LMDB to another one."""
+"""Tests for writing a format 2 checkpoint from one LMDB store and restoring it into another."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def keys_of(*secrets: bytes) -> EncryptionKeys:
 
 
 class Member:
-    """A store with leases, long keys, large values, deletions and a compaction that has not begun."""
+    """A store with leases, long keys, large values, deletions and a pending compaction."""
 
     def __init__(
         self, directory: Path, keys: EncryptionKeys | None = None, version: int = LOG_VERSION
@@ -68,7 +68,7 @@ class Member:
         machine.ask(CompactionRequest(50))
 
     def checkpoint(self, *, is_busy: bool = False) -> CheckpointInfo:
-        """Make one as the actors do."""
+        """Create a checkpoint the same way that the actors do."""
         draft, applier = self.files.begin(self.source), self.machine.applier
         while (info := draft.step()) is None:
             assert self.backend.open_reads() == 0
@@ -147,7 +147,7 @@ def test_a_store_that_nobody_writes_keeps_its_unfinished_compaction(member: Memb
 
 
 def test_a_checkpoint_does_not_keep_the_pages_that_a_compaction_frees(member: Member) -> None:
-    """A long read transaction would make each step of the compaction take new pages."""
+    """A long-lived read transaction would force each compaction step to allocate new pages."""
     for _ in range(5):
         member.machine.ask(*[PutRequest(b"k%d" % each, b"small") for each in range(400)])
     member.machine.ask(CompactionRequest(member.machine.applier.state.current_revision))

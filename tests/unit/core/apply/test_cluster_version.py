@@ -1,4 +1,4 @@
-"""The cluster's version in the store: its schema version, and how a roll-back is noticed."""
+"""Tests for storing the cluster's version, including the schema version and rollback detection."""
 
 from __future__ import annotations
 

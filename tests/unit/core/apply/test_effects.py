@@ -1,4 +1,4 @@
-"""Which writes count for the running digest."""
+"""Tests that check which writes are included in the running digest."""
 
 from __future__ import annotations
 

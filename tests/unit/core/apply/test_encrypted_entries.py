@@ -1,4 +1,4 @@
-"""Entries that come encrypted from logs and archives are executed as if they were not."""
+"""Tests that encrypted entries from logs and archives are applied just like unencrypted ones."""
 
 from __future__ import annotations
 

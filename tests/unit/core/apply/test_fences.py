@@ -1,4 +1,4 @@
-"""A fenced write does nothing, whatever the table has forgotten and whenever the member has restarted."""
+"""Tests that a fenced write has no effect, even after evictions from the fence table or a restart."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def test_only_a_member_of_an_earlier_version_empties_the_table():
     assert not happens(machine, 7, 5)
     publish(machine, 1, 2)
     assert happens(machine, 7, 5)
-    # What a rolled-back member has kept from before.
+    # Simulate a fence that a member has retained from before it was rolled back.
     machine.ask(fences=(Fence(8, 5),))
     publish(machine, 1, 3)
     assert happens(machine, 8, 5)

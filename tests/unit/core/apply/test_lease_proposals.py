@@ -1,4 +1,4 @@
-"""What the leader's lessor proposes, in bounded portions."""
+"""Tests that the leader's lessor splits its proposals into batches of limited size."""
 
 from zetcd.core.apply.lease_proposals import LeaseProposalLimits, lease_proposals
 from zetcd.core.lease import Lessor, LessorOptions

@@ -1,4 +1,4 @@
-"""Keep-alive and time-to-live are answered by the leader of the term, after what came before."""
+"""Tests that the current leader serves keep-alive and time-to-live requests after applying prior entries."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ def test_a_renewal_waits_until_the_old_checkpoint_is_gone(
     ready = queries.ready(LEADER, 1.0)
     assert ready.answers == ()
     assert ready.checkpoints == (LeaseCheckpoint(7, 0),)
-    # It is asked for once.
+    # The lease checkpoint is requested only once.
     assert queries.ready(LEADER, 1.0).checkpoints == ()
     machine.apply(machine.entry(LeaseCheckpointRequest(ready.checkpoints, 1)))
     [answer] = queries.ready(LEADER, 2.0).answers

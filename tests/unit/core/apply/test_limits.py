@@ -1,4 +1,7 @@
-"""Limits are kept at their place in the log: every member refuses the same, also after a restart."""
+"""Tests that limits are enforced in log order.
+
+All members reject the same requests, even after a restart.
+"""
 
 from __future__ import annotations
 
@@ -149,7 +152,7 @@ def test_leases_of_a_user(machine: Machine) -> None:
     machine.restart()
     more, again, another = machine.ask(
         LeaseGrantRequest(9, 4),
-        # Its key has a lease already, which ends.
+        # This key already has a lease, which the new lease replaces.
         PutTTLRequest(b"k", b"", 9, id=5),
         PutTTLRequest(b"l", b"", 9, id=6),
         callers=(AL,),
@@ -170,7 +173,7 @@ def grant(kind: PermissionType, key: bytes, range_end: bytes = b"") -> Proposal:
 
 @pytest.fixture
 def team(machine: Machine) -> Machine:
-    """Return a store in which al may write /a/ and the key k, and may have one more key."""
+    """Return a store in which user al may write to /a/ and to key k, and is one key below the limit."""
     machine.ask(
         *(PutRequest(key) for key in (b"/a/1", b"/b/1", b"k2")),
         UserAddRequest("root"),
@@ -270,7 +273,7 @@ def test_only_version_2_of_the_log_skips_compacted_tombstones(
     with machine.backend.read() as transaction:
         packed = transaction.table(Table.AUTH).get(b"n/a/")
     assert packed is not None
-    # Three fields, as an earlier member stores them.
+    # The record has three fields, matching the format that earlier releases use.
     assert packed[:2] == bytes([0x93, keys])
 
 

@@ -1,4 +1,4 @@
-"""Membership changes one at a time."""
+"""Tests for applying individual membership changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Two calls never share what they hand out."""
+"""Tests that the outputs of separate calls share no mutable state."""
 
 from zetcd.core.apply.output import ApplyOutput
 

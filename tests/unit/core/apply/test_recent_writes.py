@@ -1,4 +1,4 @@
-"""The answer to a fence lists the executed writes, or says that it does not know."""
+"""Tests that the response to a fence either lists the executed writes or reports that they are unknown."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""When the digest begins and ends, and what it covers. tests/property shows that equal members agree."""
+"""Tests for when the running digest starts and stops, and for which writes it covers.
+
+The tests in tests/property check that members with identical stores compute the same digest.
+"""
 
 from __future__ import annotations
 

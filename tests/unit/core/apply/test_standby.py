@@ -1,4 +1,4 @@
-"""Replays and changes of the role, as apply executes them."""
+"""Tests for how the applier executes replay requests and changes to the cluster's role."""
 
 from __future__ import annotations
 

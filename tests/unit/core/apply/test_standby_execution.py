@@ -1,4 +1,7 @@
-"""What a change of the role leaves in a snapshot. `test_standby` covers replays and the other changes."""
+"""Tests for how a change to the cluster's role affects snapshots.
+
+See `test_standby` for replay requests and the other role changes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The record of the role in a store."""
+"""Tests for how the cluster's role is recorded in the store."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is stored beside keys, and whose store it is."""
+"""Tests for the metadata that is stored alongside the keys, including the store's identity."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def test_a_store_of_a_later_version_is_refused() -> None:
 
 
 def test_while_authentication_is_on_programs_that_know_no_users_are_shut_out() -> None:
-    """The first release reads version 1 only, whether the store is its own or comes from the leader."""
+    """The first release accepts only schema version 1, both in its own store and in one sent by the leader."""
 
     def schema_version() -> int:
         with machine.backend.read() as transaction:
@@ -127,7 +127,7 @@ def test_a_new_cluster_has_the_users_of_the_old_one_but_not_its_key_for_tokens()
 
 
 def test_earlier_programs_are_shut_out_of_an_encrypted_store() -> None:
-    """They would take what is encrypted for records."""
+    """Earlier releases would misinterpret the encrypted data as plain records."""
     machine = Machine()
     for ids, version in (((0, 7), 3), ((7,), 3), ((0,), 1)):
         with machine.backend.write() as transaction:

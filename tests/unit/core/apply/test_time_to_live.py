@@ -1,4 +1,4 @@
-"""A key with a time to live: it and its lease come together and go together."""
+"""Tests that a key with a TTL is created and deleted together with its lease."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def test_the_key_ends_with_its_lease(machine: Machine) -> None:
 def test_the_lease_ends_with_its_key(machine: Machine, request_: Proposal) -> None:
     machine.lessor.promote(0.0, 0.0)
     machine.ask(LeaseGrantRequest(60, 9), PUT)
-    # What keeps it must not be forgotten by a restart, nor by a checkpoint of its time.
+    # The link between the lease and its key must survive both a lease checkpoint and a restart.
     machine.apply(machine.entry(LeaseCheckpointRequest((LeaseCheckpoint(7, 12),), 1)))
     machine.restart()
     machine.ask(request_)

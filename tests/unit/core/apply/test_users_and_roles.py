@@ -1,4 +1,4 @@
-"""Writes are authorized at their place in the log, and the same permissions come out of a restart and of a replay."""
+"""Tests that writes are authorized in log order, and that restarts and replays yield the same permissions."""
 
 from __future__ import annotations
 
@@ -68,14 +68,14 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
 
 _ANSWERS = decoder_of(tuple[LeaseKeepAliveResponse | LeaseTimeToLiveResponse | ErrorBody, ...])
-#: Later than every change of the tests.
+#: An auth revision that is later than any change that these tests make.
 NOW = 1_000
 MAP_BYTES = 1 << 24
 LIMIT = Limit(prefix=b"/w/", keys=5)
 
 
 def set_up() -> list[Proposal]:
-    """Return what makes everybody of the cast, three leases and some keys; authentication is on afterwards."""
+    """Return requests that create the test users and roles, three leases and some keys, and then enable auth."""
     requests: list[Proposal] = [
         LeaseGrantRequest(60, 1),
         LeaseGrantRequest(60, 2),
@@ -102,7 +102,7 @@ def machine() -> Machine:
 
 
 def outcome(machine: Machine, user: str, request: Proposal) -> int:
-    """Return the number of the error that a user gets, 0 = none."""
+    """Execute a request as the given user, and return the error number, or 0 on success."""
     [answer] = machine.ask(request, callers=(by(user, NOW),))
     return answer.number if isinstance(answer, ErrorBody) else 0
 
@@ -149,7 +149,7 @@ CASES: list[tuple[str, Proposal, type[ZetcdError] | None]] = [
     ("gone", UserAddRequest("new"), UserNotFound),
     ("adm", UserAddRequest("new"), None),
     ("al", UserChangePasswordRequest("al"), PermissionDenied),
-    # Of the node itself; a client cannot ask for it.
+    # This request is internal to the node, so no client may send it.
     ("root", LeaseExpireRequest((1,), 1), PermissionDenied),
 ]
 
@@ -162,7 +162,7 @@ def test_who_may_write_what(
     assert outcome(machine, user, request_) == (error.number if error else 0)
     if error:
         assert machine.applier.state.current_revision == revision
-    # A refused entry moves the index on: a restart must not execute it again.
+    # A rejected entry still advances the index, so that it is not executed again after a restart.
     assert machine.applier.state.consistent_index == machine.index
 
 
@@ -180,7 +180,7 @@ def test_each_request_of_a_batch_has_its_own_caller(machine: Machine) -> None:
         PutRequest(b"a"),
         PutRequest(b"foo"),
         callers=(by("al", NOW), by("ca", NOW)),
-        # The last one names nobody.
+        # The last index does not refer to any caller.
         caller_of=b"\0\1\1\7",
     )
     [due] = machine.apply(entry).results
@@ -239,7 +239,7 @@ def test_writes_under_way_end_with_the_password(machine: Machine) -> None:
     [answer] = machine.ask(PutRequest(b"foo"), callers=(early,))
     assert isinstance(answer, ErrorBody)
     assert answer.number == AuthOldRevision.number
-    # Changes of others do not matter.
+    # Changes to other users do not affect this caller.
     later = Caller("al", machine.applier.permissions.revision)
     assert outcome(machine, "root", UserDeleteRequest("bo")) == 0
     assert not isinstance(machine.ask(PutRequest(b"foo"), callers=(later,))[0], ErrorBody)
@@ -278,7 +278,7 @@ def test_a_restart_and_a_replay_lead_to_the_same_permissions() -> None:
     replayed.apply(*log)
     assert everything(replayed) == everything(machine)
     assert replayed.applier.state == machine.applier.state
-    # The leases' three puts, and one of al.
+    # The initial revision, plus three puts from the lease setup and one put by user al.
     assert machine.applier.state.current_revision == 1 + 3 + 1
 
 
@@ -325,11 +325,11 @@ def test_a_member_that_joins_by_snapshot_knows_users_tokens_and_limits(tmp_path:
     second.close()
 
 
-# --- questions to the leader's lessor ------------------------------------------------------------
+# --- queries to the leader's lessor --------------------------------------------------------------
 
 
 def asked(machine: Machine, user: str, questions: Iterable[Message]) -> list[int]:
-    """Return the number of each question's error, 0 = none."""
+    """Return the error number for each query, or 0 if the query succeeded."""
     machine.lessor.promote(0.0, 0.0)
     queries = LeaseQueries(machine.applier, machine.backend)
     origin = Origin(3, ActorRole.GATEWAY, 0, 1)

@@ -1,4 +1,4 @@
-"""Which entries of a log on disk are committed."""
+"""Tests for determining which entries of an on-disk log are committed."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ def log(last: int, term: int, commit: int) -> LogIndex:
         (None, 4),
         (Said(2, 3), 4),
         (Said(2, 8), 8),
-        # The member is ahead of its disk.
+        # The member's commit index is ahead of its on-disk log.
         (Said(2, 12), 10),
         (Said(1, 8), 8),
-        # Another leader may have replaced what is still on this disk.
+        # A newer leader may have overwritten entries that are still on this disk.
         (Said(3, 8), 4),
     ],
 )

@@ -1,4 +1,4 @@
-"""What can be restored, and how to get there."""
+"""Tests for determining which points can be restored, and from which base backups and segments."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The line by which an archive has the log wait for it."""
+"""Tests for the one-line hold record that prevents unarchived log entries from being removed."""
 
 from __future__ import annotations
 

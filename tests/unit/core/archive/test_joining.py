@@ -1,4 +1,4 @@
-"""Few segments come of many, and no entry is lost."""
+"""Tests for merging many archive segments into a few without losing any entries."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ LARGE = 600 * 1024
 
 
 def name(first: int, last: int) -> SegmentName:
-    """Return a segment of a log whose running digests are the indexes."""
+    """Return a segment name that uses log indexes in place of running digests."""
     return SegmentName(first, last, f"{first - 1:016x}", f"{last:016x}")
 
 
@@ -115,7 +115,7 @@ def test_what_is_encrypted_is_not_joined_with_what_is_in_clear() -> None:
 
 @pytest.mark.parametrize("typical", [500, 20_000, 100_000])
 def test_a_day_of_constant_writes_leaves_few_files(typical: int) -> None:
-    """Every ten seconds a segment; what is planned happens at each look."""
+    """Simulate writing a segment every ten seconds, and periodically planning and executing the merges."""
     rng = random.Random(typical)
     sizes: dict[SegmentName, int] = {}
     written = joined = 0

@@ -1,4 +1,4 @@
-"""Which line is current, and when a dispute begins and ends."""
+"""Tests for selecting an archive's current timeline, and for detecting and resolving timeline conflicts."""
 
 from zetcd.core.archive.lines import (
     chosen_name,

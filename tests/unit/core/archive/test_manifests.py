@@ -1,4 +1,4 @@
-"""Which keys a point needs."""
+"""Tests for determining which encryption keys are needed to restore to a given point."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Members agree on whether their cluster is archived."""
+"""Tests that members agree on whether their cluster is being archived."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from zetcd.core.archive.memory import ArchiveMemory, OwnArchive, advanced
 
 
 def exchanged(memories, *indexes):
-    """Let members report to each other; each has archived up to an index, or has no archiver."""
+    """Exchange reports between members, given each one's archived index, or None if it has no archiver."""
     for _ in range(3):
         heard = [each.cluster for each in memories]
         memories = [

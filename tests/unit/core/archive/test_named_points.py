@@ -1,4 +1,4 @@
-"""Names of points are names of files, too."""
+"""Tests for named restore points, whose names are also used as file names."""
 
 from __future__ import annotations
 

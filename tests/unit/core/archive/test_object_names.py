@@ -1,4 +1,4 @@
-"""Names of segments and bases."""
+"""Tests for the object names of archive segments and base backups."""
 
 from __future__ import annotations
 

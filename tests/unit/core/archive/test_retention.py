@@ -1,4 +1,4 @@
-"""What may go."""
+"""Tests for deciding which archived objects can be pruned."""
 
 from __future__ import annotations
 

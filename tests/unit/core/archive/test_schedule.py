@@ -1,4 +1,4 @@
-"""When segments and bases are due."""
+"""Tests for scheduling archive segments and base backups."""
 
 from __future__ import annotations
 

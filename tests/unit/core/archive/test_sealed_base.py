@@ -1,4 +1,4 @@
-"""The bytes of an encrypted base: slices, an index, a trailer."""
+"""Tests for the format of an encrypted base backup, which consists of slices, an index and a trailer."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The bytes of a segment: whatever is cut, altered, renamed or of another version is recognised."""
+"""Tests for the archive segment format.
+
+The decoder must detect segments that have been truncated, modified or renamed, or that use another format version.
+"""
 
 from __future__ import annotations
 
@@ -67,7 +70,7 @@ def test_a_segment_of_another_name_or_cluster_is_refused() -> None:
 
 
 def test_entries_that_would_fill_the_memory_are_not_inflated() -> None:
-    """The checksums are right: somebody made it so."""
+    """The segment is deliberately crafted to have valid checksums."""
     bomb = segment.zlib.compress(bytes(10_000_000))
     _, _, described, _, _ = struct.unpack_from(">8sIIQI", CONTENT)
     packed = CONTENT[HEAD_BYTES : HEAD_BYTES + described]

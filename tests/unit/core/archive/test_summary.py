@@ -1,4 +1,4 @@
-"""The newest proof counts, whether it succeeded or not."""
+"""Tests that the summary reports the most recent proof, regardless of whether it succeeded."""
 
 from __future__ import annotations
 

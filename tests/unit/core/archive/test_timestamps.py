@@ -1,4 +1,4 @@
-"""How far the log was at which time."""
+"""Tests for the timestamps that map wall-clock times to log positions."""
 
 from __future__ import annotations
 

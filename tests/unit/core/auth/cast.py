@@ -1,4 +1,4 @@
-"""The users, roles and keys that the tests of permissions share."""
+"""Users, roles and keys shared by the permission tests."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ USERS = (
     User("ev"),
     User("cn", roles=("ra",), no_password=True),
 )
-#: Lease → its keys.
+#: Maps each lease id to its attached keys.
 LEASES = {1: (b"bar",), 2: (b"foo",), 3: ()}
 
 
@@ -41,7 +41,7 @@ def by(user: str, revision: int = REVISION) -> Caller:
 
 
 def records(*, is_enabled: bool = True) -> WritableAuthTables:
-    """Return tables that hold everybody."""
+    """Return auth tables that contain all test users and roles."""
     tables = WritableAuthTables(MemoryBackend().write())
     tables.save_state(AuthState(is_enabled, REVISION))
     for role in ROLES:

@@ -1,4 +1,4 @@
-"""What requests demand that look at more than one range: transactions, leases, watches."""
+"""Tests for authorizing requests that involve multiple ranges: transactions, leases and watches."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Members that hold the same users and roles have the same digest, and any difference shows."""
+"""Tests that members have the same auth digest if and only if their users and roles are identical."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the roles of one user add up to."""
+"""Tests for combining the permissions from all of a user's roles."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The claims of JSON web tokens."""
+"""Tests for validating the claims in JSON Web Tokens."""
 
 from __future__ import annotations
 

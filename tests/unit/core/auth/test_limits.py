@@ -1,4 +1,4 @@
-"""What is wrong with a limit, and that nothing has changed then."""
+"""Tests that an invalid limit is rejected without changing any state."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who waits for bcrypt: nobody fills the queue with one name, and new passwords go first."""
+"""Tests that no single user name can fill the bcrypt queue, and that new passwords are hashed first."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from zetcd.messages.node import PasswordCheck, PasswordHash
 
 
 def check(number: int, user: str = "al", password: str = "", client: str = "") -> PasswordCheck:
-    """Return a question that no other one is like, unless it has a password."""
+    """Return a password check request, using a unique password unless one is given."""
     return PasswordCheck(number, user, password or f"secret{number}", b"", 9.0, client)
 
 

@@ -1,4 +1,4 @@
-"""Who asks: nobody, somebody unknown, somebody whose password was changed; and when permissions are looked at anew."""
+"""Tests for reloading permissions, and for anonymous users, unknown users and changed passwords."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The union of ranges: etcd's own cases, touching ranges, and what old stores may hold."""
+"""Tests for unions of key ranges: etcd's own test cases, adjacent ranges, and ranges found in old stores."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ import pytest
 
 from zetcd.core.auth.ranges import Ranges
 
-#: (granted ranges, key, range_end, is covered); a range_end "" means one key, a zero byte means without end.
+#: Each case is (granted ranges, key, range_end, is covered). A range_end of "" selects a single key, and a zero byte
+#: means that there is no upper bound.
 CASES = [
-    # With a gap, touching, and one within another.
+    # Disjoint, adjacent and nested ranges.
     ("a-c x-z", "a", "z", False),
     ("a-f c-d f-z", "a", "z", True),
     ("a-d a-b c-f", "a", "f", True),
@@ -16,19 +17,19 @@ CASES = [
     ("a-f c-d f-z", "b", "", True),
     ("a-d a-b c-f", "d", "", True),
     ("a-d a-b c-f", "f", "", False),
-    # The end is not in the range.
+    # The end of a range is exclusive.
     ("a-c c-e", "a", "e", True),
     ("a-c c-e", "a", "f", False),
     ("a-c", "c", "", False),
     ("a-c", "a", "c\0", False),
-    # One key is the range up to its successor.
+    # A single key is equivalent to the range from that key to its immediate successor.
     ("foo", "foo", "", True),
     ("foo", "foo", "foo\0", True),
     ("foo", "foo", "fop", False),
     ("foo", "foo", "\0", False),
     ("foo", "foo\0", "", False),
     ("foo foo\0", "foo", "foo\0\0", True),
-    # Without end.
+    # Ranges with no upper bound.
     ("z-\0", "z", "\0", True),
     ("z-\0", "z", "", True),
     ("z-\0", "\xff\xff", "\0", True),
@@ -37,11 +38,11 @@ CASES = [
     ("a-\0 b-c", "c", "\0", True),
     ("a-c", "a", "\0", False),
     ("\0-\0", "\0", "\0", True),
-    # A request that ends before it begins reads nothing.
+    # A request for an empty or inverted range reads no keys.
     ("a-c", "b", "a", True),
     ("a-c", "b", "b", True),
     ("a-c", "d", "a", False),
-    # No key, and ranges that end before they begin, hold nothing.
+    # A grant with an empty key or an inverted range covers no keys.
     ("", "a", "", False),
     ("-c", "a", "", False),
     ("-\0", "a", "", False),

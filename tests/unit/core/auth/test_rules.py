@@ -1,6 +1,6 @@
-"""Every kind of request by every kind of caller for every kind of range, against a model that counts letters.
+"""Tests the authorization of every combination of request, caller and range against a simple model.
 
-The role ``r`` may read and write [b, f), so the letters b to e; keys are single letters.
+Keys are single letters. The role ``r`` may read and write [b, f), that is, the letters b through e.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from zetcd.messages.client import UnaryRequest, WatchRequest
 from zetcd.messages.node import Proposal
 from zetcd.messages.top import TopRequest
 
-#: Requests that no client makes.
+#: Internal requests, which clients never send.
 INTERNAL: Final = {
     cluster.PublishRequest,
     kv.RevisionBumpRequest,
@@ -31,7 +31,8 @@ INTERNAL: Final = {
     lease.LeaseCheckpointRequest,
 }
 GRANTED: Final = frozenset("bcde")
-#: (key, range_end): inside, all of it, beyond on either side, from a key on, one key, one that is not granted.
+#: Pairs of (key, range_end). In order, they are: part of the granted range, the whole granted range, ranges that extend
+#: past its end and its start, an unbounded range, a granted key, and a key that is not granted.
 RANGES: Final = (
     ("c", "e"),
     ("b", "f"),
@@ -55,8 +56,9 @@ _READS: Final = {"reader", "both"}
 _WRITES: Final = {"writer", "both"}
 
 _Make = Callable[[bytes, bytes], Message]
-#: Name, request for a range, and what it demands: of the range "r" and "w", of the first key "R" and "W";
-#: "-" = a user, "+" = an admin, "" = nothing.
+#: Each pair is a function that builds a request for a range, and the access that the request requires. "r" and "w" mean
+#: read and write access to the range, and "R" and "W" to its first key. "-" requires any user, "+" requires an admin,
+#: and "" requires nothing.
 SHAPES: Final[list[tuple[_Make, str]]] = [
     (kv.RangeRequest, "r"),
     (lambda k, e: kv.RangeRequest(k, e, count_only=True, revision=1), "r"),
@@ -157,7 +159,7 @@ def permissions() -> Permissions:
 
 
 def letters(key: str, range_end: str) -> set[str]:
-    """Return which single letters a range holds; ~ stands for everything after them."""
+    """Return the letters that a range contains, with ~ representing all keys after the last letter."""
     universe = "abcdefghijklmnopqrstuvwxyz~"
     if not range_end:
         return {key}
@@ -165,7 +167,7 @@ def letters(key: str, range_end: str) -> set[str]:
 
 
 def expected(caller: str, key: str, range_end: str, demands: str) -> type[ZetcdError] | None:
-    """Return what a caller is told, None = he may."""
+    """Return the error that the caller should receive, or None if the request is allowed."""
     if not demands:
         return None
     if caller == "anonymous":
@@ -199,7 +201,8 @@ def test_who_may_do_what(permissions: Permissions, number: int) -> None:
             if wanted is UserNotFound and isinstance(
                 request, auth.UserGetRequest | auth.RoleGetRequest | cluster.AlarmRequest
             ):
-                # These pass for some who are no admins, so who is gone learns no more than about keys.
+                # Some non-admin users may make these requests, so a deleted user gets the same error as for a key
+                # request.
                 wanted = PermissionDenied
             assert error is wanted, (name, request)
 

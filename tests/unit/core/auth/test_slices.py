@@ -1,4 +1,4 @@
-"""Every user is met once, wherever the slices end."""
+"""Tests that iterating in slices visits every user exactly once, wherever the slice boundaries fall."""
 
 import pytest
 

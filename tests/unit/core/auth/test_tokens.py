@@ -1,4 +1,4 @@
-"""Simple tokens: what they prove, to whom, and that nothing else is one."""
+"""Tests for creating and verifying simple tokens, and for rejecting invalid ones."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from zetcd.core.auth.tokens import TOKEN_CHARS_MAX, is_genuine, make_token, read
 from zetcd.core.auth.users import NAME_BYTES_MAX
 
 KEY = bytes(range(32))
-#: Version, second, revision, nonce, name, and OpenSSL's HMAC of them.
+#: A token made of the version, issue time, revision, nonce and user name, followed by their HMAC as computed by
+#: OpenSSL.
 VECTOR = "AQAAAABlU_EAAAAAAAAAAAdub25jZTEyM2Fs6Bx4xRnmei0V421lg0NGdPeL1fA3FPEj5G4AX6kYLlI"
 
 

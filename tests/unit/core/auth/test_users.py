@@ -1,4 +1,7 @@
-"""Changes of users and roles: etcd's checks, in its order, and what counts as a step of the auth revision."""
+"""Tests for changing users and roles.
+
+They verify that zetcd runs the same checks as etcd, in the same order, and which changes increment the auth revision.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +45,7 @@ from zetcd.messages.auth import (
     UserRevokeRoleRequest,
 )
 
-#: While authentication is on.
+#: Changes that are rejected while authentication is enabled, with the expected errors.
 REFUSED: list[tuple[AuthChange, type[ZetcdError]]] = [
     (UserAddRequest(""), UserEmpty),
     (UserAddRequest("al"), UserAlreadyExist),
@@ -107,7 +110,7 @@ def test_turning_it_on_needs_root_and_is_no_step() -> None:
     change(tables, UserGrantRoleRequest("root", "root"))
     change(tables, AuthEnableRequest(b"key"))
     assert tables.state() == AuthState(is_enabled=True, revision=REVISION + 2, token_key=b"key")
-    # Once more: tokens stay valid.
+    # Enabling authentication again keeps the token key, so existing tokens remain valid.
     change(tables, AuthEnableRequest(b"other"))
     assert tables.state().token_key == b"key"
 
@@ -156,7 +159,7 @@ def test_a_role_granted_again_is_no_step() -> None:
     tables = records()
     change(tables, UserGrantRoleRequest("al", "ra"))
     assert tables.state().revision == REVISION
-    # The role root needs no record; others stay sorted.
+    # The root role can be granted without being created first. A user's roles are kept sorted.
     change(tables, UserGrantRoleRequest("al", "root"))
     change(tables, UserGrantRoleRequest("al", "rj"))
     assert tables.state().revision == REVISION + 2

@@ -1,4 +1,4 @@
-"""Blocks of a checkpoint: compressed, encrypted, and refused if anything in them has changed."""
+"""Tests that checkpoint blocks are compressed and encrypted, and are rejected if they have been modified."""
 
 from __future__ import annotations
 

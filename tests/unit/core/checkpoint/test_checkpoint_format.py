@@ -1,4 +1,4 @@
-"""What stands around the tables in a checkpoint; every damaged byte of it is noticed."""
+"""Tests that a corrupted byte is detected anywhere in a checkpoint's description or trailer."""
 
 from __future__ import annotations
 

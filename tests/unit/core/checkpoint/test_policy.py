@@ -1,4 +1,4 @@
-"""When a checkpoint is due: the table of the module, its edges, and what it costs over a long time."""
+"""Tests for the checkpoint policy: the documented cases, boundary conditions, and long-term write cost."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_entries_and_bytes_decide(entries: int, log_mib: int, live_mib: int, *, 
 
 
 def test_during_a_replay_only_the_applied_log_counts() -> None:
-    """The log above the checkpoint has 4 GiB in a million entries."""
+    """The checkpoint is followed by a million log entries that total 4 GiB."""
     replay = LogGrowth(501, 500, 4096 * MIB, 500, 1024 * MIB, last_index=1_000_500)
     assert not is_due(replay, OPTIONS)
     assert is_due(replay._replace(applied_index=100_500), OPTIONS)
@@ -46,7 +46,7 @@ def test_a_large_store_keeps_one_checkpoint(configured: int, store_mib: int, kep
 
 
 def test_nothing_new_is_never_due() -> None:
-    """However much log there is: votes and marks need bytes too."""
+    """This holds for any log size, because votes and checkpoint marks grow the log without adding entries."""
     assert not is_due(LogGrowth(500, 500, 1 << 50, 500, 1), OPTIONS)
 
 
@@ -55,7 +55,7 @@ def test_the_first_checkpoint_counts_from_the_beginning() -> None:
 
 
 def test_a_marked_checkpoint_without_its_file_is_replaced_at_once() -> None:
-    """The log may begin behind it: until there is another one, nothing can be restored."""
+    """The log may start after the missing checkpoint, so the store cannot be restored until a new one exists."""
     assert is_due(LogGrowth(501, 500, 0, 0, 0), OPTIONS)
     assert is_due(LogGrowth(500, 500, 0, 400, 10), OPTIONS)
     assert not is_due(LogGrowth(499, 500, 0, 400, 10), OPTIONS)
@@ -63,14 +63,14 @@ def test_a_marked_checkpoint_without_its_file_is_replaced_at_once() -> None:
 
 @pytest.mark.parametrize("seed", range(5))
 def test_checkpoints_write_at_most_four_times_the_log(seed: int) -> None:
-    """For stores that grow, shrink and stay, with entries of any size."""
+    """The bound holds for entries of any size, whether the store grows, shrinks or stays the same."""
     rng = random.Random(seed)
     index = marked = log_bytes = since_mark = checkpoints = 0
     store_bytes = 0
     for _ in range(20_000):
         entries, size = rng.randint(1, 200), rng.randint(100, 4 * MIB)
         index, log_bytes, since_mark = index + entries, log_bytes + size, since_mark + size
-        # A store grows by what is written at most; compaction may shrink it.
+        # A store grows by at most the amount written, and compaction may shrink it.
         store_bytes = max(0, store_bytes + rng.choice((size, size // 2, 0, -size)))
         if is_due(LogGrowth(index, marked, since_mark, marked, store_bytes), OPTIONS):
             checkpoints += store_bytes

@@ -1,4 +1,4 @@
-"""Fetching a checkpoint: the window, resumption, other files, silence, refusals."""
+"""Tests for fetching a checkpoint: the request window, resuming, changed files, timeouts and rejections."""
 
 from __future__ import annotations
 
@@ -183,7 +183,7 @@ def test_wrong_content_begins_anew_once_and_is_given_up_then() -> None:
 
 
 def test_a_sender_with_smaller_chunks_is_asked_for_those() -> None:
-    """Its configuration, or its rate, may allow for less; waiting for more would never end."""
+    """The sender's settings or rate limit may cap the chunk size, so waiting for larger chunks would hang."""
     fetch = receiver()
     fetch.ready(50.0)
     fetch.step(chunk(0, 4), 50.1)
@@ -197,7 +197,7 @@ def test_a_sender_with_smaller_chunks_is_asked_for_those() -> None:
 
 @pytest.mark.parametrize(("pause", "chunks_per_turn"), [(1.5, 8), (5.0, 8), (1.5, 1)])
 def test_chunks_grow_although_a_member_is_overloaded(pause: float, chunks_per_turn: int) -> None:
-    """A slow receiver finds a whole burst in one turn. The burst of a slow sender takes many turns."""
+    """A slow receiver gets a whole burst in one turn, whereas a slow sender's burst spans many turns."""
     options = replace(OPTIONS, chunk_bytes=1 << 20, requests_inflight_max=8)
     fetch, now = Receiver(options, OFFER, NOTHING, 0.0), 0.0
     asked = list(fetch.ready(now).requests)
@@ -215,7 +215,10 @@ def test_chunks_grow_although_a_member_is_overloaded(pause: float, chunks_per_tu
 
 @pytest.mark.parametrize(("megabits", "total"), [(0.25, 2e6), (2, 20e6), (3, 20e6), (1000, 100e6)])
 def test_chunks_follow_the_line(megabits: float, total: float) -> None:
-    """At a round trip of 300 ms one connection is enough, and the line or the largest window is the limit."""
+    """A single connection is sufficient at a round-trip time of 300 ms.
+
+    Throughput is limited only by the link's bandwidth or the maximum window size.
+    """
     options = replace(OPTIONS, chunk_bytes=1 << 20, requests_inflight_max=8)
     fetch, rate = Receiver(options, OFFER, NOTHING, 0.0), megabits * 125_000
     now = last_arrival = 0.0

@@ -1,4 +1,4 @@
-"""Sending checkpoints: the rate, turns, bounds, receivers that go away."""
+"""Tests for sending checkpoints: rate limiting, fairness, resource limits, and receivers that disappear."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_the_rate_is_kept() -> None:
         times += [now for _ in sent(sender, now)]
         now = max(now, min(sender.wake_at(), now + 0.01)) + 1e-9
     for second in range(10):
-        # A second's worth may have been saved up before.
+        # The sender may have accumulated up to one second of unused allowance.
         assert 10 * sum(second <= at < second + 1 for at in times) <= 2 * 40
     assert 380 <= 10 * len(times) <= 440
 
@@ -110,6 +110,6 @@ def test_a_member_that_connects_anew_takes_the_place_of_its_dead_connections() -
         sender.check()
     assert sender.receivers_count == 2
     assert sent(sender, 0.0) == [(A, 0), (b"19", 19)]
-    # Their files are closed.
+    # The dropped receivers are reported as idle so that their files can be closed.
     assert sender.take_idle(0.0) == [b"%d" % number for number in range(19)]
     assert sender.take_idle(0.0) == []

@@ -1,4 +1,4 @@
-"""Stores with a history, and their way through a snapshot file."""
+"""Helpers for building stores with key history and round-tripping them through a snapshot file."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ MEMBERS = (Member(0xA1, "a", ("tcp://127.0.0.1:1",), ("http://127.0.0.1:2",)),)
 
 
 class History:
-    """A state machine that executes requests one entry each."""
+    """A state machine that executes each request as a separate log entry."""
 
     def __init__(self) -> None:
         self.backend = MemoryBackend()
@@ -40,7 +40,7 @@ class History:
 
 
 def sample() -> History:
-    """Return a store with everything in it."""
+    """Return a store that contains every kind of data."""
     history = History()
     history.do(
         LeaseGrantRequest(60, 5),

@@ -1,4 +1,4 @@
-"""Revisions as etcd writes them."""
+"""Tests for etcd's binary encoding of revisions."""
 
 from __future__ import annotations
 

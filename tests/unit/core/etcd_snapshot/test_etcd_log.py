@@ -1,4 +1,4 @@
-"""What etcd's log has beyond its store."""
+"""Tests for finding changes that are in etcd's log but not yet in its store."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def frame(kind: int, content: bytes) -> bytes:
 
 
 def entry(index: int, field: int = 4) -> bytes:
-    """Return an entry with a request in ``field``: 4 is a put, 11 a checkpoint of leases."""
+    """Return an entry with a request in ``field``, where 4 is a put and 11 is a lease checkpoint."""
     return frame(2, number_field(3, index) + bytes_field(4, bytes_field(field, b"request")))
 
 

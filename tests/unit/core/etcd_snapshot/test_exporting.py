@@ -1,4 +1,4 @@
-"""What is in each of etcd's buckets."""
+"""Tests for the contents of each etcd bucket in an exported snapshot."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_buckets_hold_what_etcd_expects() -> None:
     state = history.applier.state
     keys = dict(found[b"key"])
     assert decode_key_value(keys[encode_revision(2)]) == StoredKeyValue(b"a", 2, 2, 1, b"1", 5)
-    # A transaction is one revision with several changes; the third deletes.
+    # All changes in a transaction share one revision. The third change here is a deletion.
     assert decode_key_value(keys[encode_revision(6, 1)]) == StoredKeyValue(b"t2", 6, 6, 1)
     assert decode_key_value(keys[encode_revision(6, 2, is_tombstone=True)]) == StoredKeyValue(b"a")
     assert max(keys) < encode_revision(state.current_revision + 1)

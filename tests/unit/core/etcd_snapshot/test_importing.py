@@ -1,4 +1,4 @@
-"""A store that has gone through a file is the same store, and goes on as it would have."""
+"""Tests that a store has the same contents and behavior after it has been exported and imported."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The members in etcd's store."""
+"""Tests for reading the member list from etcd's store."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The three messages, against protobuf's own library where it has them, and against damage."""
+"""Tests for the protobuf encoding of stored key-values, leases and alarms, including corrupt input.
+
+Where possible, the results are compared with the official protobuf library.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""What a file is said to hold; the numbers were compared with etcdutl's (tests/integration)."""
+"""Tests for the reported status of a snapshot file.
+
+The expected values have been checked against etcdutl (see tests/integration).
+"""
 
 from __future__ import annotations
 
@@ -60,7 +63,7 @@ def test_hash_kv_of_a_compacted_file() -> None:
 
 
 def test_what_a_compaction_has_left_counts_while_it_is_the_newest_of_its_key() -> None:
-    # The numbers are those of etcdutl 3.6.14 for the same file.
+    # The expected values come from running etcdutl 3.6.14 on the same file.
     store = SmallStore()
     for number in range(40):
         store.put(b"k%d" % (number % 10), b"v%d" % number)

@@ -1,4 +1,4 @@
-"""Users and roles go through etcd's buckets and back; the buckets are those that etcd writes."""
+"""Tests that users and roles round-trip through buckets that are identical to the ones etcd writes."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ from zetcd.messages.raft import EntryType, LogEntry
 
 HASH = b"$2a$10$" + b"h" * 53
 TOKEN_KEY = b"a key that no file may hold"
-#: As etcd writes them: fields with default values are left out, options are always there.
+#: The buckets as etcd writes them. Fields with default values are omitted, but user options are always present.
 AUTH = [(b"authEnabled", b"\x01"), (b"authRevision", (9).to_bytes(8, "big"))]
 USERS = [
     (b"al", b"\x0a\x02al\x12\x3c" + HASH + b"\x1a\x01r\x1a\x01s\x22\x00"),

@@ -1,4 +1,7 @@
-"""Renewing is cheap and leaves no litter; order and deletion are in the property test."""
+"""Tests that renewing a lease is cheap and does not accumulate stale queue entries.
+
+Ordering and deletion are covered by the property test.
+"""
 
 from zetcd.core.lease.lease_queue import LeaseQueue
 

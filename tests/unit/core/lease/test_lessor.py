@@ -1,4 +1,4 @@
-"""Leases live, are renewed, expire on the leader only and never early."""
+"""Tests for granting, renewing and expiring leases. Only the leader expires a lease, and never early."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_a_keep_alive_starts_the_ttl_anew(leader: Lessor) -> None:
 
 def test_what_has_expired_cannot_be_renewed(leader: Lessor) -> None:
     leader.grant(7, 10, 0.0)
-    # Even before `expired` has been asked.
+    # The renewal fails even before `expired` has been called.
     assert leader.renew(7, 10.0) == Renewal(0)
     leader.expired(10.0, 10)
     assert leader.renew(7, 10.0) == Renewal(0)
@@ -141,7 +141,7 @@ def test_a_pile_is_spread_at_promotion_and_nothing_comes_early() -> None:
     lessor.restore([Lease(lease_id, 10) for lease_id in range(1, 8)] + [Lease(8, 30)])
     lessor.promote(0.0, 0.0)
     lessor.check()
-    # Three in a second.
+    # At most three leases expire per second.
     assert lessor.expired(9.99, 99) == []
     assert lessor.expired(10.99, 99) == [1, 2, 3]
     assert lessor.expired(11.99, 99) == [4, 5, 6]
@@ -216,7 +216,7 @@ def test_a_checkpoint_counts_for_the_next_leader_only(leader: Lessor) -> None:
 
 def test_a_renewal_after_a_checkpoint_waits_for_its_end(leader: Lessor) -> None:
     leader.grant(7, 1000, 0.0)
-    # On its way through the log is as bad as applied.
+    # A lease checkpoint that has only been proposed must be treated as if it had already been applied.
     leader.checkpoints_due(100.0, 10)
     assert leader.renew(7, 101.0) == Renewal(1000, needs_checkpoint=True)
     leader.checkpoint(7, 900)
@@ -227,7 +227,7 @@ def test_a_renewal_after_a_checkpoint_waits_for_its_end(leader: Lessor) -> None:
     assert leader.renew(7, 103.0) == Renewal(1000)
 
 
-# --- one lease ------------------------------------------------------------------------------------
+# --- individual leases ----------------------------------------------------------------------------
 
 
 def test_a_new_leader_counts_from_the_checkpoint_if_there_is_one() -> None:

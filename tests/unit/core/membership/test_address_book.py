@@ -1,4 +1,4 @@
-"""Which address of a name is used, and when the name is looked up again."""
+"""Tests for choosing among a host name's addresses, and for deciding when to resolve the name again."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def test_a_name_is_looked_up_every_second_until_it_leads_to_a_connection(book: A
         if book.due(now):
             lookups.append(now)
             book.answer("db.example", ("10.0.0.7",))
-    # The connection is lost at 20: what was due later is due at once.
+    # The connection is lost at time 20, which makes the next lookup due immediately.
     assert lookups == [*map(float, range(11)), *map(float, range(20, 30))]
 
 
@@ -83,7 +83,7 @@ def test_names_of_strangers_are_few_and_soon_forgotten(book: AddressBook) -> Non
     for number in range(100):
         book.keep_stranger((f"http://s{number}.example:1",), 0.0)
     assert len(book.due(0.0)) == 1 + 8
-    # One of them has become a member.
+    # One of the unknown hosts has become a member.
     book.keep((URL, "http://s0.example:1"))
     assert len(book.due(20.0)) == 1 + 8
     assert book.due(40.0) == ("db.example", "s0.example")

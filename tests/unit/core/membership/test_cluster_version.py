@@ -1,4 +1,4 @@
-"""When the cluster's version rises, and what a client's downgrade request proposes."""
+"""Tests for raising the cluster's version, and for turning a downgrade request into a proposal."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ CANCEL = DowngradeRequest(DowngradeAction.CANCEL)
 
 
 def table(cluster: ClusterVersion, *versions: int) -> MemberTable:
-    """Return three members; those without a version have never run."""
+    """Return a table of three members. A member without a version has never been started."""
     return MemberTable(
         tuple(Member(each, f"node{each}") for each in (1, 2, 3)),
         log_version=min(versions),

@@ -1,4 +1,4 @@
-"""Who a node is that a running cluster was told of."""
+"""Tests for how a node that was added to a running cluster determines which member it is."""
 
 from __future__ import annotations
 
@@ -123,7 +123,7 @@ def test_a_member_with_the_nodes_name_may_be_the_node() -> None:
         identify([answer(OLD)], joining)
 
 
-# --- same places ----------------------------------------------------------------------------------
+# --- equivalent URLs ------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,7 @@ def test_a_member_with_the_nodes_name_may_be_the_node() -> None:
         (["http://[fd00::2]:1", "http://10.0.0.1:1"], ["http://a.test:1", "http://b:1"], True),
         (["http://a.test:1"], ["http://a.test:1", "http://10.0.0.1:1"], False),
         (["http://a.test:1", "http://10.0.0.1:1"], ["http://a.test:1"], False),
-        # Nobody knows where it leads, but it is the same name.
+        # The name cannot be resolved, but it is the same in both URLs.
         (["http://c.test:1"], ["http://c.test:1"], True),
         (["http://c.test:1"], ["http://d.test:1"], False),
         (["no URL"], ["none either"], False),

@@ -1,4 +1,4 @@
-"""Where the members are: the log's word, and their own."""
+"""Tests for combining the peer URLs from the log with those that the members announce themselves."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_a_member_that_has_moved_is_found_until_the_log_says_something_newer() -
     table.update(MemberTable((ONE, TWO)))
     assert not table.introduce(PeerIntroduction(2, TWO.peer_urls)), "no news"
     assert table.introduce(PeerIntroduction(2, ("tcp://new:2",)))
-    # Something else has changed: what the member said of itself still counts.
+    # An unrelated membership change does not override the URL that the member announced.
     table.update(MemberTable((TWO,)))
     assert reached(table)[2] == ("tcp://new:2",)
     table.update(MemberTable((Member(2, "b", ("tcp://newer:2",)),)))
@@ -61,12 +61,12 @@ def test_introductions_are_bounded() -> None:
     table = PeerTable()
     taken = [table.introduce(PeerIntroduction(each, ("tcp://h:1",))) for each in range(1, 200)]
     assert sum(taken) == len(reached(table)) == 64
-    # Who is known already may move all the same.
+    # Although the table is full, a known peer can still change its URL.
     assert table.introduce(PeerIntroduction(1, ("tcp://h:9",)))
 
 
 def tried(introduction: PeerIntroduction, *, is_connected: bool) -> list[str]:
-    """Return where member 2 is looked for while it introduces itself for half a minute."""
+    """Return the URLs that are tried for member 2 while it keeps introducing itself for 30 seconds."""
     table = PeerTable()
     table.update(MemberTable((ONE, TWO)))
     return [

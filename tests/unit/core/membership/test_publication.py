@@ -1,4 +1,4 @@
-"""When a member publishes what the others shall know of it."""
+"""Tests for when a member publishes its attributes to the cluster."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ OTHER = Member(2, "b")
 
 
 def due(publication: Publication, until: float) -> list[float]:
-    """Return when it proposes, if nobody ever commits that."""
+    """Return the times at which the publication is proposed, assuming that it is never committed."""
     times = []
     while publication.next_timer() <= until:
         times.append(max(0.0, publication.next_timer()))
@@ -47,7 +47,7 @@ def test_what_is_lost_is_proposed_again_soon_and_then_less_often() -> None:
         5.1,
         7.1,
     ]
-    # Another leader has never heard of it.
+    # A new leader has not seen the proposal, so it is sent again immediately.
     publication.leader_changed(has_leader=True)
     assert publication.next_timer() < 0
 
@@ -66,7 +66,7 @@ def test_it_is_done_when_the_table_says_the_same() -> None:
     publication.leader_changed(has_leader=True)
     publication.members_changed((Member(1, "a", ("tcp://a:1",), ("http://old:2",)),))
     assert publication.next_timer() < 0
-    # Where peers reach it is another matter: `member update`.
+    # Peer URLs do not trigger a publication, because they are changed with `member update`.
     publication.members_changed((replace(OWN, peer_urls=("tcp://b:9",)),))
     assert publication.next_timer() == float("inf")
     assert publication.is_done
@@ -90,7 +90,7 @@ def test_a_member_has_started_once_it_has_a_name() -> None:
 
 
 def upgraded(*without_users: int) -> Publication:
-    """Return the publication of a member whose name is in the table already."""
+    """Return the publication for a member whose name is already in the member table."""
     publication = Publication(OWN)
     publication.members_changed((OWN, OTHER), without_users)
     publication.leader_changed(has_leader=True)
@@ -105,7 +105,7 @@ def test_an_upgraded_member_says_what_it_can_execute_and_asks_the_others() -> No
     assert request == PublishRequest(OWN, log_version=LOG_VERSION, is_asking=True)
     publication.members_changed((OWN, OTHER), (2,))
     publication.published(request)
-    # The other one is of version 0.1.0, and will answer when it is not.
+    # The other member is running version 0.1.0, and will respond once it has been upgraded.
     assert publication.next_timer() == float("inf")
 
 
@@ -125,7 +125,7 @@ def test_who_is_asked_publishes_again() -> None:
     assert publication.next_timer() == float("inf")
     publication.published(PublishRequest(OTHER, log_version=LOG_VERSION, is_asking=True))
     assert publication.next_timer() < 0
-    # What it published before it was upgraded, and what it answers now.
+    # A publication from before the upgrade does not count as a response, but the new one does.
     publication.published(PublishRequest(OWN))
     assert publication.next_timer() < 0
     publication.published(publication.request())

@@ -1,4 +1,4 @@
-"""Which changes of the membership the leader may propose, and etcd's reason if not."""
+"""Tests that the leader proposes only valid membership changes, and rejects others with etcd's errors."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def standing(
     removed: tuple[int, ...] = (),
     last_index: int = 100,
 ) -> LeaderView:
-    """What member 1 knows as the leader; by default it hears everybody, and all are in sync."""
+    """Return the view of member 1 as the leader. By default, all peers are connected and in sync."""
     ids = {each.id for each in members} - {1}
     return LeaderView(
         members=members,

@@ -1,4 +1,4 @@
-"""Which version a member counts as."""
+"""Tests for determining a member's effective version."""
 
 from __future__ import annotations
 

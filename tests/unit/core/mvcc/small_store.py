@@ -1,4 +1,4 @@
-"""A store over the memory backend, for tests that look at one part of it."""
+"""An in-memory store for testing individual parts of the MVCC layer."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from zetcd.messages.node import RevisionEvents
 
 
 class SmallStore:
-    """Executes one request per transaction."""
+    """A store that executes each request in its own transaction."""
 
     def __init__(self, backend: Backend | None = None) -> None:
         self.backend: Backend = backend or MemoryBackend()

@@ -1,4 +1,4 @@
-"""What every backend must do; run against memory and LMDB."""
+"""Conformance tests for storage backends, run against both the in-memory backend and LMDB."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A request may use its whole budget, and is refused with limit and value beyond it."""
+"""Tests that a request may use its whole budget, and that exceeding it reports the limit and the usage."""
 
 import pytest
 

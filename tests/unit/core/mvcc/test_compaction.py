@@ -1,4 +1,4 @@
-"""What compaction keeps, in how big steps, and across a restart."""
+"""Tests for which records compaction retains, the size of its steps, and resuming after a restart."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ def test_history_is_unreadable_at_once_and_removed_in_steps() -> None:
     step = store.step(records_max=4)
     assert not step.is_finished
     assert step.removed == 3
-    # What is left is in the tables: the next step would be the same after a restart.
+    # Progress is stored in the tables, so the next step would be the same after a restart.
     assert is_compacting(store.state)
     steps = [store.step(records_max=4) for _ in range(2)]
     assert [each.is_finished for each in steps] == [False, True]
@@ -120,13 +120,13 @@ def test_a_new_compaction_takes_an_unfinished_one_over() -> None:
 
 
 def test_a_tombstone_that_an_unfinished_compaction_has_kept_goes_with_the_next() -> None:
-    """Else members differ, depending on when the second one came."""
+    """If the tombstone remained, the members' stores would differ depending on when the compactions arrived."""
     store = SmallStore()
     store.put(b"a")
     store.delete(b"a")
     store.put(b"b")
     store.schedule(3)
-    # The records at 2 and 3; that there is nothing behind them is not known yet.
+    # This step visits the records at revisions 2 and 3, but cannot tell yet that they are the last ones.
     assert not store.step(records_max=2).is_finished
     store.compact(4)
     assert revisions_left(store) == [4]
@@ -139,7 +139,7 @@ def test_a_step_looks_at_the_changes_since_the_last_compaction_only() -> None:
     store.compact(21)
     store.put(b"0")
     store.schedule(22)
-    # Two records, the one at 21 and the one at 22, whatever the number of keys.
+    # The step visits only the records at revisions 21 and 22, regardless of how many keys there are.
     assert store.step(records_max=3).is_finished
     assert len(revisions_left(store)) == 20
 

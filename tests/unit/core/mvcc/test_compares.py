@@ -1,4 +1,4 @@
-"""A compare costs the live keys up to the first for which it fails, also when its result is known."""
+"""Tests that a compare is charged for each live key up to the first mismatch, even if its result is cached."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Records with a compressed value."""
+"""Tests for records with compressed values."""
 
 from random import Random
 

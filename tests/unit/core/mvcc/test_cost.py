@@ -1,4 +1,7 @@
-"""What operations cost. These numbers are rules of the log: a change of them needs a new version of it."""
+"""Tests for the cost of each operation.
+
+These costs determine how log entries are applied, so changing them requires a new log version.
+"""
 
 import pytest
 
@@ -10,7 +13,7 @@ from zetcd.errors import LimitReached
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, SortOrder, SortTarget
 from zetcd.messages.limits import Budget
 
-#: A small key with its value and its numbers, and the large one.
+#: The response sizes of a small key and of the large key, including the value and the numeric fields.
 SMALL, LARGE = 5 + 1 + 16, 3 + 40_000 + 16
 
 

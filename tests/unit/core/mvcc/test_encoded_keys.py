@@ -1,4 +1,4 @@
-"""A list of encoded keys has what a list of `KeyValue`s has, and encodes each change once."""
+"""Tests that pre-encoded keys match the equivalent `KeyValue` list, and that each change is encoded once."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ KEYS = st.sampled_from(
 
 
 def steps(store, encoded, request, keys_max=100, bytes_max=1 << 30):
-    """Return the encoded keys and the bytes of each step, and the last chunk."""
+    """Return the encoded keys and byte count from each step, along with the final chunk."""
     cursor, made = RangeCursor(request, encoded=encoded), []
     while True:
         with store.view() as view:

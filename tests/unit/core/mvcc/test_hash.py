@@ -1,4 +1,4 @@
-"""HashKV is the same wherever and however far history has been removed."""
+"""Tests that the HashKV result does not depend on how much compacted history has been physically removed."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def test_it_depends_on_the_revision_and_on_content() -> None:
 
 
 def test_removal_does_not_matter() -> None:
-    # A tombstone is exactly at the compact revision, another one is before it.
+    # One tombstone is exactly at the compact revision, and another is before it.
     quick, slow = filled(), filled()
     quick.compact(15)
     slow.schedule(15)
@@ -95,7 +95,7 @@ def test_the_response_carries_all_three_revisions() -> None:
 
 
 def raised_then_filled() -> Machine:
-    """Return a store at revision 16 whose cluster got its version at revision 3."""
+    """Return a store at revision 16 in which the cluster's version was set at revision 3."""
     machine = Machine()
     machine.ask(PutRequest(b"0"), PutRequest(b"0"), ClusterVersionRequest(LOG_VERSION))
     machine.ask(*(PutRequest(b"%d" % (at % 3), b"v%d" % at) for at in range(11)))

@@ -1,4 +1,4 @@
-"""The history up to a revision, read in slices beside writers and compactions."""
+"""Tests for reading the key history up to a revision in slices, while writes and compactions continue."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def step(reader: HistoryReader, backend: Backend, bytes_max: int = 1) -> list[tu
 
 
 def records_of(machine: Machine) -> list[tuple[bytes, bytes]]:
-    """Return the records that are left after every compaction."""
+    """Finish all pending compactions, and return the remaining records."""
     while machine.applier.is_compacting:
         machine.applier.compact_step(100)
     with machine.backend.read() as transaction:
@@ -44,7 +44,10 @@ def write(rng: Random, *machines: Machine) -> None:
 
 
 def test_a_reader_gets_the_history_of_its_moment_or_fails_and_compactions_end_alike() -> None:
-    """Holds come late, are dropped, and are lost with apply. The twin has neither readers nor holds."""
+    """History holds may arrive late, be released, or be lost when the apply actor restarts.
+
+    The result is compared with a twin store that has no readers or holds.
+    """
     outcomes = []
     for seed in range(40):
         rng, machine, twin = Random(seed), Machine(), Machine()

@@ -1,4 +1,4 @@
-"""Keys of any length find their place in an index of short keys."""
+"""Tests for mapping keys of any length to index keys of limited length."""
 
 from zetcd.core.mvcc.backend import KEY_BYTES_MAX
 from zetcd.core.mvcc.index_key import LONG_BYTES, PLAIN_BYTES_MAX, index_key, scan_bounds

@@ -1,4 +1,4 @@
-"""Sets of ranges against the dumbest model: a list of ranges."""
+"""Tests that compare interval sets with a naive model, a plain list of ranges."""
 
 from __future__ import annotations
 

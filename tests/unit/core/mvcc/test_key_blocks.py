@@ -1,4 +1,4 @@
-"""Which blocks are added up, and what is left to visit."""
+"""Tests for summing the counts of whole key blocks, and for finding the keys that must still be scanned."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from zetcd.core.mvcc.key_blocks import (
 )
 from zetcd.core.mvcc.state import StoreState
 
-#: Start, live keys, revision of the last creation or deletion.
+#: Each block is (start key, number of live keys, revision of the latest creation or deletion).
 BLOCKS = ((FIRST, 1, 2), (b"a", 3, 7), (b"f", 4, 9), (b"m", 2, 5), (b"t", UNCOUNTED, 0))
 
 
 def blocks_of(index: int, stored: tuple[tuple[bytes, int, int], ...] = BLOCKS) -> KeyBlocks:
-    """Return what a reader sees of these blocks in a store whose last entry is 5; counts know up to ``index``."""
+    """Return a reader's view of the blocks in a store at index 5, with counts that are valid as of ``index``."""
     backend, blocks = MemoryBackend(), KeyBlocks()
     with backend.write() as transaction:
         for start, live, changed in stored:

@@ -1,4 +1,4 @@
-"""Counts of blocks of keys: whatever happens to a store, they are those of a plain count."""
+"""Tests that per-block key counts match a naive count after any sequence of operations."""
 
 from __future__ import annotations
 
@@ -34,12 +34,12 @@ from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
 ALL = RangeRequest(b"\0", b"\0", count_only=True)
-#: Index key of a key that is too long for the index.
+#: The prefix for keys that are too long to be stored whole in the index.
 LONG = b"4" * 480
 
 
 class Store:
-    """A store with its writer, and a reader that keeps the blocks that it has seen."""
+    """A store with a writer, and a reader that caches the key blocks that it has seen."""
 
     def __init__(self, backend: Backend | None = None) -> None:
         self.backend: Backend = backend or MemoryBackend()
@@ -66,7 +66,7 @@ class Store:
             self.applier.count_step()
 
     def write_without_counts(self, random: Random) -> None:
-        """Write as version 0.1.0 does."""
+        """Write without updating the key counts, as version 0.1.0 does."""
         store = SmallStore(self.backend)
         for _ in range(5):
             store.put(key(random))
@@ -77,7 +77,7 @@ class Store:
             save_state(transaction, state)
 
     def check(self, random: Random) -> None:
-        """Compare the counts of ranges, now and at an older revision, with those of a plain count."""
+        """Check range counts against a naive count, at both the current revision and an older one."""
         with self.backend.read() as transaction:
             view = View(transaction, blocks=self.blocks)
             state = view.state
@@ -93,7 +93,7 @@ class Store:
 
 
 def scanned(view: View, begin: bytes, end: bytes, revision: int | None, **order: bool):
-    """Return the keys that a scan finds, and how many batches it takes."""
+    """Return the keys found by a scan, and the number of batches that it took."""
     reading = Reading()
     reading.view, reading.revision = view, revision
     scan, batches = KeyScan(reading, begin, end, **order), []
@@ -108,7 +108,7 @@ def key(random: Random) -> bytes:
 
 
 def change(store: Store, random: Random) -> None:
-    """Do something to the store."""
+    """Apply a random operation to the store."""
     choice = random.random()
     begin, end = sorted((key(random), key(random)))
     if choice < 0.55:
@@ -172,7 +172,7 @@ def test_large_blocks_are_cut_and_small_ones_joined(tmp_path: Path) -> None:
     store.apply(DeleteRangeRequest(b"00010", b"\0"))
     assert store.applier.key_counts.total == 10
     store.compact(store.applier.state.current_revision)
-    # The tombstones of the compacted revision itself go with the next compaction.
+    # Tombstones at exactly the compact revision are not removed until the next compaction.
     store.apply(PutRequest(b"0"))
     store.compact(store.applier.state.current_revision)
     store.finish()

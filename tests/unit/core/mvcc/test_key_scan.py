@@ -1,4 +1,4 @@
-"""Walking over keys in both directions, with long keys in small and large groups."""
+"""Tests for scanning keys in both directions, including small and large groups of long keys."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lease ids of either sign are table keys."""
+"""Tests for encoding positive and negative lease ids as table keys."""
 
 from tests.unit.core.mvcc.small_store import SmallStore
 from zetcd.core.mvcc.backend import Table

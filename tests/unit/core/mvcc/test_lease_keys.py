@@ -1,4 +1,7 @@
-"""The keys of a lease come in order, and a few of them decide whether all lie in some ranges."""
+"""Tests that a lease's keys are returned in order.
+
+Checking whether all of the keys lie within given ranges must require reading only a few of them.
+"""
 
 from random import Random
 

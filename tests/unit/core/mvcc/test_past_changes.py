@@ -1,4 +1,4 @@
-"""Changes by revision, whole revisions at a time."""
+"""Tests for reading past changes in batches that never split a revision."""
 
 from __future__ import annotations
 

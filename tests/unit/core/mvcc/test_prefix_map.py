@@ -1,4 +1,4 @@
-"""Items by prefix, against a look at every one of them."""
+"""Tests that compare prefix lookups with a linear scan."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Ranges as etcd answers them; the property test has every combination of fields."""
+"""Tests that range requests behave as in etcd. The property test covers every combination of fields."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def test_no_order_with_a_target_sorts_ascending(
 
 
 def test_a_limit_without_an_order_cuts_before_it_is_sorted(store: SmallStore) -> None:
-    """As etcd: it takes one key more than the limit by name, sorts those and cuts again."""
+    """Like etcd, zetcd reads limit + 1 keys in key order, sorts them, and then truncates to the limit."""
     request = RangeRequest(b"k", b"l", limit=2, sort_target=SortTarget.VALUE)
     response = ask(store, request)
     assert keys(response) == [b"k3", b"k2"]
@@ -156,12 +156,12 @@ def test_the_next_page_need_not_be_counted_again(
     monkeypatch.setattr(range_module, "COUNT_STEP_KEYS_MAX", 1)
     counts = ListCounts()
     page(store, RangeRequest(b"k", b"l", limit=2), counts)
-    # What is written meanwhile is not in a list at an older revision.
+    # Writes made between pages do not appear in a list that reads an older revision.
     store.put(b"k45")
     store.delete(b"k5")
     second = RangeRequest(b"k2\0", b"l", limit=2, revision=6)
     assert page(store, second, counts) == ([b"k3", b"k4"], 3, True, 1)
-    # At another revision all is counted again: k45 instead of k5, which takes another step.
+    # At a different revision, where k45 has replaced k5, the keys must be counted again. This takes an extra step.
     newest = RangeRequest(b"k2\0", b"l", limit=1)
     names, count, more, steps = page(store, newest, counts)
     assert (names, count, more) == ([b"k3"], 3, True)
@@ -186,7 +186,7 @@ def test_a_list_that_is_asked_for_again_need_not_be_counted_again(
 def page(
     store: SmallStore, request: RangeRequest, counts: ListCounts
 ) -> tuple[list[bytes], int, bool, int]:
-    """Return keys, count and ``more`` of a range, and in how many steps it was read."""
+    """Return a range's keys, count and ``more`` flag, and the number of steps needed to read it."""
     cursor = RangeCursor(request, counts)
     names: list[bytes] = []
     for steps in range(1, 100):
@@ -217,7 +217,7 @@ def test_counting_agrees_with_listing_whatever_was_deleted(
 
 
 def drained(store, request, **options):
-    """Return the answer of a cursor, the work of its longest step, and the most that it held."""
+    """Read a cursor to the end, and return its result, work per step, peak memory use and live key count."""
     cursor = RangeCursor(request, **options)
     kvs, work, held = [], [], 0
     while True:
@@ -232,7 +232,7 @@ def drained(store, request, **options):
 
 @pytest.fixture(scope="module")
 def large():
-    """20,000 keys whose revisions, versions and values are in no order; the middle half is deleted."""
+    """Return a store of 20,000 keys with random revisions, versions and values, and the middle half deleted."""
     store, rng = SmallStore(), Random(1)
     for _ in range(300):
         with store.writer() as writer:

@@ -1,4 +1,4 @@
-"""What lists have read is read once, and a list never shows an old value."""
+"""Tests that the cache of recently listed keys avoids repeated reads and never returns a stale value."""
 
 from __future__ import annotations
 

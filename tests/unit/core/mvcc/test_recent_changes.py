@@ -1,4 +1,4 @@
-"""The writer refuses tables that lack what it has written, as an older copy of a page does."""
+"""Tests that the writer detects tables that are missing its recent writes, as happens with a stale page."""
 
 from __future__ import annotations
 

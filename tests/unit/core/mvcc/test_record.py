@@ -1,4 +1,4 @@
-"""Records keep everything about a change but its revision."""
+"""Tests that a record preserves every field of a change except its revision."""
 
 from zetcd.core.mvcc.record import (
     HEADER_BYTES,

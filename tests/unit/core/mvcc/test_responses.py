@@ -1,4 +1,4 @@
-"""Collected keys encode as their tuple does, and are given up where there is no room."""
+"""Tests that a key list is encoded like a tuple of its keys, and is discarded if it grows too large."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Keys of records go up with revisions, index entries go down."""
+"""Tests that record keys sort by ascending revision, and index entries by descending revision."""
 
 from zetcd.core.mvcc.revision import (
     ENTRY_BYTES,

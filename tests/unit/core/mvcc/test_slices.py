@@ -1,4 +1,4 @@
-"""Work in slices finds what work in one step finds, and pauses in proportion to its size."""
+"""Tests that slicing an operation preserves its result, and that larger operations pause more often."""
 
 from random import Random
 

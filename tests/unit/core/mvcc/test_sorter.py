@@ -1,4 +1,4 @@
-"""Sorting in steps, with less memory than the records need."""
+"""Tests for incrementally sorting more records than fit within the memory limit."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from zetcd.core.mvcc.sorter import Sorter, inverted, terminated, unterminated
 
 
 def sorted_in_steps(records, bytes_max, limit=0, batch=500):
-    """Return the result, the number of passes, and the most memory held."""
+    """Return the sorted records, the number of passes, and the peak memory use."""
     passes, reading = [], Reading()
 
     def source():

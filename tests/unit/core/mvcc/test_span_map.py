@@ -1,4 +1,4 @@
-"""Which spans hold a key, and which spans stand for ranges."""
+"""Tests for finding the spans that contain a key, and for converting ranges to spans."""
 
 from __future__ import annotations
 

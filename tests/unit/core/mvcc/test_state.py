@@ -1,4 +1,4 @@
-"""The state survives in one record."""
+"""Tests that the store's state is persisted in a single record."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Puts and deletes: revisions, versions, leases."""
+"""Tests for how puts and deletes affect revisions, versions and leases."""
 
 from __future__ import annotations
 

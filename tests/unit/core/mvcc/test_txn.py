@@ -1,4 +1,4 @@
-"""Transactions: compares, branches, errors, headers."""
+"""Tests for transactions: compares, branches, errors and response headers."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def test_a_missing_key_is_zero_but_has_no_value(store: SmallStore, target: Compa
     is_value = target is CompareTarget.VALUE
     operand: int | bytes = b"" if is_value else 0
     assert holds(store, Compare(CompareResult.EQUAL, target, b"none", operand)) is not is_value
-    # Not even "differs" holds for the value of a missing key.
+    # A value compare on a missing key always fails, even with NOT_EQUAL.
     other: int | bytes = b"x" if is_value else 1
     assert holds(store, Compare(CompareResult.NOT_EQUAL, target, b"none", other)) is not is_value
 

@@ -1,4 +1,4 @@
-"""How much lies below prefixes: counted beside all that changes, it is what the store holds."""
+"""Tests that per-prefix usage matches the store's contents, even if the store changes during counting."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def change(store: StoreWriter, key: bytes, value: bytes | None) -> None:
 
 
 def held(view: View, prefix: bytes) -> tuple[int, int]:
-    """Return the keys below a prefix and their bytes, as the store has them."""
+    """Return the actual number and total size of the keys under a prefix."""
     kvs = view.kvs(list(view.live(prefix, prefix_span(prefix)[1] or b"\0")))
     return len(kvs), sum(len(each.key) + len(each.value) for each in kvs)
 
@@ -64,7 +64,7 @@ def test_counts_are_what_the_store_holds(
             change(store, *each)
     usage = store.usage = Usage(below(each, keys_max=99, place=each) for each in limited)
     for each in after:
-        # None: a slice of what was there before is counted between two changes.
+        # A None step counts one slice of the preexisting keys between two changes.
         if each is None:
             usage.count_slice(store.view, slice_keys)
         else:
@@ -100,7 +100,7 @@ def test_a_slice_ends_at_the_same_key_however_far_a_compaction_is(is_removed: bo
     for key in (b"a1", b"a2", b"a3", b"a4"):
         change(store, key, b"")
     change(store, b"a1", None)
-    # This tombstone is at the revision of the compaction, so it stays.
+    # This tombstone is at the compact revision, so it is retained.
     change(store, b"a2", None)
     schedule_compaction(store.state, store.state.current_revision)
     if is_removed:
@@ -121,7 +121,8 @@ def test_a_slice_ends_after_many_bytes_too() -> None:
 
 
 PUTS = [
-    # Before: a1 has 4 bytes with its key. (puts, deletes, is refused by 2 keys, by 8 bytes)
+    # Initially, a1 uses 4 bytes including its key. Each case is (puts, deletes, exceeds a 2-key limit, exceeds an
+    # 8-byte limit).
     ([PutRequest(b"a2")], [], False, False),
     ([PutRequest(b"a2"), PutRequest(b"a3")], [], True, False),
     ([PutRequest(b"a2"), PutRequest(b"a3")], [DeleteRangeRequest(b"a1")], False, False),

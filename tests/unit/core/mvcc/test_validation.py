@@ -1,4 +1,4 @@
-"""etcd's checks of requests, with etcd's errors."""
+"""Tests that requests are validated with the same checks and errors as in etcd."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def test_bad_ranges_and_deletes() -> None:
     ],
 )
 def test_numbers_of_a_range_have_64_bits_with_sign(field: str) -> None:
-    """MessagePack carries larger ones, and Python's own functions refuse some of them."""
+    """MessagePack can encode larger numbers, some of which Python's built-in functions reject."""
     check_range(replace(RangeRequest(b"a"), **{field: 2**63 - 1}))
     request = replace(RangeRequest(b"a"), **{field: 2**63})
     for check in (check_range, lambda each: check_txn(txn(txn(each)))):
@@ -188,6 +188,6 @@ def test_read_only_and_serializable() -> None:
     assert not is_serializable(txn(linearizable, failure=(local,)))
     assert is_serializable(txn(local, failure=(local,)))
     assert not is_read_only(txn(failure=(put(b"a"),)))
-    # As in etcd a nested transaction counts as a write, whatever is in it.
+    # As in etcd, a nested transaction counts as a write regardless of its contents.
     assert not is_read_only(txn(txn(linearizable)))
     assert not is_serializable(txn(txn(local)))

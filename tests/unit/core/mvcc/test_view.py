@@ -1,4 +1,4 @@
-"""A view finds live keys at any revision that is not compacted."""
+"""Tests that a view finds the live keys at any revision that has not been compacted."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_live_keys_are_those_without_tombstone(store: SmallStore) -> None:
 
 
 class CountedIndex:
-    """Passes on what is scanned, and counts it."""
+    """An index wrapper that counts the entries returned by scans."""
 
     def __init__(self, index: ReadTable) -> None:
         self._index = index
@@ -61,7 +61,7 @@ class CountedIndex:
 @pytest.mark.parametrize("revision", [None, 91])
 @pytest.mark.parametrize("key", [b"k", HEAD + b"1"])
 def test_no_more_keys_are_read_than_are_taken(revision: int | None, key: bytes) -> None:
-    """A list of three keys must not read a million into memory."""
+    """Listing three keys must not load a million keys into memory."""
     store = SmallStore()
     for number in range(30):
         store.put(b"k%02d" % number, b"")
@@ -99,7 +99,7 @@ def test_long_keys_come_in_the_order_of_whole_keys() -> None:
     store = SmallStore()
     tails = [b"", b"b", b"a" * 2000, b"a", b"c", *(b"d%d" % number for number in range(8))]
     places = [index_key(HEAD + tail) for tail in sorted(tails)]
-    # Else the order of the index would already be right, and nothing would have to sort.
+    # If the index were already in key order, this test would not exercise sorting.
     assert places != sorted(places)
     for tail in tails:
         store.put(HEAD + tail, tail)
@@ -107,7 +107,7 @@ def test_long_keys_come_in_the_order_of_whole_keys() -> None:
     with store.view() as view:
         keys = [key for key, _ in view.live(b"h", b"i")]
         assert keys == [*sorted(HEAD + tail for tail in tails), HEAD[:-1] + b"i"]
-        # Bounds inside the group.
+        # Both bounds of this range fall inside the group of long keys.
         keys = [key for key, _ in view.live(HEAD + b"a", HEAD + b"c")]
         assert keys == [HEAD + b"a", HEAD + b"a" * 2000, HEAD + b"b"]
         assert view.whole_key(index_key(HEAD + b"b")) == HEAD + b"b"

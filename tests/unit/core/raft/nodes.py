@@ -1,4 +1,4 @@
-"""Builds single cores for unit tests, and short names for what they consume and return."""
+"""Helpers for building individual Raft cores, and their inputs and outputs, in unit tests."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def entry(index: int, term: int, data: bytes = b"") -> LogEntry:
 
 
 def entries(*terms: int, first: int = 1) -> tuple[LogEntry, ...]:
-    """Return entries with these terms, from ``first`` on."""
+    """Return entries with the given terms, starting at index ``first``."""
     return tuple(entry(index, term) for index, term in enumerate(terms, first))
 
 
@@ -43,7 +43,7 @@ def start_of(
     snapshot: tuple[int, int] = (0, 0),
     tail: int | None = None,
 ) -> RaftStart:
-    """Return what recovery finds: a log with these terms behind ``snapshot`` (index, term)."""
+    """Return a startup state whose log has the given terms and follows ``snapshot``, an (index, term) pair."""
     index, snapshot_term = snapshot
     log = entries(*terms, first=index + 1)
     runs: list[TermRun] = []
@@ -68,7 +68,7 @@ def start_of(
 
 
 def node_of(start: RaftStart | None = None, *, node_id: int = 1, **options: int) -> RawNode:
-    """Return a follower without pre-vote (unless asked for) that times out after ten ticks."""
+    """Return a follower with an election timeout of ten ticks. Pre-vote is disabled by default."""
     options = {"pre_vote": False, **options}
     return RawNode(
         RaftOptions(node_id=node_id, **options),  # type: ignore[arg-type]
@@ -78,7 +78,7 @@ def node_of(start: RaftStart | None = None, *, node_id: int = 1, **options: int)
 
 
 def persist(node: RawNode) -> list[PeerMessage]:
-    """Run the node with an instant disk and apply; return what it sends."""
+    """Process all pending work, persisting and applying instantly, and return the messages sent."""
     sent: list[PeerMessage] = []
     while node.has_ready():
         ready = node.ready()
@@ -88,7 +88,7 @@ def persist(node: RawNode) -> list[PeerMessage]:
 
 
 def absorb(node: RawNode, ready: Ready) -> list[PeerMessage]:
-    """Carry out one `Ready` at once; return what leaves the node."""
+    """Process one `Ready` immediately, and return the outgoing messages."""
     sent = list(ready.messages)
     for response in ready.append.responses if ready.append else ():
         if response.to == node.node_id:
@@ -103,7 +103,7 @@ def absorb(node: RawNode, ready: Ready) -> list[PeerMessage]:
 
 
 def leader_of(start: RaftStart | None = None, *, node_id: int = 1, **options: int) -> RawNode:
-    """Return the leader of the next term, elected by everybody, with nothing left to say."""
+    """Return a node that has been elected unanimously in the next term and has no pending messages."""
     node = node_of(start, node_id=node_id, **options)
     node.campaign()
     persist(node)
@@ -116,7 +116,7 @@ def leader_of(start: RaftStart | None = None, *, node_id: int = 1, **options: in
 
 
 def follower_of(start: RaftStart | None = None, *, leader: int = 2, **options: int) -> RawNode:
-    """Return a follower of ``leader`` in term 5, with nothing left to say."""
+    """Return a node that follows ``leader`` in term 5 and has no pending messages."""
     node = node_of(start, **options)
     last = node.status().last_index
     term = node._raft.log.last_term
@@ -126,13 +126,13 @@ def follower_of(start: RaftStart | None = None, *, leader: int = 2, **options: i
 
 
 def acknowledge(node: RawNode, index: int, *peers: int) -> None:
-    """Let ``peers`` say that they have everything up to ``index``."""
+    """Make ``peers`` acknowledge all entries up to ``index``."""
     for peer in peers:
         node.step(AppendResp(peer, node.node_id, node.term, index))
 
 
 def role_of(node: RawNode) -> Role:
-    """Return the role; a call, because a type checker takes a property for constant."""
+    """Return the node's role. Using a function stops type checkers from assuming that it never changes."""
     return node.role
 
 

@@ -18,20 +18,20 @@ from zetcd.messages.storage import ApplyState, LogReadResp, StorageApply
 
 
 def handed(node: RawNode) -> list[int]:
-    """Return the indexes of the next entries for apply."""
+    """Return the indexes of the next entries to be sent to the apply actor."""
     work = node.ready().apply
     return [one.index for one in work.entries] if isinstance(work, StorageApply) else []
 
 
 def test_committed_entries_are_handed_out_once() -> None:
-    """From behind what is applied, in order."""
+    """Entries are delivered in order, starting after the applied index."""
     node = node_of(start_of(1, 1, 1, commit=3, applied=1))
     assert handed(node) == [2, 3]
     assert handed(node) == []
 
 
 def test_portions_and_back_pressure() -> None:
-    """At least one entry at a time; none while too much is under way."""
+    """Each batch contains at least one entry, and no batch is sent while too many bytes are being applied."""
     node = node_of(start_of(*[1] * 5, commit=5), apply_bytes_max=64, applying_bytes_max=100)
     assert handed(node) == [1, 2]
     assert handed(node) == [3, 4]
@@ -44,7 +44,7 @@ def test_portions_and_back_pressure() -> None:
 
 
 def test_old_entries_are_read_from_disk() -> None:
-    """One read at a time, and then from memory."""
+    """Only one disk read is in flight at a time, and the newest entries are then served from memory."""
     node = node_of(start_of(1, 1, 1, 1, commit=4, tail=1))
     ready = node.ready()
     (read,) = ready.log_reads
@@ -67,7 +67,7 @@ def test_old_entries_are_read_from_disk() -> None:
     ],
 )
 def test_wrong_answers_are_not_handed_out(answer: LogReadResp) -> None:
-    """The read is asked for again."""
+    """After an invalid response, the read is retried."""
     node = node_of(start_of(1, 1, 1, 1, commit=3, tail=1))
     node.ready()
     node.log_read(answer)
@@ -77,7 +77,7 @@ def test_wrong_answers_are_not_handed_out(answer: LogReadResp) -> None:
 
 
 def test_applied_must_have_been_handed_out() -> None:
-    """Apply cannot be where it was never sent; being told twice is fine."""
+    """Reporting an undelivered index as applied is an error, but reporting an index twice is allowed."""
     node = node_of(start_of(1, 1, commit=2))
     node.ready()
     node.applied(1)
@@ -87,7 +87,7 @@ def test_applied_must_have_been_handed_out() -> None:
 
 
 def test_resume_hands_out_again() -> None:
-    """A restarted apply says where it is."""
+    """After the apply actor restarts, delivery resumes from the index that it reports."""
     node = node_of(start_of(1, 1, 1, commit=3))
     assert handed(node) == [1, 2, 3]
     node.resume_apply(ApplyState(1, 1, ConfState((1, 2, 3))))
@@ -114,7 +114,7 @@ def test_a_checkpoint_may_be_marked_before_a_restarted_raft_knows_that_it_is_com
 
 
 def test_resume_does_not_take_the_membership_back() -> None:
-    """Changes that are handed out again are part of it already, and of what came after them."""
+    """The current membership already reflects the redelivered changes, as well as any later ones."""
     changes = [
         ConfChange(kind, 4) for kind in (ConfChangeType.ADD_NODE, ConfChangeType.REMOVE_NODE)
     ]
@@ -133,7 +133,7 @@ def test_resume_does_not_take_the_membership_back() -> None:
 
 
 def test_snapshot_is_loaded_first() -> None:
-    """A state machine behind the log's beginning needs the snapshot, also on resuming."""
+    """A state machine that is behind the start of the log must load the snapshot, even when it is resuming."""
     start = start_of(2, snapshot=(4, 2), commit=5)
     behind = RaftStart(
         hard_state=start.hard_state,

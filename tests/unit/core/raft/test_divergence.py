@@ -1,4 +1,4 @@
-"""A member whose committed entries contradict its leader's keeps them, and takes no part any more."""
+"""Tests that a member whose committed entries conflict with the leader's keeps them and stops participating."""
 
 from __future__ import annotations
 

@@ -33,7 +33,7 @@ from zetcd.messages.raft import (
 
 
 def test_vote_requests_follow_the_write() -> None:
-    """Term and vote first have to be durable; then the requests leave."""
+    """Vote requests are sent only after the term and the vote have been persisted."""
     node = node_of(start_of(1, 1))
     node.campaign()
     ready = node.ready()
@@ -48,7 +48,7 @@ def test_vote_requests_follow_the_write() -> None:
 def test_a_slow_disk_delays_the_campaign_and_does_not_begin_it_anew(
     voters: tuple[int, ...],
 ) -> None:
-    """Another term while the vote for this one is still being written would never be won."""
+    """A candidate that started a new term while its vote was still being written could never win."""
     node = node_of(start_of(voters=voters))
     while role_of(node) is Role.FOLLOWER:
         node.tick()
@@ -62,7 +62,7 @@ def test_a_slow_disk_delays_the_campaign_and_does_not_begin_it_anew(
 
 
 def test_a_candidate_that_is_not_answered_begins_anew() -> None:
-    """Once its own vote is durable, the timeout counts as ever."""
+    """Once the candidate's own vote is durable, the election timeout applies as usual."""
     node = node_of()
     node.campaign()
     persist(node)
@@ -72,7 +72,7 @@ def test_a_candidate_that_is_not_answered_begins_anew() -> None:
 
 
 def test_a_candidate_needs_a_majority() -> None:
-    """Of five, three: the own vote and two others, counted once each."""
+    """With five voters, a candidate needs its own vote and two others. Duplicate votes do not count."""
     node = node_of(start_of(voters=(1, 2, 3, 4, 5)))
     node.campaign()
     persist(node)
@@ -84,7 +84,7 @@ def test_a_candidate_needs_a_majority() -> None:
 
 
 def test_a_majority_of_refusals_ends_the_campaign() -> None:
-    """No need to wait for the timeout."""
+    """The candidate steps down without waiting for the election timeout."""
     node = node_of()
     node.campaign()
     persist(node)
@@ -96,14 +96,14 @@ def test_a_majority_of_refusals_ends_the_campaign() -> None:
 
 @pytest.mark.parametrize("voters", [(2, 3), (1, 2, 3)])
 def test_only_voters_campaign(voters: tuple[int, ...]) -> None:
-    """Neither learners nor strangers."""
+    """Learners and non-members never campaign."""
     node = node_of(start_of(voters=voters))
     node.campaign()
     assert (node.role is Role.CANDIDATE) == (1 in voters)
 
 
 def test_leader_does_not_campaign() -> None:
-    """It has what it could win."""
+    """A leader has nothing to gain from an election."""
     node = leader_of()
     node.campaign()
     assert role_of(node) is Role.LEADER
@@ -121,7 +121,7 @@ def test_leader_does_not_campaign() -> None:
     ],
 )
 def test_vote(term: int, vote: int, last: tuple[int, int], is_granted: bool) -> None:
-    """One vote in a term, for a log at least as up to date."""
+    """A member votes at most once per term, and only for a candidate whose log is at least as up to date."""
     node = node_of(start_of(1, 2, 2, term=term, vote=vote))
     node.step(Vote(2, 1, term, *last))
     (answer,) = of_type(persist(node), VoteResp)
@@ -129,7 +129,7 @@ def test_vote(term: int, vote: int, last: tuple[int, int], is_granted: bool) -> 
 
 
 def test_granting_a_vote_resets_the_timeout() -> None:
-    """The candidate gets the time to win."""
+    """Resetting the timeout gives the candidate time to win."""
     node = node_of()
     for _ in range(9):
         node.tick()
@@ -139,7 +139,7 @@ def test_granting_a_vote_resets_the_timeout() -> None:
 
 
 def test_pre_vote_keeps_term_and_vote() -> None:
-    """Asking, and being asked, changes nothing."""
+    """A pre-vote request changes neither the sender's nor the receiver's term and vote."""
     node = node_of(pre_vote=True)
     node.campaign()
     sent = persist(node)
@@ -152,7 +152,7 @@ def test_pre_vote_keeps_term_and_vote() -> None:
 
 
 def test_pre_vote_won_leads_to_a_campaign() -> None:
-    """With the term that was asked about."""
+    """The campaign uses the term that was proposed in the pre-vote."""
     node = node_of(pre_vote=True)
     node.campaign()
     node.step(PreVoteResp(2, 1, 1))
@@ -160,7 +160,10 @@ def test_pre_vote_won_leads_to_a_campaign() -> None:
 
 
 def test_lease_ignores_candidates() -> None:
-    """Unless the leader has been silent for an election timeout, or sends the candidate itself."""
+    """A follower ignores candidates until its leader has been silent for an election timeout.
+
+    The exception is a candidate to which the leader is transferring leadership.
+    """
     node = follower_of()
     node.step(Vote(3, 1, 9, 9, 9))
     node.step(PreVote(3, 1, 9, 9, 9))
@@ -171,14 +174,14 @@ def test_lease_ignores_candidates() -> None:
 
 
 def test_without_check_quorum_there_is_no_lease() -> None:
-    """Anybody may become candidate at any time, as in the paper."""
+    """Any member may start an election at any time, as in the Raft paper."""
     node = follower_of(check_quorum=False)
     node.step(Vote(3, 1, 9, 9, 9))
     assert of_type(persist(node), VoteResp) == [VoteResp(1, 3, 9)]
 
 
 def test_check_quorum() -> None:
-    """A leader that hears nobody for an election timeout steps down."""
+    """A leader steps down if it does not hear from any peer for an election timeout."""
     node = leader_of()
     node.step(HeartbeatResp(3, 1, node.term))
     for _ in range(10):
@@ -191,7 +194,7 @@ def test_check_quorum() -> None:
 
 
 def test_transfer_to_a_complete_log() -> None:
-    """TimeoutNow leaves at once; until the next election timeout proposals are refused."""
+    """TimeoutNow is sent immediately, and proposals are rejected until the next election timeout."""
     node = leader_of()
     acknowledge(node, 1, 2, 3)
     persist(node)
@@ -206,7 +209,7 @@ def test_transfer_to_a_complete_log() -> None:
 
 
 def test_transfer_waits_for_the_log() -> None:
-    """TimeoutNow follows the answer that completes the target's log."""
+    """TimeoutNow is sent once the target has acknowledged the entire log."""
     node = leader_of()
     node.transfer_leader(2)
     assert of_type(persist(node), TimeoutNow) == []
@@ -215,7 +218,7 @@ def test_transfer_waits_for_the_log() -> None:
 
 
 def test_timeout_now_campaigns_at_once() -> None:
-    """In the name of the leader, and without asking for pre-votes."""
+    """The follower skips the pre-vote and flags its vote requests as a leadership transfer."""
     node = follower_of(pre_vote=True)
     node.step(TimeoutNow(2, 1, 5))
     requests = of_type(persist(node), Vote)
@@ -224,7 +227,7 @@ def test_timeout_now_campaigns_at_once() -> None:
 
 
 def test_best_successor_is_alive_and_longest() -> None:
-    """A silent voter is not chosen, however long its log."""
+    """An unresponsive voter is never chosen, no matter how long its log is."""
     node = leader_of(start_of(voters=(1, 2, 3, 4)))
     acknowledge(node, 1, 3, 4)
     node._raft.progress[3].recent_active = False
@@ -241,7 +244,10 @@ def test_campaign_waits_for_an_uncommitted_snapshot_write() -> None:
 
 
 def test_campaign_waits_for_a_committed_change() -> None:
-    """The quorum to win is not known before it was handed to apply, not even if it is on disk only."""
+    """The quorum is unknown until the membership change has been passed to the apply actor.
+
+    This also holds if the entry exists only on disk.
+    """
     change = encode(ConfChange(ConfChangeType.ADD_NODE, 4))
     log = (LogEntry(EntryType.CONF_CHANGE, 1, 1, change),)
     for tail in (log, ()):
@@ -254,7 +260,7 @@ def test_campaign_waits_for_a_committed_change() -> None:
 
 
 def test_candidate_follows_the_leader_of_its_term() -> None:
-    """Somebody else has won."""
+    """A heartbeat in the candidate's own term means that another member has won the election."""
     node = node_of()
     node.campaign()
     node.step(Heartbeat(3, 1, 1, 0))
@@ -262,7 +268,7 @@ def test_candidate_follows_the_leader_of_its_term() -> None:
 
 
 def test_a_leader_that_is_not_heard_is_not_protected_by_those_who_may_not_campaign() -> None:
-    """A learner may have been promoted and not know it; its vote may be the one that is missing."""
+    """A learner may have been promoted without knowing it, and its vote may be needed for a majority."""
     for node in (
         follower_of(start_of(1, voters=(2, 3), learners=(1,))),
         follower_of(start_of(1, voters=(2, 3))),
@@ -275,7 +281,7 @@ def test_a_leader_that_is_not_heard_is_not_protected_by_those_who_may_not_campai
 
 
 def with_uncommitted(kind: ConfChangeType, member: int, **conf: tuple[int, ...]) -> RawNode:
-    """Return member 1, whose log ends with a change that it does not know to be committed."""
+    """Return member 1 with a log that ends in a membership change not yet known to be committed."""
     start = start_of(5, **conf)
     change = LogEntry(EntryType.CONF_CHANGE, 5, 1, encode(ConfChange(kind, member)))
     return node_of(dataclasses.replace(start, tail=(change,)))

@@ -16,7 +16,7 @@ from zetcd.messages.raft import Heartbeat, HeartbeatResp, TimeoutNow
 
 
 def test_a_follower_says_whether_it_is_fit() -> None:
-    """In each answer to a heartbeat, so that nobody hands over to it."""
+    """Every heartbeat response reports fitness, so that leadership is not transferred to an unfit member."""
     node = follower_of()
     for is_fit in (True, False, True):
         node.set_fit(is_fit=is_fit)
@@ -25,7 +25,7 @@ def test_a_follower_says_whether_it_is_fit() -> None:
 
 
 def test_a_new_leader_asks_everybody_before_it_hands_over() -> None:
-    """Nothing is known of peers that have not answered; it could be handed to and fro."""
+    """A peer's fitness is unknown until it responds, so an early transfer could make leadership flap."""
     node = leader_of()
     node.set_fit(is_fit=False)
     for _ in range(9):
@@ -43,7 +43,10 @@ def test_a_new_leader_asks_everybody_before_it_hands_over() -> None:
 
 
 def tick_without_own_disk(node, ticks, syncing):
-    """Let both peers answer heartbeats, and those in ``syncing`` entries; return messages and waiting writes."""
+    """Tick the leader without completing its writes, and return its messages and pending writes.
+
+    Both peers respond to heartbeats, but only those in ``syncing`` acknowledge entries.
+    """
     sent, writes = [], []
     for _ in range(ticks):
         for peer in (2, 3):
@@ -63,7 +66,7 @@ def test_a_leader_stays_through_a_stall_of_the_majority_that_no_follower_has_not
     _, first = tick_without_own_disk(node, 3, (2, 3))
     sent, later = tick_without_own_disk(node, 100, syncing)
     assert node.propose([(NORMAL, b"y")]) is None
-    # The followers' disks come back a moment before the leader's.
+    # The followers' disks recover just before the leader's disk does.
     after, last = tick_without_own_disk(node, 5, (2, 3))
     for write in (*first, *later, *last):
         node.step(write.responses[0])
@@ -81,7 +84,7 @@ def test_a_requested_transfer_starts_no_election_until_a_majority_has_synced():
 
 
 def test_a_lone_member_leads_fit_or_not() -> None:
-    """There is nobody else."""
+    """There is no other member that could take over."""
     node = node_of(start_of(voters=(1,)))
     node.set_fit(is_fit=False)
     node.tick()
@@ -94,12 +97,12 @@ def test_a_lone_member_leads_fit_or_not() -> None:
 
 
 def test_a_disk_is_fit_again_after_three_times_the_bound() -> None:
-    """One that stalls now and then would move leadership to and fro."""
+    """Without this delay, a disk that stalls intermittently would make leadership flap."""
     node = follower_of(unstable_ticks_max=4)
     node.campaign()
     held = node.ready()
     assert held.append is not None
-    # The first tick only notes that the write has left.
+    # The first tick only records that the write has been issued.
     ticks_unfit = 6
     for tick in range(1, ticks_unfit + 1):
         assert node.status().is_fit, tick
@@ -119,7 +122,7 @@ def test_a_disk_is_fit_again_after_three_times_the_bound() -> None:
 
 
 def test_a_burst_that_apply_takes_in_time_is_no_lag() -> None:
-    """Proposals are refused meanwhile, and that is all."""
+    """The only effect of the burst is that proposals are rejected until it has been applied."""
     node = leader_of(apply_lag_entries_max=2)
     for peer in (2, 3):
         acknowledge(node, 1, peer)

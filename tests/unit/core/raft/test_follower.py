@@ -21,7 +21,7 @@ from zetcd.messages.raft import (
 
 
 def test_append_is_answered_with_the_last_matching_index() -> None:
-    """And committed as far as it matches."""
+    """The commit index also advances to the last matching entry."""
     node = follower_of()
     node.step(Append(2, 1, 5, 0, 0, 9, entries(5, 5)))
     assert of_type(persist(node), AppendResp) == [AppendResp(1, 2, 5, 2)]
@@ -29,7 +29,7 @@ def test_append_is_answered_with_the_last_matching_index() -> None:
 
 
 def test_commit_does_not_reach_beyond_what_matches() -> None:
-    """The rest of this log need not be the leader's."""
+    """The follower's entries beyond the matching index may differ from the leader's."""
     node = follower_of(start_of(1, 1, 1))
     node.step(Append(2, 1, 5, 1, 1, 3))
     assert node.committed == 1
@@ -40,7 +40,7 @@ def test_commit_does_not_reach_beyond_what_matches() -> None:
     [((5, 4), (3, 3)), ((3, 4), (3, 3)), ((3, 2), (2, 1)), ((2, 3), (2, 1))],
 )
 def test_refusal_says_where_logs_may_agree(prev: tuple[int, int], hint: tuple[int, int]) -> None:
-    """The last own entry whose term is not newer than the leader's at that place."""
+    """The hint is the follower's last entry whose term does not exceed the leader's term at the probed index."""
     node = follower_of(start_of(1, 1, 3))
     node.step(Append(2, 1, 5, *prev, 0))
     (answer,) = of_type(persist(node), AppendResp)
@@ -50,7 +50,7 @@ def test_refusal_says_where_logs_may_agree(prev: tuple[int, int], hint: tuple[in
 
 
 def test_old_append_is_answered_with_the_commit_index() -> None:
-    """What is committed agrees for certain; nothing is compared or replaced."""
+    """Committed entries are guaranteed to match, so they are neither compared nor replaced."""
     node = follower_of(start_of(1, 1, 1, commit=3))
     node.step(Append(2, 1, 5, 1, 9, 0, entries(9, first=2)))
     assert of_type(persist(node), AppendResp) == [AppendResp(1, 2, 5, 3)]
@@ -58,7 +58,7 @@ def test_old_append_is_answered_with_the_commit_index() -> None:
 
 
 def test_heartbeat_commits_and_echoes() -> None:
-    """Without the disk."""
+    """The response is sent without waiting for a disk write."""
     node = follower_of(start_of(1, 1))
     node.step(Heartbeat(2, 1, 5, 1, read_context=7))
     ready = node.ready()
@@ -67,7 +67,7 @@ def test_heartbeat_commits_and_echoes() -> None:
 
 
 def test_heartbeat_beyond_the_log_commits_nothing() -> None:
-    """This member has lost what it had acknowledged; guessing would make it worse."""
+    """The member has lost entries that it acknowledged, so it is not safe to guess what is committed."""
     node = follower_of(start_of(1, 1))
     node.step(Heartbeat(2, 1, 5, 9, admits_logs=True))
     assert node.committed == 0
@@ -75,7 +75,7 @@ def test_heartbeat_beyond_the_log_commits_nothing() -> None:
 
 
 def test_leader_is_heard() -> None:
-    """Each message of the leader puts the election off."""
+    """Every message from the leader resets the election timer."""
     node = follower_of()
     for _ in range(9):
         node.tick()
@@ -86,7 +86,7 @@ def test_leader_is_heard() -> None:
 
 
 def test_two_leaders_in_a_term_are_a_defect() -> None:
-    """Better one member stops than two histories grow."""
+    """It is safer to stop one member than to let two conflicting histories develop."""
     node = leader_of()
     with pytest.raises(AssertionError, match="also leads"):
         node.step(Heartbeat(2, 1, node.term, 0))
@@ -97,7 +97,7 @@ def install(node_conf: ConfState, index: int, term: int) -> InstallSnapshot:
 
 
 def test_snapshot_replaces_the_log() -> None:
-    """Log, membership and state machine; the answer follows the write."""
+    """A snapshot replaces the log, membership and state machine, and is acknowledged once it is persisted."""
     node = follower_of(start_of(1, 1))
     conf = ConfState((1, 2), (4,))
     node.step(install(conf, 7, 4))
@@ -112,14 +112,14 @@ def test_snapshot_replaces_the_log() -> None:
 
 
 def test_snapshot_of_a_matching_log_only_commits() -> None:
-    """No bytes are moved."""
+    """No snapshot data needs to be transferred."""
     node = follower_of(start_of(1, 1, 1))
     node.step(install(ConfState((1, 2, 3)), 2, 1))
     assert (node.committed, node.status().first_index) == (2, 1)
 
 
 def test_old_snapshot_changes_nothing() -> None:
-    """It is answered with the commit index."""
+    """The follower responds to an outdated snapshot with its commit index."""
     node = follower_of(start_of(1, 1, 1, commit=3))
     node.step(install(ConfState((9,)), 2, 1))
     assert persist(node)[-1] == AppendResp(1, 2, 5, 3)
@@ -127,7 +127,7 @@ def test_old_snapshot_changes_nothing() -> None:
 
 
 def test_snapshot_may_not_mention_its_receiver() -> None:
-    """A new member may get one that was made before it was added; the log will add it."""
+    """A new member may receive a snapshot taken before it joined. A later log entry adds it to the cluster."""
     node = node_of(start_of(voters=(2, 3)))
     node.step(install(ConfState((2, 3)), 7, 4))
     persist(node)
@@ -136,7 +136,7 @@ def test_snapshot_may_not_mention_its_receiver() -> None:
 
 
 def test_a_snapshot_below_what_is_compacted_is_not_needed() -> None:
-    """Its term is not known any more, and it would undo what is committed."""
+    """The term at the snapshot's index is no longer known, and installing it would undo committed entries."""
     node = follower_of(start_of(1, snapshot=(7, 1)))
     old = SnapshotMetadata(5, 1, ConfState((1, 2, 3)))
     assert not node.needs_snapshot(old)

@@ -11,7 +11,7 @@ from zetcd.messages.raft import Heartbeat
 
 
 def test_every_peer_gets_one_each_interval() -> None:
-    """Learners as well."""
+    """Learners also receive heartbeats."""
     node = leader_of(start_of(voters=(1, 2), learners=(3,)), heartbeat_ticks=2)
     node.tick()
     assert of_type(persist(node), Heartbeat) == []
@@ -20,7 +20,7 @@ def test_every_peer_gets_one_each_interval() -> None:
 
 
 def test_commit_is_not_beyond_what_the_peer_has() -> None:
-    """A heartbeat may overtake the entries it speaks of."""
+    """A heartbeat may arrive before the entries that its commit index refers to."""
     node = leader_of()
     acknowledge(node, 1, 2)
     node.propose([(NORMAL, b"x")])
@@ -33,7 +33,7 @@ def test_commit_is_not_beyond_what_the_peer_has() -> None:
 
 
 def test_followers_send_none() -> None:
-    """Only the leader of a term."""
+    """Only the leader sends heartbeats."""
     node = follower_of()
     node.tick()
     assert persist(node) == []

@@ -1,4 +1,4 @@
-"""Histories get an id, and no message passes between two of them."""
+"""Tests that each history is assigned an id, and that members reject messages from other histories."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ NOW_MS = 5000
 
 
 def founder(node_id: int, count: int, digest: bytes = b"", **stored: object) -> RawNode:
-    """Return a founder with the new log ``10 + node_id``; a restored one if it has a digest."""
+    """Return a founder with log id ``10 + node_id``. If a digest is given, the founder is marked as restored."""
     entries = bootstrap_entries([Member(each) for each in range(1, count + 1)])
     history = History(origin=HistoryOrigin.RESTORED, digest=digest) if digest else History()
     start = RaftStart(
@@ -51,14 +51,14 @@ def founder(node_id: int, count: int, digest: bytes = b"", **stored: object) -> 
 
 
 def member(node_id: int, history: History, log_id: int = 0, voters=(1, 2, 3)) -> RawNode:
-    """Return a member with a long log in a high term."""
+    """Return a member with a long log and a high term."""
     start = start_of(1, 1, 8, 9, 9, commit=5, applied=5, voters=voters)
     start = replace(start, life=Life(log_id), history=HistoryState(history))
     return node_of(start, node_id=node_id, history_id=100 + node_id)
 
 
 def settle(*nodes: RawNode) -> list[PeerMessage]:
-    """Deliver what ``nodes`` send to each other until they are silent; return all that they sent."""
+    """Deliver messages between ``nodes`` until none are left, and return every message that was sent."""
     by_id = {each.node_id: each for each in nodes}
     everything: list[PeerMessage] = []
     while sent := [message for each in nodes for message in persist(each)]:
@@ -82,7 +82,7 @@ def ids(*nodes: RawNode) -> list[int]:
     return [each.history.history.id for each in nodes]
 
 
-# --- the id -------------------------------------------------------------------------------------
+# --- the history id -----------------------------------------------------------------------------
 
 
 def test_the_first_leader_gives_all_founders_one_id() -> None:
@@ -203,7 +203,7 @@ def test_a_foreign_member_is_forgotten_when_it_falls_silent() -> None:
 
 @pytest.mark.parametrize(("theirs", "accepted"), [(b"same", 12), (b"other", 0), (b"", 12)])
 def test_restored_founders_must_have_the_same_content(theirs: bytes, accepted: int) -> None:
-    """Version 0.2.0 sends no digest."""
+    """An empty digest is accepted because version 0.2.0 does not send one."""
     node = founder(1, 2, b"same")
     persist(node)
     node.step(FounderQuery(2, 1, 0, 12, 9, theirs))
@@ -232,7 +232,7 @@ def test_an_empty_log_that_follows_an_old_version_writes_nothing_for_each_heartb
     assert node.ready().append is None
 
 
-# --- founding beside an older history -----------------------------------------------------------
+# --- bootstrapping while an older history exists ------------------------------------------------
 
 
 def test_empty_founders_that_hear_of_their_history_found_no_other() -> None:

@@ -3,7 +3,7 @@ from zetcd.messages.raft import Heartbeat
 
 
 def idle_leader():
-    """Return a leader that has just sent heartbeats, and whose followers have everything."""
+    """Return a leader that has just sent heartbeats and whose followers are fully caught up."""
     node = leader_of(heartbeat_ticks=5, election_ticks=50)
     acknowledge(node, 1, 2)
     acknowledge(node, 1, 3)

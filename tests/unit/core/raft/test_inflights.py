@@ -8,7 +8,7 @@ def window(messages_max: int = 3, bytes_max: int = 100) -> Inflights:
 
 
 def test_full_by_messages() -> None:
-    """A window of three takes three messages."""
+    """A window of size three is full after three messages."""
     inflights = window()
     for index in (1, 2, 3):
         assert not inflights.is_full
@@ -19,7 +19,7 @@ def test_full_by_messages() -> None:
 
 
 def test_full_by_bytes() -> None:
-    """One message larger than the window is taken; nothing after it."""
+    """A message that exceeds the byte limit is accepted, but it fills the window."""
     inflights = window()
     inflights.add(5, 500)
     assert (inflights.is_full, inflights.bytes_total) == (True, 500)
@@ -28,7 +28,7 @@ def test_full_by_bytes() -> None:
 
 
 def test_free_le_frees_whole_messages() -> None:
-    """A message is free when its last entry is."""
+    """A message is freed only when its last entry has been acknowledged."""
     inflights = window()
     inflights.add(3, 10)
     inflights.add(6, 20)
@@ -41,7 +41,7 @@ def test_free_le_frees_whole_messages() -> None:
 
 
 def test_indexes_must_ascend() -> None:
-    """What was sent later ends later."""
+    """Each message must end at a higher index than the previous one."""
     inflights = window()
     inflights.add(3, 1)
     with pytest.raises(AssertionError, match="ascend"):
@@ -49,7 +49,7 @@ def test_indexes_must_ascend() -> None:
 
 
 def test_reset() -> None:
-    """Nothing is left."""
+    """Resetting the window clears both its messages and its byte count."""
     inflights = window()
     inflights.add(3, 10)
     inflights.reset()

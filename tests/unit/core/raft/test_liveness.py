@@ -18,7 +18,7 @@ def never() -> bool:
 
 
 def test_silence_is_asked_about_once() -> None:
-    """A process that is stopped finds one question when it goes on."""
+    """A suspended process has only one liveness probe waiting when it resumes."""
     node = liveness()
     asked = [node.tick() for _ in range(6)]
     nothing = Questions(wal=False, apply=False)
@@ -28,7 +28,7 @@ def test_silence_is_asked_about_once() -> None:
 
 
 def test_who_speaks_is_not_asked() -> None:
-    """Under load nobody is."""
+    """Under load, the actors send messages constantly, so they are never probed."""
     node = liveness()
     for _ in range(30):
         node.wal.heard()
@@ -38,7 +38,7 @@ def test_who_speaks_is_not_asked() -> None:
 
 
 def test_apply_may_not_be_silent_for_an_election_timeout() -> None:
-    """It waits for nothing."""
+    """The apply actor never waits on anything, so it is expected to respond promptly."""
     node = liveness()
     for _ in range(7):
         node.wal.heard()
@@ -52,7 +52,7 @@ def test_apply_may_not_be_silent_for_an_election_timeout() -> None:
 
 
 def test_wal_may_be_silent_as_long_as_a_disk_is_slow() -> None:
-    """But not while its process is stopped."""
+    """The extra time allowed for a slow disk does not apply if the wal process is stopped."""
     node = liveness()
     for tick in range(1, 20):
         node.apply.heard()
@@ -65,7 +65,7 @@ def test_wal_may_be_silent_as_long_as_a_disk_is_slow() -> None:
 
 
 def test_a_new_process_is_asked_anew_and_has_yet_to_answer() -> None:
-    """Its start alone does not show that it works."""
+    """Restarting does not by itself prove that an actor is working."""
     node = liveness()
     for _ in range(8):
         node.wal.heard()

@@ -1,4 +1,4 @@
-"""How much of its log a leader keeps for a peer that it has sent a snapshot."""
+"""Tests for how much of the log a leader retains for a peer after sending it a snapshot."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _CONF = ConfState((1, 2, 3))
 
 
 def offering() -> RawNode:
-    """Return a leader whose log begins behind index 3, and that has offered peer 2 the snapshot at 4."""
+    """Return a leader that has compacted its log through index 3 and offered peer 2 a snapshot at index 4."""
     node = leader_of(start_of(1, 1, 1, 1))
     acknowledge(node, 5, 3)
     persist(node)
@@ -44,13 +44,13 @@ def checkpoint(node: RawNode, index: int) -> None:
 
 
 def offers(node: RawNode) -> list[int]:
-    """Return the snapshots offered to peer 2 now."""
+    """Return the indexes of the snapshots that have just been offered to peer 2."""
     sent = of_type(persist(node), InstallSnapshot)
     return [each.snapshot.index for each in sent if isinstance(each, InstallSnapshot)]
 
 
 def write(node: RawNode, count: int = 1) -> None:
-    """Commit entries with the help of peer 3."""
+    """Propose entries, and commit them by having peer 3 acknowledge them."""
     for _ in range(count):
         node.propose([(NORMAL, b"x")])
     persist(node)
@@ -59,7 +59,7 @@ def write(node: RawNode, count: int = 1) -> None:
 
 
 def period(node: RawNode, *heard: int) -> list[int]:
-    """Let an election timeout pass in which these peers were heard; return what peer 2 was offered."""
+    """Run for one election timeout with the given peers responding, and return the offers sent to peer 2."""
     sent: list[int] = []
     for _ in range(ELECTION_TICKS):
         for peer in heard:
@@ -86,7 +86,7 @@ def test_without_a_snapshot_on_its_way_all_goes_that_the_newest_stands_for() -> 
 
 
 def test_a_peer_goes_on_with_entries_behind_the_snapshot_that_it_was_sent() -> None:
-    """Also if there is a newer one by then: what it needs is still there."""
+    """The peer's entries are retained, so replication continues even if a newer snapshot exists by then."""
     node = offering()
     write(node, 5)
     checkpoint(node, 9)
@@ -108,7 +108,7 @@ def test_what_the_peer_has_is_not_kept_any_longer() -> None:
 
 
 def test_nothing_is_kept_once_the_peer_has_caught_up() -> None:
-    """It has at the end of a period what was committed when that began."""
+    """A peer has caught up if it ends a period with all entries that were committed when the period began."""
     node = offering()
     write(node, 5)
     acknowledge(node, 7, 2)
@@ -123,7 +123,7 @@ def test_nothing_is_kept_once_the_peer_has_caught_up() -> None:
 
 
 def test_what_a_peer_lacks_that_gets_on_slowly_is_kept() -> None:
-    """It is behind at every look: without what it lacks it would have to begin anew."""
+    """The peer is behind at every check, but discarding the entries it needs would force it to start over."""
     node = offering()
     for index in range(5, 50, 5):
         write(node, 10)
@@ -134,7 +134,7 @@ def test_what_a_peer_lacks_that_gets_on_slowly_is_kept() -> None:
 
 
 def test_the_same_snapshot_is_offered_again_while_the_log_goes_on_from_it() -> None:
-    """The peer may have all but the end of it."""
+    """The peer may already have received most of that snapshot."""
     node = offering()
     write(node, 5)
     checkpoint(node, 9)
@@ -145,7 +145,7 @@ def test_a_silent_peer_keeps_the_log_for_a_while_only() -> None:
     node = offering()
     write(node, 5)
     checkpoint(node, 9)
-    # It was heard in the first of them.
+    # The peer still counts as active during the first period.
     for _ in range(SILENT_PERIODS_MAX):
         assert node.release_index() == 4
         period(node, 3)
@@ -156,7 +156,7 @@ def test_a_silent_peer_keeps_the_log_for_a_while_only() -> None:
 
 
 def test_a_snapshot_that_cannot_be_had_is_replaced_by_the_newest() -> None:
-    """It is gone, or damaged."""
+    """The snapshot that was offered has been deleted or is damaged."""
     node = offering()
     node.step(SnapshotFailed(2, 1, node.term, 4))
     assert offers(node) == [], "there is no other one"
@@ -180,7 +180,7 @@ def test_a_member_that_leaves_keeps_nothing() -> None:
 
 
 def test_a_follower_says_that_it_could_not_have_the_snapshot() -> None:
-    """To whoever leads by then, if that is who has offered it."""
+    """The failure is reported only if the member that offered the snapshot is the current leader."""
     node = follower_of(leader=2)
     snapshot = SnapshotMetadata(7, 4, _CONF)
     node.snapshot_failed(InstallSnapshot(2, 1, node.term, snapshot))

@@ -9,7 +9,7 @@ def tail_of() -> LogTail:
 
 
 def test_slice() -> None:
-    """Half-open, and only of what is held."""
+    """A slice is half-open, and may only cover entries that are in memory."""
     tail = tail_of()
     assert [one.index for one in tail.slice(6, 8)] == [6, 7]
     assert tail.slice(9, 9) == []
@@ -18,7 +18,7 @@ def test_slice() -> None:
 
 
 def test_append_follows() -> None:
-    """A gap is a defect."""
+    """An append that would leave a gap indicates a bug."""
     tail = tail_of()
     more = entries(3, first=9)
     tail.append(more, entries_bytes(more))
@@ -29,7 +29,7 @@ def test_append_follows() -> None:
 
 
 def test_truncate_from() -> None:
-    """Even to before what is held."""
+    """The truncation point may even precede the first entry in memory."""
     tail = tail_of()
     tail.truncate_from(7)
     assert tail.next_index == 7
@@ -39,7 +39,7 @@ def test_truncate_from() -> None:
 
 
 def test_trim_keeps_what_it_must() -> None:
-    """Nothing behind the given index goes, however large the rest."""
+    """Entries after the given index are never trimmed, regardless of their size."""
     tail = tail_of()
     tail.trim(0, through=6)
     assert tail.first_index == 7
@@ -49,7 +49,7 @@ def test_trim_keeps_what_it_must() -> None:
 
 
 def test_drop_before() -> None:
-    """Compaction may go up to the end."""
+    """Log compaction may drop every entry in the tail."""
     tail = tail_of()
     tail.drop_before(9)
     assert (tail.first_index, tail.next_index, tail.bytes_total) == (9, 9, 0)
@@ -58,7 +58,7 @@ def test_drop_before() -> None:
 
 
 def test_limit_bytes_takes_at_least_one() -> None:
-    """A large entry passes alone."""
+    """An entry that exceeds the limit is returned on its own."""
     large = [entry(1, 1, b"x" * 100), entry(2, 1, b"x")]
     assert limit_bytes(large, 10) == large[:1]
     assert limit_bytes(large, 1000) == large

@@ -1,4 +1,4 @@
-"""A member whose others are lost goes on alone, from everything that is in its log."""
+"""Tests that a member that has lost all of its peers can continue alone, keeping its entire log."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_the_members_at_the_end_of_a_log() -> None:
     "conf", [ConfState((1, 2, 3)), ConfState((1, 2), (3, 4)), ConfState((2, 3), (1,))]
 )
 def test_it_leads_as_soon_as_it_has_applied_its_log(conf: ConfState) -> None:
-    """Also what was not known to be committed, and also if it was a learner."""
+    """The member also applies entries not known to be committed, and becomes leader even if it was a learner."""
     log = entries(1, 1, 2)
     written = alone(conf, 1, term=3, last_index=3)
     assert written.hard_state is not None

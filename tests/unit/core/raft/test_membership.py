@@ -34,19 +34,19 @@ UPDATE, LEARN = ConfChangeType.UPDATE_NODE, ConfChangeType.ADD_LEARNER
 def test_next_conf_state(
     kind: ConfChangeType, node: int, voters: tuple[int, ...], learners: tuple[int, ...]
 ) -> None:
-    """Sorted, and total: what makes no sense changes nothing."""
+    """The resulting ids are sorted, and an invalid change has no effect."""
     conf = next_conf_state(ConfState((1, 5), (7,)), ConfChange(kind, node))
     assert conf == ConfState(voters, learners)
 
 
 def test_the_last_voter_stays() -> None:
-    """A cluster without voters could never do anything again."""
+    """A cluster without voters could never make progress again."""
     conf = ConfState((1,), (2,))
     assert next_conf_state(conf, ConfChange(REMOVE, 1)) == conf
 
 
 def test_bootstrap_is_the_same_everywhere() -> None:
-    """Whatever the order in which the members are named."""
+    """The bootstrap entries do not depend on the order in which the members are listed."""
     members = [Member(3, "c"), Member(1, "a"), Member(2, "b", is_learner=True)]
     log = bootstrap_entries(members)
     assert log == bootstrap_entries(members[::-1])
@@ -56,7 +56,7 @@ def test_bootstrap_is_the_same_everywhere() -> None:
 
 
 def test_bootstrapped_member_campaigns_only_as_a_member() -> None:
-    """First it hands the membership to apply."""
+    """A member can campaign only after it has passed the initial membership to the apply actor."""
     log = bootstrap_entries([Member(1)])
     start = RaftStart(
         hard_state=HardState(1, 0, 1), last_index=1, term_runs=(TermRun(1, 1),), tail=log
@@ -82,7 +82,7 @@ def ready_leader() -> RawNode:
 
 
 def test_one_change_at_a_time() -> None:
-    """The next one when this one was handed to apply."""
+    """A membership change is accepted only after the previous one has been passed to the apply actor."""
     node = leader_of()
     assert propose(node, ADD, 4) is RefusalReason.CONF_CHANGE_PENDING
     acknowledge(node, 1, 2, 3)
@@ -98,13 +98,13 @@ def test_one_change_at_a_time() -> None:
 
 @pytest.mark.parametrize("data", [b"", b"\xc1", encode(ConfChange(ADD, 0))])
 def test_nonsense_is_refused(data: bytes) -> None:
-    """Before it is in the log, where every member would have to make sense of it."""
+    """An invalid change is rejected before it reaches the log, where every member would have to handle it."""
     node = ready_leader()
     assert node.propose([(EntryType.CONF_CHANGE, data)]) is RefusalReason.CONF_CHANGE_INVALID
 
 
 def test_a_new_peer_is_probed_and_counts_as_heard() -> None:
-    """The next check of the quorum must not miss it."""
+    """The next quorum check must not treat the new peer as unresponsive."""
     node = ready_leader()
     propose(node, LEARN, 4)
     persist(node)
@@ -117,7 +117,7 @@ def test_a_new_peer_is_probed_and_counts_as_heard() -> None:
 
 
 def test_a_removed_leader_steps_down_when_it_is_committed() -> None:
-    """And not before."""
+    """The leader remains leader until its removal is committed."""
     node = ready_leader()
     propose(node, REMOVE, 1)
     persist(node)
@@ -129,7 +129,7 @@ def test_a_removed_leader_steps_down_when_it_is_committed() -> None:
 
 
 def test_removal_of_the_transferee_ends_the_transfer() -> None:
-    """There is nobody left to hand over to."""
+    """The target of the transfer is no longer a member."""
     node = ready_leader()
     propose(node, REMOVE, 3)
     persist(node)
@@ -141,7 +141,7 @@ def test_removal_of_the_transferee_ends_the_transfer() -> None:
 
 
 def test_applied_changes_are_not_applied_twice() -> None:
-    """What the membership at the start contains is skipped."""
+    """Changes that are already reflected in the membership at startup are skipped."""
     log = bootstrap_entries([Member(1), Member(2)])
     start = RaftStart(
         hard_state=HardState(1, 0, 2),
@@ -158,7 +158,10 @@ def test_applied_changes_are_not_applied_twice() -> None:
 
 
 def test_what_follows_a_removal_is_committed_by_those_who_stay() -> None:
-    """Else one of two could lack it, and lead alone when the other has lost its disk."""
+    """If the removed member still counted, one of the two remaining members could lack a committed entry.
+
+    That member could then lead on its own if the other one lost its disk.
+    """
     node = leader_of()
     acknowledge(node, 1, 2, 3)
     persist(node)

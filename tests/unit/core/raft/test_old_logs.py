@@ -1,4 +1,4 @@
-"""A log that another member knows to be outdated does not count, and is admitted again."""
+"""Tests that a member whose log is known to be outdated is excluded from the quorum until readmitted."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ THREE_SUPERSEDED = KnownLogs(admitted=((3, 2),))
 
 
 def member(stored: HistoryState = STORED, life: Life = Life(11), **options: int) -> RawNode:  # noqa: B008 - frozen
-    """Return member 1 of three, with three committed entries of term 4."""
+    """Return member 1 of a three-member cluster, with three committed entries from term 4."""
     start = replace(start_of(4, 4, 4, commit=3, applied=3), life=life, history=stored)
     node = node_of(start, history_id=101, **options)
     persist(node)
@@ -46,7 +46,7 @@ def hear(node: RawNode, message: PeerMessage, counts_since: int = 1) -> list[Pee
 
 
 def leader(known: KnownLogs = KnownLogs()) -> RawNode:  # noqa: B008 - frozen
-    """Return the leader of term 5, whose entry 4 member 2 has."""
+    """Return the leader of term 5, after member 2 has acknowledged entry 4."""
     node = member(structs.replace(STORED, known=known))
     node.campaign()
     persist(node)
@@ -127,7 +127,7 @@ def test_a_follower_stores_the_record_with_the_entries_that_follow_it() -> None:
 
 
 def test_an_outdated_log_keeps_its_entries_and_counts_once_it_is_admitted() -> None:
-    # The second is of version 0.1.0, the third was restored.
+    # The second log was written by version 0.1.0, and the third was restored.
     for life in (Life(11), Life(), Life(11, restored_revision=9)):
         node = member(life=life)
         (answer,) = hear(node, Heartbeat(2, 1, 5, 3, 7, admits_logs=True, known=ONE_SUPERSEDED))

@@ -1,8 +1,7 @@
-"""One test for each claim of the Raft papers that the core relies on.
+"""Tests for each claim in the Raft paper and thesis that the core relies on.
 
-"Raft" is Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm (extended
-version); "thesis" is Ongaro, Consensus: Bridging Theory and Practice. Section numbers stand in the
-docstrings.
+Each test's docstring cites the relevant section. "Raft" refers to Ongaro and Ousterhout, In Search of an Understandable
+Consensus Algorithm (extended version). "Thesis" refers to Ongaro, Consensus: Bridging Theory and Practice.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ from zetcd.messages.raft import (
 
 
 def cluster_of(count: int = 3, **options: int) -> FakeCluster:
-    """Return a cluster whose member 1 times out first."""
+    """Return a cluster in which member 1 has the shortest election timeout."""
     cluster = FakeCluster()
     conf = ConfState(tuple(range(1, count + 1)))
     for node_id in conf.voters:
@@ -73,7 +72,7 @@ def elect(cluster: FakeCluster, node_id: int) -> RawNode:
 
 @pytest.mark.parametrize("build", [node_of, leader_of])
 def test_5_1_update_term_from_message(build: Callable[[], RawNode]) -> None:
-    """Raft §5.1: a server that sees a larger term adopts it and becomes follower."""
+    """Raft §5.1: a server that sees a higher term adopts it and becomes a follower."""
     node = build()
     node.step(Heartbeat(2, 1, 9, 0))
     assert (node.term, node.role) == (9, Role.FOLLOWER)
@@ -88,7 +87,7 @@ def test_5_1_reject_stale_term() -> None:
 
 
 def test_5_1_terms_survive_restart() -> None:
-    """Raft §5.1, Figure 2: term and vote are persistent and in force after a restart."""
+    """Raft §5.1, Figure 2: the term and vote are persisted and still apply after a restart."""
     node = node_of(start_of(term=4, vote=2))
     node.step(Vote(3, 1, 4, 9, 9))
     assert of_type(persist(node), VoteResp) == [VoteResp(1, 3, 4, rejected=True)]
@@ -111,7 +110,7 @@ def test_5_2_leader_sends_heartbeats() -> None:
 
 @pytest.mark.parametrize("role", [Role.FOLLOWER, Role.CANDIDATE])
 def test_5_2_election_timeout(role: Role) -> None:
-    """Raft §5.2: without a leader a server enters the next term and asks for votes."""
+    """Raft §5.2: a server that does not hear from a leader increments its term and requests votes."""
     node = node_of()
     if role is Role.CANDIDATE:
         node.campaign()
@@ -134,7 +133,7 @@ def test_5_2_election_timeout(role: Role) -> None:
     ],
 )
 def test_5_2_majority_wins(voters: tuple[int, ...], granted: tuple[int, ...], role: Role) -> None:
-    """Raft §5.2: a candidate wins with votes from a majority of the full cluster."""
+    """Raft §5.2: a candidate wins if it receives votes from a majority of the full cluster."""
     node = node_of(start_of(voters=voters))
     node.campaign()
     persist(node)
@@ -144,7 +143,7 @@ def test_5_2_majority_wins(voters: tuple[int, ...], granted: tuple[int, ...], ro
 
 
 def test_5_2_one_vote_per_term() -> None:
-    """Raft §5.2: each server votes for at most one candidate in a term, first come first served."""
+    """Raft §5.2: each server votes for at most one candidate per term, on a first-come, first-served basis."""
     node = node_of()
     node.step(Vote(2, 1, 1, 0, 0))
     node.step(Vote(3, 1, 1, 0, 0))
@@ -156,7 +155,7 @@ def test_5_2_one_vote_per_term() -> None:
 
 @pytest.mark.parametrize("term", [1, 2])
 def test_5_2_candidate_recognizes_a_leader(term: int) -> None:
-    """Raft §5.2: a leader of the same or a newer term is legitimate; the candidate follows it."""
+    """Raft §5.2: a candidate follows a leader whose term is at least as high as its own."""
     node = node_of()
     node.campaign()
     persist(node)
@@ -165,7 +164,7 @@ def test_5_2_candidate_recognizes_a_leader(term: int) -> None:
 
 
 def test_5_2_timeouts_are_random() -> None:
-    """Raft §5.2: election timeouts are drawn from an interval, so split votes are rare."""
+    """Raft §5.2: election timeouts are chosen randomly from an interval, so split votes are rare."""
     drawn = set()
     node = RawNode(RaftOptions(node_id=1), start_of(), random.Random(7))
     for term in range(1, 300):
@@ -175,7 +174,7 @@ def test_5_2_timeouts_are_random() -> None:
 
 
 def test_5_2_split_votes_are_resolved() -> None:
-    """Raft §5.2: after a split vote a candidate times out first and wins alone."""
+    """Raft §5.2: after a split vote, one candidate times out before the others and wins the election."""
     cluster = cluster_of(pre_vote=False)
     for node_id in (1, 2, 3):
         cluster.members[node_id].node.campaign()
@@ -205,7 +204,7 @@ def test_5_3_leader_appends_and_replicates() -> None:
 
 @pytest.mark.parametrize(("count", "needed"), [(1, 0), (3, 1), (5, 2)])
 def test_5_3_commit_by_majority(count: int, needed: int) -> None:
-    """Raft §5.3: an entry is committed once a majority of the servers has it."""
+    """Raft §5.3: an entry is committed once it has been replicated on a majority of the servers."""
     node = leader_of(start_of(voters=tuple(range(1, count + 1))))
     for peer in range(2, 2 + needed):
         assert node.committed == 0
@@ -214,7 +213,7 @@ def test_5_3_commit_by_majority(count: int, needed: int) -> None:
 
 
 def test_5_3_followers_learn_of_the_commit() -> None:
-    """Raft §5.3: the leader includes its commit index; followers apply in log order."""
+    """Raft §5.3: the leader sends its commit index, and followers apply committed entries in log order."""
     cluster = cluster_of()
     node = elect(cluster, 1)
     node.propose([(NORMAL, b"a"), (NORMAL, b"b")])
@@ -224,7 +223,7 @@ def test_5_3_followers_learn_of_the_commit() -> None:
 
 
 def test_5_3_consistency_check() -> None:
-    """Raft §5.3: a follower refuses entries unless it has the one before them."""
+    """Raft §5.3: a follower rejects new entries unless its log contains the preceding entry."""
     node = follower_of(start_of(1, 2))
     for prev_index, prev_term, is_refused in (
         (0, 0, False),
@@ -238,7 +237,7 @@ def test_5_3_consistency_check() -> None:
         assert answer.rejected is is_refused
 
 
-#: Raft Figure 7: the logs a new leader of term 8 may find, (a) to (f).
+#: Raft Figure 7: the follower logs (a) through (f) that a new leader in term 8 may encounter.
 FIGURE_7 = {
     "a": (1, 1, 1, 4, 4, 5, 5, 6, 6),
     "b": (1, 1, 1, 4),
@@ -251,7 +250,7 @@ FIGURE_7 = {
 
 @pytest.mark.parametrize("case", sorted(FIGURE_7))
 def test_5_3_logs_of_followers_are_repaired(case: str) -> None:
-    """Raft §5.3, Figure 7: conflicting entries are overwritten, missing ones filled in."""
+    """Raft §5.3, Figure 7: conflicting entries are overwritten, and missing entries are filled in."""
     conf = ConfState((1, 2, 3))
     cluster = FakeCluster()
     leader_terms = (1, 1, 1, 4, 4, 5, 5, 6, 6, 6)
@@ -273,7 +272,7 @@ def test_5_3_logs_of_followers_are_repaired(case: str) -> None:
 
 
 def test_5_3_conflicts_skip_whole_terms() -> None:
-    """Raft §5.3: with the hint, one refusal suffices for each conflicting term."""
+    """Raft §5.3: with the conflict hint, only one rejection is needed per conflicting term."""
     node = leader_of(start_of(1, 5, 5, 5, 5, 5))
     node.step(AppendResp(2, 1, node.term, 6, rejected=True, hint_index=4, hint_term=2))
     (message,) = of_type(persist(node), Append)
@@ -304,7 +303,7 @@ def test_5_4_1_election_restriction(last_index: int, last_term: int, is_granted:
 
 
 def test_5_4_2_older_terms_commit_indirectly() -> None:
-    """Raft §5.4.2, Figure 8: only entries of the own term are committed by counting replicas."""
+    """Raft §5.4.2, Figure 8: only entries from the leader's current term are committed by counting replicas."""
     node = leader_of(start_of(1, 1))
     acknowledge(node, 2, 2, 3)
     assert node.committed == 0
@@ -313,7 +312,7 @@ def test_5_4_2_older_terms_commit_indirectly() -> None:
 
 
 def test_5_4_3_committed_entries_survive_elections() -> None:
-    """Raft §5.4.3: every later leader has every committed entry."""
+    """Raft §5.4.3: a committed entry is present in the logs of all future leaders."""
     cluster = cluster_of()
     node = elect(cluster, 1)
     cluster.cut = {(1, 3), (2, 3)}
@@ -339,11 +338,11 @@ def test_5_5_repeated_messages_are_harmless() -> None:
     assert node.status().last_index == 2
 
 
-# --- snapshots, clients --------------------------------------------------------------------------
+# --- snapshots and clients -----------------------------------------------------------------------
 
 
 def test_7_snapshot_replaces_a_conflicting_log() -> None:
-    """Raft §7: a snapshot with news discards the entire log; otherwise the rest is kept."""
+    """Raft §7: a snapshot with new information replaces the entire log. Otherwise, later entries are kept."""
     snapshot = SnapshotMetadata(3, 4, ConfState((1, 2, 3)))
     node = follower_of(start_of(1, 1, 1, 1))
     node.step(InstallSnapshot(2, 1, 5, snapshot))
@@ -355,7 +354,7 @@ def test_7_snapshot_replaces_a_conflicting_log() -> None:
 
 
 def test_8_leader_commits_a_no_op() -> None:
-    """Raft §8: at the start of its term a leader commits a blank entry."""
+    """Raft §8: a leader commits a no-op entry at the start of its term."""
     node = leader_of(start_of(1))
     log = node._raft.log
     (first,) = log.tail.slice(2, 3)
@@ -363,7 +362,7 @@ def test_8_leader_commits_a_no_op() -> None:
 
 
 def test_8_reads_need_a_majority() -> None:
-    """Raft §8: a leader exchanges heartbeats with a majority before it answers a read."""
+    """Raft §8: a leader exchanges heartbeats with a majority before responding to a read."""
     node = leader_of()
     acknowledge(node, 1, 2)
     persist(node)
@@ -377,7 +376,7 @@ def test_8_reads_need_a_majority() -> None:
 
 
 def test_thesis_3_10_transfer() -> None:
-    """Thesis §3.10: the target gets all entries, then TimeoutNow; meanwhile no new requests."""
+    """Thesis §3.10: the leader stops accepting requests, brings the target up to date, and sends TimeoutNow."""
     cluster = cluster_of()
     node = elect(cluster, 1)
     node.transfer_leader(3)
@@ -387,7 +386,7 @@ def test_thesis_3_10_transfer() -> None:
 
 
 def test_thesis_4_1_single_server_changes() -> None:
-    """Thesis §4.1: one server at a time; the next change waits for the one before."""
+    """Thesis §4.1: only one server is added or removed at a time, and changes must not overlap."""
     cluster = cluster_of()
     node = elect(cluster, 1)
     change = [(EntryType.CONF_CHANGE, encode(ConfChange(ConfChangeType.REMOVE_NODE, 3)))]
@@ -398,7 +397,7 @@ def test_thesis_4_1_single_server_changes() -> None:
 
 
 def test_thesis_4_1_no_change_before_the_first_commit() -> None:
-    """Thesis §4.1, as corrected: not before an entry of the leader's own term is committed."""
+    """Thesis §4.1, as corrected: a leader must commit an entry in its term before changing the membership."""
     node = leader_of(start_of(1, 1, commit=2))
     change = [(EntryType.CONF_CHANGE, encode(ConfChange(ConfChangeType.ADD_NODE, 4)))]
     assert node.propose(change) is not None
@@ -408,7 +407,7 @@ def test_thesis_4_1_no_change_before_the_first_commit() -> None:
 
 
 def test_thesis_4_2_1_learners_catch_up_without_a_vote() -> None:
-    """Thesis §4.2.1: a new server is first a non-voting member."""
+    """Thesis §4.2.1: a new server initially joins as a non-voting member."""
     node = leader_of(start_of(voters=(1, 2, 3), learners=(4, 5)))
     acknowledge(node, 1, 4, 5)
     assert node.committed == 0
@@ -417,7 +416,7 @@ def test_thesis_4_2_1_learners_catch_up_without_a_vote() -> None:
 
 
 def test_thesis_4_2_2_removed_leader_steps_down() -> None:
-    """Thesis §4.2.2: a leader outside the new configuration steps down when it is committed."""
+    """Thesis §4.2.2: a leader steps down once the configuration that removes it is committed."""
     cluster = cluster_of()
     node = elect(cluster, 1)
     node.propose([(EntryType.CONF_CHANGE, encode(ConfChange(ConfChangeType.REMOVE_NODE, 1)))])
@@ -427,7 +426,7 @@ def test_thesis_4_2_2_removed_leader_steps_down() -> None:
 
 
 def test_thesis_4_2_3_disruptive_servers_are_ignored() -> None:
-    """Thesis §4.2.3: a request for votes while a leader is heard changes nothing."""
+    """Thesis §4.2.3: a server that has recently heard from a leader ignores vote requests."""
     node = follower_of()
     node.step(Vote(3, 1, 99, 99, 99))
     assert (node.term, node.leader) == (5, 2)
@@ -435,7 +434,7 @@ def test_thesis_4_2_3_disruptive_servers_are_ignored() -> None:
 
 
 def test_thesis_6_2_leader_without_a_quorum_steps_down() -> None:
-    """Thesis §6.2: if an election timeout passes without a round to a majority."""
+    """Thesis §6.2: a leader steps down if it cannot reach a majority within an election timeout."""
     cluster = cluster_of()
     node = elect(cluster, 1)
     cluster.cut = {(1, 2), (1, 3)}
@@ -445,14 +444,14 @@ def test_thesis_6_2_leader_without_a_quorum_steps_down() -> None:
 
 
 def test_thesis_6_4_reads_wait_for_the_term() -> None:
-    """Thesis §6.4 step 1: until the leader has committed in its term it waits."""
+    """Thesis §6.4, step 1: reads wait until the leader has committed an entry in its current term."""
     node = leader_of(start_of(1, commit=1))
     node.read_index(1)
     assert of_type(persist(node), Heartbeat) == []
 
 
 def test_thesis_9_6_pre_vote() -> None:
-    """Thesis §9.6: a cut-off server does not raise its term, so its return disturbs nobody."""
+    """Thesis §9.6: a partitioned server does not increment its term, so it can rejoin without disruption."""
     cluster = cluster_of()
     node = elect(cluster, 1)
     cluster.cut = {(1, 3), (2, 3)}
@@ -469,7 +468,7 @@ def test_thesis_9_6_pre_vote() -> None:
 
 
 def test_thesis_10_2_1_leader_writes_in_parallel() -> None:
-    """Thesis §10.2.1: a leader may commit an entry before it is on its own disk."""
+    """Thesis §10.2.1: a leader may commit an entry before writing it to its own disk."""
     node = leader_of()
     acknowledge(node, 1, 2, 3)
     persist(node)
@@ -481,7 +480,7 @@ def test_thesis_10_2_1_leader_writes_in_parallel() -> None:
 
 
 def test_thesis_3_10_transfer_ignores_the_lease() -> None:
-    """Thesis §3.10 and §4.2.3: the target's request says that the leader wants it."""
+    """Thesis §3.10 and §4.2.3: the target's vote request indicates that the leader authorized the election."""
     node = follower_of()
     node.step(TimeoutNow(2, 1, 5))
     request = of_type(persist(node), Vote)[0]
@@ -493,7 +492,7 @@ def test_thesis_3_10_transfer_ignores_the_lease() -> None:
 
 
 def test_pre_vote_and_lease_agree() -> None:
-    """Thesis §9.6: a pre-vote is granted only if no leader was heard lately."""
+    """Thesis §9.6: a server grants a pre-vote only if it has not recently heard from a leader."""
     node = follower_of()
     node.step(PreVote(3, 1, 6, 9, 9))
     assert persist(node) == []

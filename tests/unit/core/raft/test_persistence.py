@@ -24,7 +24,7 @@ from zetcd.messages.raft import (
 
 
 def test_vote_leaves_with_the_write() -> None:
-    """Granted or refused, while the term is new."""
+    """In a new term, both granted and rejected votes are held back until the write completes."""
     node = node_of()
     node.step(Vote(2, 1, 4, 0, 0))
     node.step(Vote(3, 1, 4, 0, 0))
@@ -39,7 +39,7 @@ def test_vote_leaves_with_the_write() -> None:
 
 
 def test_refusal_leaves_at_once_when_the_term_is_durable() -> None:
-    """It promises nothing else."""
+    """A rejection depends on no persistent state other than the term."""
     node = node_of()
     node.step(Vote(2, 1, 4, 0, 0))
     persist(node)
@@ -50,7 +50,7 @@ def test_refusal_leaves_at_once_when_the_term_is_durable() -> None:
 
 
 def test_term_counts_as_durable_only_when_confirmed() -> None:
-    """A second write under way does not make the first one durable."""
+    """Starting a second write does not mean that the first one is durable."""
     node = node_of()
     node.step(Heartbeat(2, 1, 4, 0))
     first = node.ready().append
@@ -67,21 +67,24 @@ def test_term_counts_as_durable_only_when_confirmed() -> None:
 
 
 def test_heartbeat_answers_do_not_wait() -> None:
-    """Not even in a new term: the vote that would contradict it is durable first."""
+    """A heartbeat response does not wait for the disk, even in a new term.
+
+    This is safe because any vote that would contradict the response is persisted first.
+    """
     node = node_of()
     node.step(Heartbeat(2, 1, 4, 0))
     assert node.ready().messages == (HeartbeatResp(1, 2, 4, 0),)
 
 
 def test_granted_pre_vote_does_not_wait() -> None:
-    """It promises nothing and reveals nothing."""
+    """Granting a pre-vote makes no commitment and reveals no state."""
     node = node_of()
     node.step(PreVote(2, 1, 4, 0, 0))
     assert node.ready().messages == (PreVoteResp(1, 2, 4),)
 
 
 def test_accepted_append_waits_for_its_entries() -> None:
-    """A repetition as well, until they are durable."""
+    """The response to a duplicate append also waits until the entries are durable."""
     node = follower_of()
     message = Append(2, 1, 5, 0, 0, 0, entries(5))
     node.step(message)
@@ -102,7 +105,7 @@ def test_accepted_append_waits_for_its_entries() -> None:
 
 
 def test_commit_is_written_beside_entries_only() -> None:
-    """It is no reason for a write of its own."""
+    """A change to the commit index does not trigger a write by itself."""
     node = leader_of()
     acknowledge(node, 1, 2)
     ready = node.ready()
@@ -115,7 +118,7 @@ def test_commit_is_written_beside_entries_only() -> None:
 
 
 def test_leader_counts_itself_when_its_disk_has_answered() -> None:
-    """Two of three: one follower and itself."""
+    """With only one of two followers acknowledging, the leader's own write is needed for a majority."""
     node = leader_of()
     acknowledge(node, 1, 2)
     persist(node)
@@ -130,7 +133,7 @@ def test_leader_counts_itself_when_its_disk_has_answered() -> None:
 
 
 def test_answer_of_an_older_term_moves_nothing() -> None:
-    """The ABA race, see the scenario of that name."""
+    """This is the ABA race. See the scenario of the same name."""
     node = follower_of()
     node.step(Append(2, 1, 5, 0, 0, 0, entries(5)))
     old = node.ready().append
@@ -147,7 +150,7 @@ def test_answer_of_an_older_term_moves_nothing() -> None:
 
 
 def test_answers_nobody_asked_for_are_ignored() -> None:
-    """A peer cannot make a write of this node durable."""
+    """A message from a peer cannot mark this node's writes as durable."""
     node = follower_of()
     node.step(Append(2, 1, 5, 0, 0, 0, entries(5)))
     node.step(StorageAppendResp(2, 1, 5, 1, 5))
@@ -210,7 +213,7 @@ def test_a_follower_with_a_stalled_disk_keeps_up_until_its_limit_in_bytes() -> N
     write(90)
     assert 100 <= follower.last_index <= 110
     for _ in range(5):
-        # This empties the leader's window.
+        # Reporting the peer as unreachable clears its inflight window on the leader.
         leader.report_unreachable(2)
         write(100)
     assert 200 <= follower.last_index <= 212

@@ -1,4 +1,7 @@
-"""Leadership moves to the highest priority that is fit and keeps up. An election timeout is ten ticks."""
+"""Tests that leadership moves to the highest-priority member that is fit and keeping up with the log.
+
+The election timeout in these tests is ten ticks.
+"""
 
 import pytest
 
@@ -16,7 +19,10 @@ from zetcd.messages.raft import Append, Heartbeat, HeartbeatResp, LogEntry, Time
 
 
 def run(node, ticks, priorities, *, lag=None):
-    """Let peers answer with ``priorities``, and ``lag`` entries behind; return (tick, target) of the first transfer."""
+    """Tick the leader, and return the (tick, target) of its first leadership transfer.
+
+    The peers report the given ``priorities`` and trail the leader by ``lag`` entries.
+    """
     for tick in range(ticks):
         for peer, priority in priorities.items():
             acknowledge(node, max(0, node.last_index - (lag or {}).get(peer, 0)), peer)
@@ -87,7 +93,7 @@ def test_each_transfer_doubles_the_wait_until_none_was_needed_for_long():
 
 
 def test_a_leader_that_stops_picks_the_highest_priority_at_once():
-    """Also just after a check of the quorum, when only the nearest peer has answered."""
+    """Priority is honored even right after a quorum check, when only the nearest peer has responded."""
     node = leader_of(priority=9)
     run(node, 10, {2: 0, 3: 1})
     acknowledge(node, node.last_index, 2)

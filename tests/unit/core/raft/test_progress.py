@@ -8,7 +8,7 @@ def progress_of(next_index: int = 5) -> Progress:
 
 
 def test_starts_probing() -> None:
-    """Nothing is known; one message may go."""
+    """The peer's log position is initially unknown, so only one message may be in flight."""
     progress = progress_of()
     assert progress.state is ProgressState.PROBE
     assert not progress.is_paused
@@ -17,7 +17,7 @@ def test_starts_probing() -> None:
 
 
 def test_probe_accepted_becomes_replicate() -> None:
-    """The next entries follow what matches."""
+    """Replication continues immediately after the match index."""
     progress = progress_of()
     assert progress.maybe_update(7)
     progress.become_replicate()
@@ -26,7 +26,7 @@ def test_probe_accepted_becomes_replicate() -> None:
 
 
 def test_old_answers_do_not_move_back() -> None:
-    """Answers overtake each other; the highest counts."""
+    """Responses can arrive out of order, so the highest acknowledged index wins."""
     progress = progress_of()
     assert progress.maybe_update(7)
     assert not progress.maybe_update(6)
@@ -35,7 +35,7 @@ def test_old_answers_do_not_move_back() -> None:
 
 
 def test_probe_refused_uses_the_hint() -> None:
-    """The next probe follows the hint, between what matches and what was refused."""
+    """The next probe uses the hint, clamped between the match index and the rejected index."""
     progress = progress_of(10)
     assert progress.maybe_decrease_to(9, 4)
     assert progress.next_index == 5
@@ -48,7 +48,7 @@ def test_probe_refused_uses_the_hint() -> None:
 
 
 def test_probe_ignores_stale_refusal() -> None:
-    """Only the refusal of the probe under way counts."""
+    """A rejection is ignored unless it refers to the probe that is in flight."""
     progress = progress_of(10)
     progress.is_probe_sent = True
     assert not progress.maybe_decrease_to(5, 1)
@@ -56,7 +56,7 @@ def test_probe_ignores_stale_refusal() -> None:
 
 
 def test_a_probe_is_not_repeated_at_once_to_a_peer_that_refuses_what_it_acknowledged() -> None:
-    """Both would do nothing else any more."""
+    """Retrying immediately would make the leader and the peer exchange probes and rejections in a tight loop."""
     progress = progress_of()
     progress.maybe_update(4)
     progress.is_probe_sent = True
@@ -65,7 +65,7 @@ def test_a_probe_is_not_repeated_at_once_to_a_peer_that_refuses_what_it_acknowle
 
 
 def test_replicate_ignores_refusal_below_match() -> None:
-    """What is known to match cannot be refused."""
+    """A rejection is ignored if its index is already known to match."""
     progress = progress_of()
     progress.maybe_update(7)
     progress.become_replicate()
@@ -77,7 +77,7 @@ def test_replicate_ignores_refusal_below_match() -> None:
 
 
 def test_replicate_pauses_on_full_window() -> None:
-    """And goes on when an answer frees it."""
+    """Replication resumes when an acknowledgment frees space in the window."""
     progress = progress_of()
     progress.maybe_update(4)
     progress.become_replicate()
@@ -89,7 +89,7 @@ def test_replicate_pauses_on_full_window() -> None:
 
 
 def test_snapshot_pauses_and_is_probed_behind() -> None:
-    """After the transfer the first place to try is behind the snapshot."""
+    """After the snapshot has been transferred, probing starts at the entry that follows it."""
     progress = progress_of()
     progress.become_snapshot(20)
     assert progress.is_paused
@@ -101,7 +101,7 @@ def test_snapshot_pauses_and_is_probed_behind() -> None:
 
 
 def test_failed_snapshot_is_probed_from_match() -> None:
-    """The transfer failed: the peer has no more than before."""
+    """After a failed transfer, the peer's log is unchanged."""
     progress = progress_of()
     progress.maybe_update(3)
     progress.become_snapshot(20)
@@ -111,7 +111,7 @@ def test_failed_snapshot_is_probed_from_match() -> None:
 
 
 def test_a_new_state_forgets_the_old_one() -> None:
-    """No window, no outstanding read survives."""
+    """Changing state clears the inflight window and any outstanding log read."""
     progress = progress_of()
     progress.maybe_update(4)
     progress.become_replicate()

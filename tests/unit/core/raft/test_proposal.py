@@ -4,13 +4,13 @@ from zetcd.messages.raft import ForwardProposal
 
 
 def test_nobody_to_take_it() -> None:
-    """Refused at once; nothing has happened."""
+    """Without a leader, a proposal is rejected immediately and has no effect."""
     node = node_of()
     assert node.propose([(NORMAL, b"x")]) is RefusalReason.NO_LEADER
 
 
 def test_follower_forwards() -> None:
-    """All proposals of a call in one message."""
+    """All proposals from one call are forwarded in a single message."""
     node = follower_of()
     proposals = ((NORMAL, b"a"), (NORMAL, b"b"))
     assert node.propose(proposals) is None
@@ -18,7 +18,7 @@ def test_follower_forwards() -> None:
 
 
 def test_forwarded_proposals_travel_one_hop() -> None:
-    """A member that does not lead drops and counts them."""
+    """A member that is not the leader drops forwarded proposals and counts them."""
     node = follower_of()
     for _ in range(2):
         node.step(ForwardProposal(3, 1, 5, ((NORMAL, b"a"),)))
@@ -27,14 +27,14 @@ def test_forwarded_proposals_travel_one_hop() -> None:
 
 
 def test_leader_takes_forwarded_proposals_of_an_older_term() -> None:
-    """The proposer need not know of the election that it survived."""
+    """The proposer may not know yet that the leader has been reelected."""
     node = leader_of()
     node.step(ForwardProposal(3, 1, node.term - 1, ((NORMAL, b"a"),)))
     assert node.status().last_index == 2
 
 
 def test_bounds() -> None:
-    """All or none of a call; the first one always fits."""
+    """Proposals from one call are accepted or rejected together, and always fit if nothing is uncommitted."""
     node = leader_of(uncommitted_bytes_max=100)
     acknowledge(node, 1, 2)
     persist(node)
@@ -50,7 +50,7 @@ def test_bounds() -> None:
 
 
 def test_apply_lag() -> None:
-    """On a follower as well: its own gateway waits for its own apply."""
+    """Followers also enforce the limit, because each gateway waits for the apply actor on its own node."""
     for node in (leader_of(apply_lag_entries_max=1), follower_of(apply_lag_entries_max=1)):
         log = node._raft.log
         log.append([])

@@ -5,7 +5,7 @@ from zetcd.core.raft.quorum import VoteResult, committed_index, has_majority, ma
 
 @pytest.mark.parametrize(("count", "needed"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (7, 4)])
 def test_majority(count: int, needed: int) -> None:
-    """More than half."""
+    """A majority is more than half of the voters."""
     assert majority(count) == needed
 
 
@@ -14,12 +14,12 @@ def test_majority(count: int, needed: int) -> None:
     [([], 0), ([7], 7), ([7, 3], 3), ([9, 5, 2], 5), ([9, 9, 0], 9), ([1, 2, 3, 4], 2)],
 )
 def test_committed_index(indexes: list[int], committed: int) -> None:
-    """The highest index on a majority."""
+    """The committed index is the highest index that a majority has reached."""
     assert committed_index(indexes) == committed
 
 
 def test_vote_result() -> None:
-    """Decided as soon as either side has, or cannot be denied, a majority."""
+    """An election is decided as soon as the candidate has a majority or can no longer reach one."""
     voters = (1, 2, 3, 4)
     assert vote_result(voters, {1: True, 2: True}) is VoteResult.PENDING
     assert vote_result(voters, {1: True, 2: True, 3: True}) is VoteResult.WON
@@ -29,7 +29,7 @@ def test_vote_result() -> None:
 
 
 def test_nobody_is_never_a_majority() -> None:
-    """A membership that is not known yet decides nothing."""
+    """There can be no majority while the membership is still unknown."""
     assert not has_majority((), {1, 2, 3})
     assert has_majority((1, 2, 3), {1, 3})
     assert not has_majority((1, 2, 3), {1, 4})

@@ -32,7 +32,7 @@ from zetcd.messages.raft import (
 
 
 def test_every_message_has_a_handler() -> None:
-    """Dispatch is total over the union."""
+    """The dispatch table covers every type in the `PeerMessage` union."""
     assert set(HANDLERS) == set(get_args(PeerMessage))
 
 
@@ -66,7 +66,7 @@ def every_message(term: int, sender: int = 2) -> list[PeerMessage]:
 @pytest.mark.parametrize("sender", [2, 77])
 @pytest.mark.parametrize("delta", [-1, 0, 1])
 def test_step_is_total(build: Callable[[RaftStart], RawNode], sender: int, delta: int) -> None:
-    """Any message of any term, from members and strangers, leaves a consistent core."""
+    """The core stays consistent after any message in any term, whether or not the sender is a member."""
     for place in range(len(every_message(1))):
         node = build(start_of(term=3))
         message = every_message(node.term + delta, sender)[place]
@@ -88,7 +88,7 @@ def test_messages_for_others_are_ignored() -> None:
 
 
 def test_newer_term_makes_a_follower() -> None:
-    """Whatever the message, except those that only ask about a future term."""
+    """Any message with a newer term makes the node a follower, unless it only proposes a future term."""
     node = leader_of()
     term = node.term
     node.step(PreVoteResp(2, 1, term + 5))
@@ -98,7 +98,7 @@ def test_newer_term_makes_a_follower() -> None:
 
 
 def test_terms_and_timeouts_are_drawn_anew() -> None:
-    """Each change of role or term draws from ``[election_ticks, 2 * election_ticks)``."""
+    """Each change of role or term picks a new timeout from ``[election_ticks, 2 * election_ticks)``."""
     drawn: list[tuple[int, int]] = []
 
     class Recording:
@@ -112,7 +112,7 @@ def test_terms_and_timeouts_are_drawn_anew() -> None:
 
 
 def test_trace_reports_rare_events_only() -> None:
-    """One line for each change, none for each message."""
+    """A trace line is written for each state change, but not for each message."""
     lines: list[str] = []
     node = node_of()
     node._raft.trace = lines.append

@@ -13,7 +13,7 @@ from zetcd.messages.raft import Append, Heartbeat
 
 
 def test_first_ready_reports_the_state() -> None:
-    """And only changes afterwards."""
+    """After the first `Ready`, the soft state is reported only when it changes."""
     node = node_of()
     assert node.has_ready()
     assert node.ready().soft_state == SoftState(0, 0, Role.FOLLOWER, is_learner=False)
@@ -24,7 +24,7 @@ def test_first_ready_reports_the_state() -> None:
 
 
 def test_nothing_is_returned_twice() -> None:
-    """Every outbox is drained."""
+    """A single call to `ready` drains every outbox."""
     node = leader_of()
     node.propose([(NORMAL, b"x")])
     node.tick()
@@ -34,7 +34,7 @@ def test_nothing_is_returned_twice() -> None:
 
 
 def test_has_ready_agrees_with_ready() -> None:
-    """Whenever it says no, there is nothing."""
+    """Whenever `has_ready` returns False, `ready` returns no work."""
     node = leader_of()
     for step in range(50):
         if step % 3 == 0:
@@ -50,7 +50,7 @@ def test_has_ready_agrees_with_ready() -> None:
 
 
 def test_views() -> None:
-    """The cheap ones agree with the status."""
+    """The node's lightweight properties match its full status."""
     node = leader_of()
     status = node.status()
     assert (node.node_id, node.term, node.leader, node.role, node.committed) == (
@@ -63,7 +63,7 @@ def test_views() -> None:
 
 
 def test_single_voter_does_everything_alone() -> None:
-    """Elects itself, commits and reads; always after its disk."""
+    """A single voter elects itself, commits entries and serves reads, but always waits for its disk first."""
     node = node_of(start_of(voters=(1,)))
     node.campaign()
     persist(node)
@@ -76,7 +76,7 @@ def test_single_voter_does_everything_alone() -> None:
 
 
 def test_messages_of_one_turn_stay_in_order() -> None:
-    """A stream to one peer is sent as it has to arrive."""
+    """Messages to a peer are sent in the order in which the peer must receive them."""
     node = leader_of(append_bytes_max=1)
     acknowledge(node, 1, 2, 3)
     persist(node)

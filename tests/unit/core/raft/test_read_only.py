@@ -23,7 +23,7 @@ from zetcd.messages.raft import (
 
 
 def reading() -> RawNode:
-    """Return a leader that has committed in its term."""
+    """Return a leader that has committed an entry in its current term."""
     node = leader_of(read_round_seed=100)
     acknowledge(node, 1, 2, 3)
     persist(node)
@@ -31,7 +31,7 @@ def reading() -> RawNode:
 
 
 def test_one_round_confirms_all() -> None:
-    """A majority of answers, the own included, releases every read of the round."""
+    """All reads in a round are released once a majority, including the leader, has confirmed the round."""
     node = reading()
     node.read_index(1)
     node.read_index(2)
@@ -45,7 +45,7 @@ def test_one_round_confirms_all() -> None:
 
 
 def asked_by(node: RawNode) -> list[int]:
-    """Return the peers that get the heartbeat of a round."""
+    """Return the peers that are sent a heartbeat to confirm a read round."""
     return [m.to for m in node.ready().messages if isinstance(m, Heartbeat) and m.read_context]
 
 
@@ -87,7 +87,7 @@ def test_the_first_round_after_a_tick_asks_all() -> None:
 
 
 def test_answers_of_another_round_do_not_count() -> None:
-    """Older or never asked."""
+    """Responses are ignored if they refer to an earlier round or to one that was never started."""
     node = reading()
     node.read_index(1)
     persist(node)
@@ -97,7 +97,7 @@ def test_answers_of_another_round_do_not_count() -> None:
 
 
 def test_index_is_that_of_the_beginning() -> None:
-    """What is committed later need not be seen, what was committed before must."""
+    """A read must see everything committed before it started, but need not see later commits."""
     node = reading()
     node.read_index(1)
     persist(node)
@@ -107,7 +107,7 @@ def test_index_is_that_of_the_beginning() -> None:
 
 
 def test_reads_wait_for_the_first_commit_of_the_term() -> None:
-    """A new leader does not know what is committed."""
+    """A new leader does not know yet which entries are committed."""
     node = leader_of(start_of(1, 1, commit=2))
     node.read_index(1)
     assert persist(node) == []
@@ -116,7 +116,7 @@ def test_reads_wait_for_the_first_commit_of_the_term() -> None:
 
 
 def test_learners_do_not_confirm() -> None:
-    """They cannot know whether another leader was elected."""
+    """A learner cannot know whether another leader has been elected."""
     node = leader_of(start_of(voters=(1, 2, 3), learners=(4,)))
     acknowledge(node, 1, 2)
     persist(node)
@@ -127,7 +127,7 @@ def test_learners_do_not_confirm() -> None:
 
 
 def test_reads_are_refused_when_the_leader_changes() -> None:
-    """Waiting, asked and forwarded ones."""
+    """A leader change rejects queued, in-flight and forwarded reads."""
     node = reading()
     node.read_index(1)
     persist(node)
@@ -145,7 +145,7 @@ def test_reads_are_refused_when_the_leader_changes() -> None:
 
 
 def test_follower_asks_once_for_all() -> None:
-    """And an answer serves what was asked before it as well."""
+    """A read index response also satisfies all earlier requests."""
     node = follower_of(read_round_seed=10)
     node.read_index(1)
     node.read_index(2)
@@ -160,7 +160,7 @@ def test_follower_asks_once_for_all() -> None:
 
 
 def test_rejected_answer_refuses_its_round_only() -> None:
-    """Others may still be answered."""
+    """Reads in other rounds can still succeed."""
     node = follower_of(read_round_seed=10)
     node.read_index(1)
     persist(node)
@@ -173,14 +173,14 @@ def test_rejected_answer_refuses_its_round_only() -> None:
 
 
 def test_a_follower_that_asks_acknowledges() -> None:
-    """Among three it and the leader are a majority: nobody else is asked."""
+    """With three voters, the requesting follower and the leader form a majority, so no heartbeats are needed."""
     node = reading()
     node.step(ForwardReadIndex(2, 1, node.term, 55, acknowledges=True))
     assert persist(node) == [ReadIndexResp(1, 2, node.term, 55, 1)]
 
 
 def test_it_acknowledges_nothing_that_others_wait_for() -> None:
-    """It may have asked before they did."""
+    """The follower may have sent its request before the other pending reads started."""
     node = reading()
     node.read_index(7)
     persist(node)
@@ -192,7 +192,7 @@ def test_it_acknowledges_nothing_that_others_wait_for() -> None:
 
 @pytest.mark.parametrize("voters", [(1, 2, 3, 4), (1, 2, 3, 4, 5)])
 def test_two_of_more_than_three_are_no_majority(voters: tuple[int, ...]) -> None:
-    """So a round is held, and the follower answers in it like the others."""
+    """The leader must run a heartbeat round, in which the requesting follower responds like any other."""
     node = leader_of(start_of(voters=voters), read_round_seed=100)
     acknowledge(node, 1, 2, 3)
     persist(node)
@@ -205,7 +205,7 @@ def test_two_of_more_than_three_are_no_majority(voters: tuple[int, ...]) -> None
 
 
 def test_the_answer_is_what_is_committed() -> None:
-    """Not what apply, which may be behind, has done."""
+    """The read index is the commit index, because the applied index may lag behind."""
     node = reading()
     node.propose([(EntryType.NORMAL, b"x")])
     persist(node)
@@ -216,7 +216,7 @@ def test_the_answer_is_what_is_committed() -> None:
 
 
 def test_whoever_asks_is_there() -> None:
-    """A probe that was lost is repeated, as after an answer to a heartbeat."""
+    """Like a heartbeat response, a forwarded read causes the leader to resend a lost probe."""
     node = reading()
     node.report_unreachable(2)
     assert [m.to for m in of_type(persist(node), Append)] == [2]
@@ -227,7 +227,7 @@ def test_whoever_asks_is_there() -> None:
 
 
 def test_a_follower_acknowledges_from_the_first_heartbeat_of_its_leader_on() -> None:
-    """With an append alone it cannot know that the leader counts on nothing that its log has lost."""
+    """An append alone does not tell a follower whether the leader is relying on entries that it has lost."""
     node = follower_of(read_round_seed=10)
     asked = []
     for context, heard in enumerate((None, Heartbeat(2, 1, 5, 0), Append(3, 1, 6, 0, 0, 0))):
@@ -243,14 +243,14 @@ def test_a_follower_acknowledges_from_the_first_heartbeat_of_its_leader_on() -> 
 
 
 def test_a_question_that_acknowledges_nothing_takes_a_round() -> None:
-    """It is that of a member that has just found its leader."""
+    """A member sends this kind of request when it has only just learned who the leader is."""
     node = reading()
     node.step(ForwardReadIndex(2, 1, node.term, 55))
     assert [m.to for m in of_type(persist(node), Heartbeat)] == [2, 3]
 
 
 def test_a_learner_that_asks_acknowledges_nothing() -> None:
-    """It would not have noticed an election."""
+    """A learner would not have noticed a new election."""
     node = leader_of(start_of(voters=(1, 2, 3), learners=(4,)), read_round_seed=100)
     acknowledge(node, 1, 2)
     persist(node)
@@ -261,7 +261,7 @@ def test_a_learner_that_asks_acknowledges_nothing() -> None:
 
 
 def test_forwarded_reads_wait_for_the_first_commit_of_the_term() -> None:
-    """Whoever asks, a new leader does not know what is committed."""
+    """A new leader does not know yet which entries are committed, regardless of where a read comes from."""
     node = leader_of(start_of(1, 1, commit=2))
     node.step(ForwardReadIndex(2, 1, node.term, 55, acknowledges=True))
     assert not of_type(persist(node), ReadIndexResp)
@@ -270,7 +270,7 @@ def test_forwarded_reads_wait_for_the_first_commit_of_the_term() -> None:
 
 
 def test_nobody_to_ask() -> None:
-    """No leader: refused at once, own and foreign ones."""
+    """Without a leader, both local and forwarded reads are rejected immediately."""
     node = node_of()
     node.read_index(1)
     node.step(ForwardReadIndex(2, 1, 0, 55))
@@ -280,7 +280,7 @@ def test_nobody_to_ask() -> None:
 
 
 def test_timeout_refuses_what_waits() -> None:
-    """A round under way, what waits for the next, and what was forwarded."""
+    """The timeout rejects reads in the current round, reads queued for the next round, and forwarded reads."""
     node = leader_of(start_of(voters=(1, 2, 3, 4, 5)), check_quorum=False)
     acknowledge(node, 1, 2, 3)
     persist(node)
@@ -298,7 +298,7 @@ def test_timeout_refuses_what_waits() -> None:
 
 
 def test_reads_are_bounded() -> None:
-    """One more is refused, not queued."""
+    """A read that exceeds the limit is rejected instead of being queued."""
     node = leader_of(reads_waiting_max=2)
     for context in (1, 2, 3):
         node.read_index(context)

@@ -2,7 +2,7 @@ from zetcd.core.raft.ready import Ready, RefusalReason
 
 
 def test_limits_are_told_from_inability() -> None:
-    """Some refusals mean "too many requests", others "not now"."""
+    """Some refusal reasons mean "too many requests", while the others mean "temporarily unavailable"."""
     limits = {one for one in RefusalReason if one.is_too_many_requests}
     assert limits == {
         RefusalReason.UNCOMMITTED_FULL,
@@ -13,7 +13,7 @@ def test_limits_are_told_from_inability() -> None:
 
 
 def test_empty() -> None:
-    """Nothing to do is all defaults."""
+    """A Ready with default values contains no work."""
     ready = Ready()
     assert ready.messages == ()
     assert ready.append is None

@@ -1,4 +1,4 @@
-"""A new log is recovering until the founders have accepted it, or a leader has admitted it."""
+"""Tests that a member with a new log is recovering until the founders accept it or a leader admits it."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ MINE, OTHER, THIRD = 11, 22, 33
 
 
 def founder(count: int = 3, life: Life = Life(MINE, is_mute=True)) -> RawNode:  # noqa: B008 - frozen
-    """Return member 1 of a cluster that begins, as recovery finds it after the founding entries were written."""
+    """Return member 1 of a new cluster, in the state recovered just after writing the bootstrap entries."""
     entries = bootstrap_entries([Member(each) for each in range(1, count + 1)])
     start = RaftStart(
         hard_state=HardState(1, 0, count),
@@ -59,14 +59,14 @@ def founder(count: int = 3, life: Life = Life(MINE, is_mute=True)) -> RawNode:  
 
 
 def recovering_member() -> RawNode:
-    """Return member 1 of three with a new, empty log, that follows leader 2 of term 5."""
+    """Return member 1 of three, which has a new, empty log and follows leader 2 in term 5."""
     start = RaftStart(life=Life(MINE, is_mute=True))
     node = node_of(start)
     node.step(Heartbeat(2, 1, 5, 40, admits_logs=True))
     return node
 
 
-# --- founding -----------------------------------------------------------------------------------
+# --- bootstrapping ------------------------------------------------------------------------------
 
 
 def test_a_founder_asks_all_others_at_once_and_counts_when_all_have_accepted() -> None:
@@ -95,7 +95,7 @@ def test_a_restored_log_follows_no_leader_before_the_founders_have_accepted_it()
     node.step(Heartbeat(2, 1, 5, 3, admits_logs=True))
     assert (persist(node), node.leader) == ([], 0)
     assert node.new_log() == NewLog(True, (2, 3), refusing=(2,), restored_revision=70)
-    # The others are restored, too.
+    # The other members have now been restored too.
     node.step(FounderAnswer(2, 1, 0, OTHER + 1, MINE))
     node.step(FounderAnswer(3, 1, 0, THIRD, MINE))
     node.step(Heartbeat(2, 1, 2, 3, admits_logs=True))
@@ -123,7 +123,7 @@ def test_a_founder_that_refuses_or_is_silent_keeps_the_log_recovering() -> None:
     persist(node)
     node.step(FounderAnswer(2, 1, 0, OTHER, MINE))
     node.step(FounderAnswer(3, 1, 0, THIRD, 0))
-    # About an earlier log of this member.
+    # This response refers to one of this member's earlier logs.
     node.step(FounderAnswer(3, 1, 0, THIRD, MINE + 1))
     assert node.new_log() == NewLog(is_founding=True, missing=(3,), refusing=(3,))
     node.tick()
@@ -165,7 +165,7 @@ def test_a_recovering_member_gives_no_votes_and_says_why() -> None:
     node.step(Vote(2, 1, 9, 50, 8))
     refusals = persist(node)
     assert refusals == [
-        # In the term that the asking member is in: it would not look at an older one.
+        # The response uses the requester's current term, because the requester would ignore an older term.
         PreVoteResp(1, 2, 8, True, 3, 1, is_mute=True),
         VoteResp(1, 2, 9, True, 3, 1, is_mute=True),
     ]
@@ -203,7 +203,7 @@ def test_a_recovering_member_counts_once_it_has_the_entry_that_the_leader_names(
     ready = node.ready()
     assert ready.append is not None
     assert ready.append.life == Life(MINE)
-    # Not before it is durable that this log counts.
+    # Nothing is acknowledged until the admission has been persisted.
     assert not of_type(ready.messages, AppendResp)
     assert AppendResp(1, 2, 5, 2) in absorb(node, ready)
 
@@ -219,7 +219,10 @@ def test_a_recovering_member_counts_if_a_snapshot_has_brought_the_entry_that_the
 
 
 def test_a_log_that_counts_says_how_far_it_is_to_a_leader_that_admits_it_again() -> None:
-    """The leader may have compacted what it takes to be missing, and ignores every acknowledgement before its entry."""
+    """The leader may have compacted the entries that it believes the follower is missing.
+
+    The leader also ignores all acknowledgments for indexes before its admission entry.
+    """
     node = follower_of(replace(start_of(4, 4), life=Life(MINE)))
     admission = Heartbeat(2, 1, 5, 0, 0, MINE, 3, admits_logs=True)
     node.step(admission)
@@ -230,7 +233,7 @@ def test_a_log_that_counts_says_how_far_it_is_to_a_leader_that_admits_it_again()
     assert persist(node) == [HeartbeatResp(1, 2, 5)]
 
 
-# --- a leader that knows nothing of new logs ----------------------------------------------------
+# --- leaders that do not support admitting new logs ---------------------------------------------
 
 
 def test_a_recovering_member_acknowledges_what_is_committed_to_a_leader_that_sends_on_only_then() -> (
@@ -243,7 +246,7 @@ def test_a_recovering_member_acknowledges_what_is_committed_to_a_leader_that_sen
     node.step(Append(2, 1, 5, 0, 0, 1, log))
     assert persist(node) == []
     node.step(Heartbeat(2, 1, 5, 0, read_context=7))
-    # Never entry 2, which its word could commit, and never the read.
+    # The member must not confirm the read or acknowledge entry 2, which its acknowledgment could commit.
     assert persist(node) == [
         AppendResp(1, 2, 5, 1),
         HeartbeatResp(1, 2, 5, is_fit=False, agreed_index=2, life=MINE),
@@ -263,7 +266,7 @@ def test_a_recovering_member_ends_the_term_of_a_leader_that_counts_on_the_lost_l
 
 
 def beat(node: RawNode) -> dict[int, Heartbeat]:
-    """Let one heartbeat interval pass; return the heartbeats by receiver."""
+    """Advance by one heartbeat interval and return the heartbeats, keyed by recipient."""
     node.tick()
     return {each.to: each for each in persist(node) if isinstance(each, Heartbeat)}
 
@@ -277,7 +280,7 @@ def test_a_leader_admits_a_new_log_when_the_others_have_an_entry_from_after_the_
     last = node.status().last_index
     assert last == 2
     assert beat(node)[3].admitted_life == 0
-    # The word of the lost log, late, counts for nothing.
+    # A delayed acknowledgment from before the log was lost is ignored.
     acknowledge(node, 1, 3)
     assert node.status().progress[1].match_index == 0
     acknowledge(node, last, 2)
@@ -295,7 +298,7 @@ def test_a_leader_admits_a_new_log_when_the_others_have_an_entry_from_after_the_
 
 
 def test_a_leader_goes_back_for_an_older_log_that_takes_the_place_of_a_new_one() -> None:
-    """The disk was not mounted at one start, and is at the next."""
+    """The member starts once without its disk mounted, then restarts with the disk mounted."""
     for was_streaming in (False, True):
         node = leader_of(start_of(4, 4, 4, 4))
         node.step(HeartbeatResp(3, 1, node.term, agreed_index=5, life=THIRD))
@@ -312,7 +315,10 @@ def test_a_leader_goes_back_for_an_older_log_that_takes_the_place_of_a_new_one()
 
 
 def test_a_leader_goes_on_after_the_snapshot_of_a_log_that_it_takes_for_a_new_one() -> None:
-    """What the peer said of a log that it lost came late, and the leader admits that one: the peer's own counts."""
+    """A delayed message makes the leader try to admit a log that the peer has since lost.
+
+    The peer's current log has already been admitted.
+    """
     node = leader_of(start_of(4, 4, snapshot=(3, 4)))
     node.step(HeartbeatResp(3, 1, node.term, agreed_index=1, life=THIRD))
     assert of_type(persist(node), InstallSnapshot)
@@ -379,7 +385,10 @@ def test_of_three_members_two_votes_are_needed_whoever_is_recovering() -> None:
 
 
 def test_a_voter_is_added_only_if_the_present_ones_are_enough_to_elect_a_leader() -> None:
-    """A new voter is recovering: with one of three silent, a fourth could leave the cluster leaderless for good."""
+    """Adding a fourth voter while one of three is down could leave the cluster permanently leaderless.
+
+    The reason is that a new voter starts in the recovering state.
+    """
     node = leader_of(replace(start_of(), conf_state=ConfState((1, 2, 3))))
     acknowledge(node, node.status().last_index, 2)
     persist(node)

@@ -1,4 +1,4 @@
-"""A member without store and checkpoint keeps its log and its vote, and gets a snapshot."""
+"""Tests that a member that loses its store and checkpoint keeps its log and vote and receives a snapshot."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ CONF = ConfState((1, 2, 3))
 
 
 def without_checkpoint(voters: tuple[int, ...] = CONF.voters) -> RawNode:
-    """Return a member whose log has the entries 11 and 12, and whose checkpoint at 10 is gone."""
+    """Return a member whose log contains entries 11 and 12 and whose checkpoint at index 10 is missing."""
     start = start_of(2, 2, term=2, commit=12, snapshot=(10, 2), voters=voters)
     node = node_of(replace(start, applied_index=0, applied_term=0, missing_index=10))
     ready = node.ready()

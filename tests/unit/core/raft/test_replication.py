@@ -25,7 +25,7 @@ from zetcd.messages.storage import LogReadResp
 
 
 def streaming(*terms: int, **options: int) -> RawNode:
-    """Return a leader in whose eyes both followers have the whole log."""
+    """Return a leader whose followers have both acknowledged the entire log."""
     node = leader_of(start_of(*terms), **options)
     acknowledge(node, node.status().last_index, 2, 3)
     persist(node)
@@ -37,7 +37,7 @@ def state_of(node: RawNode, peer: int) -> ProgressState:
 
 
 def test_new_leader_probes_with_its_first_entry() -> None:
-    """One message for each peer, then it waits."""
+    """The leader sends one message to each peer and then waits for the response."""
     node = leader_of(start_of(1, 1))
     assert state_of(node, 2) is ProgressState.PROBE
     node.propose([(NORMAL, b"x")])
@@ -45,7 +45,7 @@ def test_new_leader_probes_with_its_first_entry() -> None:
 
 
 def test_streaming_does_not_wait_for_answers() -> None:
-    """Each turn's entries leave at once, behind those before."""
+    """New entries are sent immediately and continue where the previous append ended."""
     node = streaming()
     node.propose([(NORMAL, b"a")])
     first = of_type(persist(node), Append)
@@ -58,7 +58,7 @@ def test_streaming_does_not_wait_for_answers() -> None:
 
 
 def test_a_turns_proposals_travel_together() -> None:
-    """Two proposals, one message."""
+    """Two proposals made in the same turn are sent in a single message."""
     node = streaming()
     node.propose([(NORMAL, b"a")])
     node.propose([(NORMAL, b"b")])
@@ -68,7 +68,7 @@ def test_a_turns_proposals_travel_together() -> None:
 
 
 def test_commit_needs_a_majority_and_the_own_term() -> None:
-    """An entry of an older term commits only with one of the leader's own."""
+    """An entry from an older term is committed only together with an entry from the leader's term."""
     node = leader_of(start_of(1, 1))
     acknowledge(node, 2, 2, 3)
     assert node.committed == 0
@@ -77,7 +77,7 @@ def test_commit_needs_a_majority_and_the_own_term() -> None:
 
 
 def test_answers_beyond_the_log_are_ignored() -> None:
-    """Nobody can have what does not exist."""
+    """The leader ignores acknowledgments of entries that do not exist."""
     node = leader_of()
     acknowledge(node, 99, 2, 3)
     assert node.committed == 0
@@ -85,7 +85,7 @@ def test_answers_beyond_the_log_are_ignored() -> None:
 
 
 def test_refusal_in_stream_goes_back_to_what_matches() -> None:
-    """And probes from there."""
+    """After a rejection, the leader probes from the last matching index."""
     node = streaming()
     node.propose([(NORMAL, b"a")])
     node.propose([(NORMAL, b"b")])
@@ -98,7 +98,7 @@ def test_refusal_in_stream_goes_back_to_what_matches() -> None:
 
 
 def test_heartbeat_answer_sends_through_a_full_window() -> None:
-    """An empty message finds out whether everything in the window was lost."""
+    """The leader sends an empty append to detect whether all inflight messages were lost."""
     node = streaming(inflight_messages_max=1)
     for data in (b"a", b"b"):
         node.propose([(NORMAL, data)])
@@ -110,7 +110,7 @@ def test_heartbeat_answer_sends_through_a_full_window() -> None:
 
 
 def test_unreachable_peer_is_probed() -> None:
-    """A stream into the void stops."""
+    """The leader stops streaming entries to an unreachable peer."""
     node = streaming()
     node.report_unreachable(2)
     node.report_unreachable(99)
@@ -119,7 +119,7 @@ def test_unreachable_peer_is_probed() -> None:
 
 
 def compacted() -> RawNode:
-    """Return a leader whose log begins behind index 3, and that has probed peer 2 at index 1."""
+    """Return a leader that has compacted its log through index 3 and has probed peer 2 at index 1."""
     node = leader_of(start_of(1, 1, 1, 1))
     acknowledge(node, 5, 3)
     persist(node)
@@ -131,7 +131,7 @@ def compacted() -> RawNode:
 
 
 def test_snapshot_takes_the_place_of_compacted_entries() -> None:
-    """The newest one, once; then nothing until it has arrived."""
+    """The leader sends the latest snapshot once, then pauses replication until the peer has received it."""
     node = compacted()
     (message,) = of_type(persist(node), InstallSnapshot)
     assert isinstance(message, InstallSnapshot)
@@ -142,7 +142,7 @@ def test_snapshot_takes_the_place_of_compacted_entries() -> None:
 
 
 def test_snapshot_reports() -> None:
-    """Either way the peer is probed after its next sign of life."""
+    """Whether the snapshot succeeds or fails, the leader probes the peer the next time it responds."""
     for is_ok, next_index in ((True, 5), (False, 1)):
         node = compacted()
         persist(node)
@@ -154,7 +154,7 @@ def test_snapshot_reports() -> None:
 
 
 def test_snapshot_answered_while_the_report_is_missing() -> None:
-    """The answer is report enough."""
+    """The peer's acknowledgment is enough to resume replication, even without a snapshot report."""
     node = compacted()
     persist(node)
     acknowledge(node, 4, 2)
@@ -165,7 +165,7 @@ def test_snapshot_answered_while_the_report_is_missing() -> None:
 
 
 def test_compaction_stops_at_the_snapshot() -> None:
-    """What no snapshot covers stays."""
+    """Entries that are not covered by a snapshot are retained."""
     node = compacted()
     node.compact(5)
     assert node.status().first_index == 5
@@ -177,7 +177,7 @@ def test_compaction_stops_at_the_snapshot() -> None:
 
 
 def far_behind() -> RawNode:
-    """Return a leader without old entries in memory, and with a follower that needs index 1 on."""
+    """Return a leader that has no old entries in memory, with a follower that needs the log from index 1."""
     node = streaming(1, 1, 1, log_tail_bytes_max=0)
     progress = node._raft.progress[2]
     progress.match_index = 0
@@ -186,7 +186,7 @@ def far_behind() -> RawNode:
 
 
 def test_old_entries_are_read_from_disk() -> None:
-    """One read at a time; the stream goes on behind it."""
+    """Only one disk read is outstanding at a time, and replication continues where that read ends."""
     node = far_behind()
     ready = node.ready()
     (read,) = ready.log_reads
@@ -201,7 +201,7 @@ def test_old_entries_are_read_from_disk() -> None:
 
 
 def test_stale_reads_are_discarded() -> None:
-    """Wrong place, wrong peer, other terms, nothing: never sent."""
+    """A read result is never sent if it is empty or has the wrong index, peer or term."""
     node = far_behind()
     node.ready()
     node.log_read(LogReadResp(2, 2, entries(1, first=2)))
@@ -215,7 +215,7 @@ def test_stale_reads_are_discarded() -> None:
     assert state_of(node, 2) is ProgressState.PROBE
 
 
-# --- deferred news of commits -----------------------------------------------------------------------
+# --- deferred commit notifications ------------------------------------------------------------------
 
 
 def appends(messages: list[PeerMessage]) -> list[Append]:
@@ -224,7 +224,7 @@ def appends(messages: list[PeerMessage]) -> list[Append]:
 
 
 def news_after_commit(node: RawNode) -> list[int]:
-    """Commit one more entry; return who is told of it at once."""
+    """Commit one more entry and return the peers that are notified immediately."""
     node.propose([(NORMAL, b"a")])
     persist(node)
     index = node.status().last_index
@@ -237,13 +237,13 @@ def news_after_commit(node: RawNode) -> list[int]:
 
 
 def test_news_of_a_commit_leave_at_once_unless_deferred() -> None:
-    """As etcd does it."""
+    """By default, followers are notified of a commit immediately, as in etcd."""
     assert news_after_commit(streaming()) == [2, 3]
     assert news_after_commit(streaming(defers_news=True)) == []
 
 
 def test_deferred_news_travel_with_the_next_entries() -> None:
-    """No message of their own, neither then nor at the tick."""
+    """The next append carries the commit index, so no separate notification is sent, even on the next tick."""
     node = streaming(defers_news=True)
     news_after_commit(node)
     committed = node.committed
@@ -254,7 +254,7 @@ def test_deferred_news_travel_with_the_next_entries() -> None:
 
 
 def test_deferred_news_leave_with_the_next_tick_once() -> None:
-    """Nobody waits longer than a tick."""
+    """A commit notification is delayed by at most one tick."""
     node = streaming(defers_news=True, heartbeat_ticks=5, election_ticks=50)
     news_after_commit(node)
     node.tick()
@@ -269,7 +269,7 @@ def test_deferred_news_leave_with_the_next_tick_once() -> None:
 
 
 def test_a_peer_whose_clients_watch_hears_news_at_once() -> None:
-    """It says so in its answers to heartbeats, and when that is over."""
+    """A peer uses its heartbeat responses to report when its clients start and stop watching."""
     node = streaming(defers_news=True)
     node.step(HeartbeatResp(3, 1, node.term, is_awaited=True))
     persist(node)
@@ -280,7 +280,7 @@ def test_a_peer_whose_clients_watch_hears_news_at_once() -> None:
 
 
 def test_a_peer_hears_at_once_of_what_it_has_forwarded() -> None:
-    """Its client waits for the answer, which comes from its own apply."""
+    """The peer cannot respond to its waiting client until it has applied the entry itself."""
     node = streaming(defers_news=True)
     node.step(ForwardProposal(2, 1, node.term, ((NORMAL, b"theirs"),)))
     persist(node)
@@ -294,7 +294,7 @@ def test_a_peer_hears_at_once_of_what_it_has_forwarded() -> None:
 
 
 def test_a_follower_says_in_its_heartbeats_whether_its_clients_watch() -> None:
-    """Until told otherwise they do not."""
+    """By default, a follower reports that none of its clients are watching."""
     node = follower_of()
     for is_awaited in (False, True, False):
         node.set_awaited(is_awaited=is_awaited)
@@ -303,7 +303,10 @@ def test_a_follower_says_in_its_heartbeats_whether_its_clients_watch() -> None:
 
 
 def test_a_peer_that_leaves_much_unanswered_is_sent_one_message_a_tick() -> None:
-    """Larger ones, so that the window holds seconds of a slow disk; others are sent everything at once."""
+    """A slow peer gets larger messages so that its inflight window can absorb seconds of disk latency.
+
+    The other peers still receive every entry immediately.
+    """
     node = streaming(paced_messages_min=7)
     sent: list[int] = []
     for _ in range(12):
@@ -318,7 +321,7 @@ def test_a_peer_that_leaves_much_unanswered_is_sent_one_message_a_tick() -> None
 
 
 def test_a_peer_that_has_entries_in_memory_only_is_sent_what_follows() -> None:
-    """It counts for nothing else: what commits is durable."""
+    """Entries that a peer has not persisted let replication continue, but do not count toward a commit."""
     node = leader_of(start_of(1, 1))
     node.propose([(NORMAL, b"x")])
     persist(node)
@@ -333,7 +336,7 @@ def test_a_peer_that_has_entries_in_memory_only_is_sent_what_follows() -> None:
 
 
 def test_a_peer_that_lost_what_it_had_in_memory_is_probed_again() -> None:
-    """Its refusal tells."""
+    """The leader detects the loss when the peer rejects an append."""
     node = leader_of(start_of(1, 1))
     node.step(HeartbeatResp(3, 1, node.term, agreed_index=3))
     persist(node)

@@ -4,7 +4,7 @@ from zetcd.messages.node import Role
 
 
 def test_leader() -> None:
-    """With one line for each peer, by id."""
+    """A leader's status includes the progress of each peer, sorted by id."""
     node = leader_of(start_of(voters=(1, 2), learners=(3,)))
     acknowledge(node, 1, 2)
     persist(node)
@@ -18,7 +18,7 @@ def test_leader() -> None:
 
 
 def test_follower() -> None:
-    """Knows nothing of its peers."""
+    """A follower's status does not include peer progress."""
     status = follower_of(start_of(1, 1)).status()
     assert (status.role, status.leader, status.last_index) == (Role.FOLLOWER, 2, 2)
     assert status.progress == ()

@@ -5,12 +5,12 @@ from zetcd.messages.storage import TermRun
 
 
 def runs_of() -> TermRuns:
-    """11..13 have term 2, 14 and 15 term 5, from 16 on term 6."""
+    """Return runs with term 2 at indexes 11 to 13, term 5 at 14 and 15, and term 6 from 16 onward."""
     return TermRuns((TermRun(11, 2), TermRun(14, 5), TermRun(16, 6)))
 
 
 def test_term_at() -> None:
-    """Each index has the term of its run."""
+    """The term at an index is the term of the run that contains the index."""
     runs = runs_of()
     assert [runs.term_at(index) for index in range(11, 18)] == [2, 2, 2, 5, 5, 6, 6]
     with pytest.raises(AssertionError):
@@ -29,7 +29,7 @@ def test_append_extends_or_begins_a_run() -> None:
 
 
 def test_truncate_from() -> None:
-    """Runs that begin at or behind the index go; one that contains it stays."""
+    """Runs that start at or after the index are removed, but a run that starts earlier is kept."""
     runs = runs_of()
     runs.truncate_from(15)
     assert runs.firsts == [11, 14]
@@ -38,7 +38,7 @@ def test_truncate_from() -> None:
 
 
 def test_drop_before() -> None:
-    """The first run begins where the log does."""
+    """The first run starts at the first index of the log."""
     runs = runs_of()
     runs.drop_before(12)
     assert runs.firsts == [12, 14, 16]
@@ -50,7 +50,7 @@ def test_drop_before() -> None:
 
 
 def test_last_at_most() -> None:
-    """Whole runs of newer terms are skipped."""
+    """Runs with newer terms are skipped entirely."""
     runs = runs_of()
     assert runs.last_at_most(17, 6) == 17
     assert runs.last_at_most(17, 5) == 15

@@ -1,4 +1,4 @@
-"""What follows from a report of damage, and from the death of a reader."""
+"""Tests for how the repair policy reacts to damage reports and reader crashes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Batches: golden bytes, and the scan from one to the next."""
+"""Tests for the encoding of batches, using golden bytes, and for scanning consecutive batches."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def batch_at(cursor: Cursor, size: int = 4) -> tuple[Batch, bytes]:
 
 
 def test_golden_bytes_of_a_batch() -> None:
-    """The format must not drift: a change here needs a new format version."""
+    """Guard against accidental format changes. Any change requires a new format version."""
     _, encoded = batch_at(START)
     assert [line.hex(" ", 8) for line in lines(encoded)] == GOLDEN_BATCH
 

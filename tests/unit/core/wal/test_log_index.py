@@ -1,4 +1,4 @@
-"""What the log means after replay."""
+"""Tests for the log state that is reconstructed by replay."""
 
 from __future__ import annotations
 
@@ -83,7 +83,10 @@ def test_a_mark_within_the_log_keeps_the_entries() -> None:
 
 
 def test_founders_that_were_marked_before_any_leader_are_no_beginning() -> None:
-    """Version 0.1.0 restores a snapshot file so: no entry has what the checkpoint holds."""
+    """Version 0.1.0 writes such a log when it restores a snapshot file.
+
+    The restored data exists only in the checkpoint, not in any log entry.
+    """
     index = LogIndex()
     founded = [entries(1, 3), HardStateRecord(HardState(1, 0, 3))]
     index.replay(founded, Location(0, 512), ends_at=3)

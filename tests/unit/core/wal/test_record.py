@@ -1,4 +1,4 @@
-"""Records: framing, round trips, refusals."""
+"""Tests for record framing, round trips and the rejection of invalid records."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The cut rule: torn or corrupt."""
+"""Tests for how recovery distinguishes a torn write from corruption."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_damage_without_a_missing_sector_is_corruption(at: int) -> None:
 
 @pytest.mark.parametrize("at", range(64))
 def test_one_bit_behind_the_log_is_a_torn_write(at: int) -> None:
-    """No batch ends with its header: without its end mark it was never written completely."""
+    """A batch is always longer than its header, so a header with no end mark indicates an incomplete write."""
     rest = bytearray(1024)
     rest[at] = 1
     assert classify_tail(bytes(rest), START, SEGMENT, SEED).tail is Tail.TORN

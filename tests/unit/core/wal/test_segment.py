@@ -1,4 +1,4 @@
-"""Names and headers of segments."""
+"""Tests for segment names and headers."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ HEADER = SegmentHeader(
 
 @pytest.mark.parametrize("version", [1, 2])
 def test_golden_bytes_of_a_segment_header(version: int) -> None:
-    """The format must not drift: a change here needs a new format version."""
+    """Guard against accidental format changes. Any change requires a new format version."""
     header = HEADER._replace(format_version=version)
     encoded = header.encode()
     assert len(encoded) == SEGMENT_HEADER_BYTES
@@ -99,7 +99,7 @@ def test_other_names_are_not_segments(name: str) -> None:
     assert parse_segment_name(name) is None
 
 
-#: By format version.
+#: The expected header bytes for each format version.
 GOLDEN_HEADERS = {
     1: "7a6574636457414c 0000000100000200 00000000000000c1 00000000000000a1 "
     "0000000000000003 0000000004000000 0000000000001234 0000000000000007 "

@@ -1,4 +1,4 @@
-"""A hub with a store in memory and clients that note what they are sent; shared by the watch tests."""
+"""Shared harness for the watch tests: a hub, an in-memory store and clients that record their responses."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ decode_response = decoder_of(WatchResponse).decode
 
 
 class MemoryStore:
-    """All versions of all keys as a list; refuses to show what is compacted."""
+    """A store that keeps every version of every key in a list and rejects reads of compacted revisions."""
 
     def __init__(self) -> None:
         self.current_revision: Revision = 1
@@ -32,7 +32,7 @@ class MemoryStore:
         self.history: list[RevisionEvents] = []
         self.live: dict[bytes, KeyValue] = {}
         self.reads_count = 0
-        #: Events of a part; a revision with more is large.
+        #: Number of events per part. A revision with more events than this is considered large.
         self.part_events = 4_096
         self.parts_read = 0
 
@@ -63,7 +63,7 @@ class MemoryStore:
         return found
 
     def commit(self, *changes: tuple[bytes, bytes | None]) -> RevisionEvents | None:
-        """Put (key, value) or delete (key, None) in one revision; None if nothing changed."""
+        """Commit puts (key, value) and deletes (key, None) as one revision. Return None if nothing changed."""
         revision = self.current_revision + 1
         events: list[Event] = []
         for key, value in changes:
@@ -90,7 +90,7 @@ class MemoryStore:
 
 
 class Stage:
-    """Drives one hub; every response is decoded, and its sequence checked, as a client would."""
+    """Drives a hub, decoding each response and checking its sequence number as a client would."""
 
     def __init__(self, **options: float) -> None:
         self.store = MemoryStore()
@@ -99,11 +99,12 @@ class Stage:
         self.hub.resynchronise()
         self.now = 0.0
         self.stuck_gateways: set[int] = set()
-        #: (gateway, session, stream) → everything received.
+        #: All received responses, keyed by (gateway, session, stream).
         self.received: dict[tuple[int, int, int], list[WatchResponse]] = {}
-        #: What of it was not looked at yet.
+        #: Responses that the test has not examined yet.
         self.fresh: list[tuple[tuple[int, int, int], WatchResponse]] = []
-        #: Fragments and answers may overshoot, but events never start without credit.
+        #: Remaining credit per stream. Fragments and replies to requests may exceed it, but the hub must never start
+        #: sending events without credit.
         self.credit: dict[tuple[int, int, int], list[int]] = {}
 
     def say(
@@ -130,7 +131,7 @@ class Stage:
         )
 
     def commit(self, *changes: tuple[bytes, bytes | None]) -> None:
-        """Change the store and tell the hub."""
+        """Commit changes to the store and notify the hub."""
         item = self.store.commit(*changes)
         if item is not None:
             self.hub.step(self.store.batch(item))
@@ -142,7 +143,7 @@ class Stage:
         self.commit((key, None))
 
     def turn(self) -> list[WatchResponse]:
-        """Do one turn; return what came of it, in the order of leaving."""
+        """Run one turn and return its responses in the order in which they were sent."""
         for number in [0, *self.hub.gateways]:
             room = 0 if number in self.stuck_gateways else ROOM_BYTES
             self.hub.set_room(number, room)
@@ -151,14 +152,14 @@ class Stage:
         for gateway, session_id, bodies in self.hub.ready(self.now):
             for stream_id, body in bodies:
                 response = self._receive((gateway, session_id, stream_id), body)
-                # Answers may use the room of the turn before.
+                # Replies to requests may use buffer space left over from the previous turn.
                 assert not (response.events and gateway in self.stuck_gateways)
                 responses.append(response)
         self.hub.check()
         return responses
 
     def settle(self) -> list[WatchResponse]:
-        """Do turns until nothing more comes of them."""
+        """Run turns until the hub produces no more responses."""
         responses = self.turn()
         for _ in range(1000):
             timer = self.hub.next_timer(self.now)
@@ -186,13 +187,13 @@ class Stage:
         return response
 
     def new_hub(self) -> None:
-        """Restart the watch actor: everything the hub knew is gone."""
+        """Simulate a restart of the watch actor, discarding all of the hub's state."""
         self.hub = Hub(self.store, Random(1), self.options)
         self.hub.resynchronise()
 
 
 def events_of(responses: list[WatchResponse], watch_id: int) -> list[tuple[Revision, bytes]]:
-    """Return (revision, key) of the events of one watcher, in order."""
+    """Return the (revision, key) pairs of one watcher's events, in order."""
     return [
         (event.kv.mod_revision, event.kv.key)
         for response in responses

@@ -1,4 +1,4 @@
-"""Rounds over the store: bounded, fair, complete."""
+"""Tests that catch-up rounds are bounded and fair, and deliver every event."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_thousands_of_watchers_of_one_stream_do_not_delay_another() -> None:
 
 
 def test_watchers_at_different_places_take_turns() -> None:
-    """One far behind does not hold up the others, nor they it."""
+    """A watcher that is far behind neither delays the other watchers nor is delayed by them."""
     stage = Stage(sync_revisions_max=5, sync_watchers_max=4)
     for _ in range(100):
         stage.put(b"a")
@@ -95,7 +95,7 @@ def test_a_store_that_is_behind_is_waited_for() -> None:
     stage = Stage(catch_up_retry_interval=0.1)
     stage.put(b"a")
     stage.settle()
-    # Apply rebuilds the store from the log.
+    # Simulate the apply actor rebuilding the store from the log.
     stage.store.current_revision = 1
     stage.say(WatchCreateRequest(1, b"a", start_revision=2))
     assert [response.created for response in stage.turn()] == [True]
@@ -112,7 +112,7 @@ def test_credit_that_ends_within_a_round_moves_only_those_who_were_served() -> N
     for _ in range(3):
         stage.say(WatchCreateRequest(1, b"a", start_revision=2))
     stream = stage.hub.gateways[0].sessions[1].streams[1]
-    # The answers have left; one response with events may follow.
+    # The create responses have been sent. Leave enough credit for one response with events.
     stream.credit_messages = 1
     stage.turn()
     assert stage.hub.watchers_count == {"synced": 1, "unsynced": 2, "victim": 0}

@@ -1,4 +1,4 @@
-"""Batches to synced watchers: what is merged, what is bounded, what is noticed."""
+"""Tests for dispatching batches to synced watchers, including merging, limits and loss detection."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def test_victims_batches_are_bounded() -> None:
 
 
 def test_a_batch_known_to_be_late_is_not_taken_for_lost() -> None:
-    """The store is ahead at a check, but the batch comes before the next one."""
+    """One check finds the store ahead of the hub, but the batch arrives before the next check."""
     stage = watching(stale_interval=0.5)
     stage.advance(0.6)
     item = stage.store.commit((b"a", b"1"))
@@ -104,10 +104,10 @@ def test_a_batch_known_to_be_late_is_not_taken_for_lost() -> None:
 
 
 def test_a_response_cut_in_two_is_resumed_after_what_was_sent() -> None:
-    """Old victims give up what is left of their batch, and only that."""
+    """A victim that has waited too long discards only the unsent part of its batch."""
     for hesitates in (False, True):
         stage = watching(sync_bytes_max=100)
-        # Two revisions in one batch, which prev_kv makes too large for one response.
+        # The batch contains two revisions and, with prev_kv, is too large for one response.
         stage.say(WatchCreateRequest(1, b"b", prev_kv=True))
         stage.put(b"b", b"x" * 200)
         stage.settle()

@@ -1,4 +1,7 @@
-"""The hub as a whole; scenarios are in testdata/watch, the model in tests/property/test_hub.py."""
+"""Tests for the hub as a whole.
+
+The scenarios are in testdata/watch, and the model-based test is in tests/property/test_hub.py.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +56,10 @@ def test_the_term_of_headers_never_goes_back() -> None:
 
 
 def test_a_victim_sent_in_part_goes_on_with_the_rest() -> None:
-    """Credit for one of three responses; then the rest is given up for its position, and read."""
+    """The victim gets credit for only one of three responses.
+
+    The hub later discards the unsent responses, keeps the watcher's position and rereads the events from the store.
+    """
     stage = Stage(sync_bytes_max=100)
     stage.say(WatchCreateRequest(1, b"a", prev_kv=True))
     stage.settle()
@@ -61,7 +67,7 @@ def test_a_victim_sent_in_part_goes_on_with_the_rest() -> None:
     stage.settle()
     stream = stage.hub.gateways[0].sessions[1].streams[1]
     stream.credit_messages, stage.credit[0, 1, 1][0] = 0, 0
-    # Small events with a large prev_kv: more than one response comes of one batch.
+    # Small events with a large prev_kv make a single batch produce multiple responses.
     stage.put(b"a", b"y" * 10)
     stage.put(b"a", b"z" * 200)
     stage.turn()
@@ -84,5 +90,5 @@ def test_defaults() -> None:
     assert options.sync_watchers_max == 512
     assert options.sync_revisions_max == 1000
     assert options.progress_interval == 600
-    # A round must fit into the queue, or every resync would end in another one.
+    # A catch-up round must fit in the queue. Otherwise, every resync would trigger another resync.
     assert options.sync_bytes_max <= options.queue_bytes_max

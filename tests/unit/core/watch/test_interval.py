@@ -1,4 +1,4 @@
-"""Ranges in blocks; the property test compares with a linear scan."""
+"""Tests for the block-based interval index. A separate property test compares it with a linear scan."""
 
 from __future__ import annotations
 

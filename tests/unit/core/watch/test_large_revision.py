@@ -1,4 +1,4 @@
-"""A revision of any size reaches its watchers whole, in bounded turns and bounded memory."""
+"""Tests that watchers receive a revision of any size in full, with bounded memory and work per turn."""
 
 from tests.unit.core.watch.stage import Stage, events_of
 from zetcd.core.watch import dispatch
@@ -8,7 +8,7 @@ KEYS = [b"k%03d" % number for number in range(100)]
 
 
 def stage_with_keys(value=b"v", **options):
-    """Return a stage whose revision 2 has put `KEYS`; ten events are a part."""
+    """Return a stage in which `KEYS` were written at revision 2 and each part holds ten events."""
     stage = Stage(events_max=10, **options)
     stage.store.part_events = 10
     stage.commit(*[(key, value) for key in KEYS])
@@ -75,7 +75,7 @@ def test_watchers_read_only_the_parts_that_concern_them():
 
 
 def begun(stage, *, paces):
-    """Return the responses that leave of a large deletion with credit for two."""
+    """Return the responses that a large deletion produces when the stream has credit for two messages."""
     stage.hub.gateway(0).paces_fragments = paces
     watch(stage, fragment=True)
     stage.hub.gateway(0).sessions[1].streams[1].credit_messages = 2

@@ -1,4 +1,4 @@
-"""The store in memory of these tests and the one over the real tables are both a `PastRevisions`."""
+"""Tests that the in-memory test store and the real store both implement `PastRevisions`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from zetcd.messages.kv import PutRequest
 
 
 def both(count: int) -> list[PastRevisions]:
-    """The same puts in both stores."""
+    """Apply the same puts to both stores and return the stores."""
     memory = MemoryStore()
     backend = MemoryBackend()
     with backend.write() as transaction:

@@ -1,4 +1,4 @@
-"""Progress notifications, beyond the scenarios in testdata/watch."""
+"""Progress notification tests that supplement the scenarios in testdata/watch."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What clients say, beyond the scenarios in testdata/watch."""
+"""Client request tests that supplement the scenarios in testdata/watch."""
 
 from __future__ import annotations
 

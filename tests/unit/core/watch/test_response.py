@@ -1,4 +1,4 @@
-"""Bodies put together from shared parts equal the encoded struct."""
+"""Tests that response bodies assembled from shared parts match the directly encoded struct."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def composer(complete: int, chunk: int = 1 << 20, fragment: int = 1 << 20) -> Co
 
 
 def bodies(events: list[PreparedEvent], made_by: Composer, variant: Variant = PLAIN) -> list[bytes]:
-    """What a stream sends of the chunks, for watch id 7."""
+    """Return the response bodies that a stream sends for these events, using watch id 7."""
     gateway = Gateway(0)
     gateway.room_bytes = 1 << 40
     session = Session(gateway, 1)

@@ -1,4 +1,4 @@
-"""Order, credit and room of one stream."""
+"""Tests for a watch stream's message ordering, credit and buffer space."""
 
 from __future__ import annotations
 

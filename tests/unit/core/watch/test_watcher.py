@@ -1,4 +1,4 @@
-"""What a create request means."""
+"""Tests for how watch create requests are interpreted."""
 
 from __future__ import annotations
 

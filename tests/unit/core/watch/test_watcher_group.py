@@ -1,4 +1,4 @@
-"""The group's indexes; the property test compares with a linear scan."""
+"""Tests for the watcher group's indexes. A separate property test compares them with a linear scan."""
 
 from __future__ import annotations
 

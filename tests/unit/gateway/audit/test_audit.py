@@ -1,4 +1,4 @@
-"""Which requests get a line in the audit log, and what becomes of lines that nobody writes."""
+"""Tests for which requests are audited and what happens to audit lines that cannot be written."""
 
 from __future__ import annotations
 
@@ -156,7 +156,7 @@ def test_one_batch_is_on_its_way_at_a_time() -> None:
 
 
 LONG_PUT = PutRequest(b"\x01" * FIELD_BYTES_MAX)
-#: That many of their lines fill the room of a class.
+#: The number of long puts needed to fill the backlog for one class of audit lines.
 FLOOD = WAITING_BYTES_MAX // (4 * FIELD_BYTES_MAX)
 
 

@@ -1,4 +1,4 @@
-"""What a line of the audit log says of each request, and what it never says."""
+"""Tests for what an audit log line records about each request and what it must never contain."""
 
 from __future__ import annotations
 
@@ -139,7 +139,7 @@ def test_reads_are_many_and_changes_of_users_are_vital() -> None:
 
 
 def bytes_of(text: str) -> bytes:
-    """Undo `text_of` as the manual says it."""
+    """Reverse `text_of` by following the description in the manual."""
     return re.sub(
         rb"\\(\\|x..)",
         lambda found: b"\\" if found[1] == b"\\" else bytes.fromhex(found[1][1:].decode()),
@@ -159,7 +159,7 @@ def test_text_stays_text() -> None:
 
 
 def _with_secrets(message: Message) -> Message:
-    """Return a message with a secret wherever one may be."""
+    """Return a copy of the message with a secret in every field that can hold one."""
     fields = {}
     for name in message.__struct_fields__:
         value = getattr(message, name)

@@ -1,4 +1,4 @@
-"""Which requests a gateway tells of as slow, and what it says of them."""
+"""Tests for which requests a gateway reports as slow and what the reports contain."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What one request may cost, how many connections a user may have, and which renewals are free."""
+"""Tests for request budgets, per-user connection limits and the lease renewals that are exempt from limits."""
 
 from __future__ import annotations
 

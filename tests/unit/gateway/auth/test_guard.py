@@ -1,4 +1,4 @@
-"""Who may do what at a gateway, above all at one that is behind: its refusals must be true."""
+"""Tests for authorization in the gateway, especially that a lagging gateway never wrongly denies access."""
 
 from __future__ import annotations
 
@@ -68,9 +68,9 @@ from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
 KEY = bytes(range(32))
 WALL = 1_700_000_000
-#: Of the stage's clock.
+#: The initial time on the stage's clock.
 STARTED_AT = 100.0
-#: The first user of each scene may do everything, the second one has the keys from a to b.
+#: In every scenario, the first user has full access and the second has access to the keys from a to b.
 SCENE: tuple[Proposal, ...] = (
     UserAddRequest("root", password_hash=b"h"),
     UserGrantRoleRequest("root", "root"),
@@ -83,10 +83,10 @@ ENABLE = AuthEnableRequest(KEY)
 
 
 class GuardedStage(Stage):
-    """A gateway whose sessions have users: ALICE is al, BOB is nobody."""
+    """A gateway on which session ALICE is logged in as user al and session BOB is anonymous."""
 
     def __init__(self, *changes: Proposal, hears: bool = True, audit: Audit | None = None) -> None:
-        """Begin with ``changes`` of users applied; the gateway ``hears`` of them, or not yet."""
+        """Apply the auth ``changes``, and notify the gateway of them if ``hears`` is true."""
         tokens = SimpleTokens(300, lambda: WALL, lambda: bytes(8))
         options = replace(
             options_of(),
@@ -105,7 +105,7 @@ class GuardedStage(Stage):
         self.sent.clear()
 
     def change(self, *requests: Proposal) -> None:
-        """Commit and apply changes that no client asked for here."""
+        """Commit and apply changes that did not come from this gateway's clients."""
         origin = Origin(NODE + 1, ActorRole.GATEWAY, 0, 1)
         if requests:
             self.commit(Propose(0, encode(ProposalBatch(origin, 1, requests, is_internal=True))))
@@ -152,7 +152,7 @@ def test_a_grant_that_is_committed_counts_where_it_is_not_applied_yet() -> None:
     request_id = stage.request(MemberRemoveRequest(7))
     stage.turn()
     assert not stage.has_answer(request_id)
-    # The read index of the doubt comes behind this.
+    # The read index that is used to recheck the denial covers this change.
     stage.change(UserGrantRoleRequest("al", "root"))
     stage.confirm_reads()
     stage.turn()
@@ -270,7 +270,7 @@ def test_a_new_user_never_loses_his_password_when_authentication_begins_meanwhil
     request_id = stage.request(UserAddRequest("new", "secret"))
     stage.step_node(PasswordHashed(1, b"h"))
     stage.settle()
-    # It must be asked for again with its password: here, only the hash is left.
+    # The client must resend the request with the password, because the gateway now has only the hash.
     assert stage.error(request_id).number == UserEmpty.number
     with stage.backend.read() as transaction:
         assert AuthTables(transaction).user("new") is None
@@ -278,7 +278,10 @@ def test_a_new_user_never_loses_his_password_when_authentication_begins_meanwhil
 
 @pytest.mark.parametrize("is_named_first", [True, False])
 def test_who_asks_is_said_though_it_was_not_known_of_all(is_named_first: bool) -> None:
-    """A store that is not open yet tells of nobody who he is; apply has him asked for."""
+    """The gateway cannot identify callers until the store is open.
+
+    The apply actor responds to such requests by asking for the caller's identity.
+    """
     stage = GuardedStage(*SCENE, GRANT, ENABLE)
     service = stage.gateway.service
     numbers = {}
@@ -335,7 +338,7 @@ def test_events_wait_for_the_permissions_that_are_older_than_they() -> None:
     stage.turn()
     stage.received()
     stage.change(RoleRevokePermissionRequest("ra", b"a", b"b"))
-    # Watch was quicker than the news that permissions have changed.
+    # The watch event arrives before the notification that permissions have changed.
     event = encode(WatchResponse(ResponseHeader(9, TERM), 1, 1))
     stage.step_node(WatchDelivery(created.session_id, ((9, event),)))
     stage.turn()

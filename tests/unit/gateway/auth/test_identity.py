@@ -1,4 +1,4 @@
-"""Who makes a request: by token, by certificate, or nobody."""
+"""Tests for identifying callers by token or certificate, and for anonymous callers."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ KEY = bytes(range(32))
 
 
 class Stage:
-    """A store, a gateway's identities, and two clocks."""
+    """Test harness with a store, a gateway's authenticator and two clocks."""
 
     def __init__(self, *, has_tokens: bool = True) -> None:
         self.wall = 1_700_000_000
@@ -52,7 +52,7 @@ class Stage:
         return self.identity.caller(token, common_name, self.now)
 
     def notice(self) -> None:
-        """As a gateway does in each turn."""
+        """Pick up auth changes from the store, as a gateway does on every turn."""
         self.identity.look_up("")
 
 

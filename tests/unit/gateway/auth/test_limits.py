@@ -1,4 +1,4 @@
-"""How many requests and watches users have at one gateway, and what they are told when they have too many."""
+"""Tests for a gateway's per-user request and watch limits, and the errors returned when they are exceeded."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ from zetcd.messages.node import AuthChanged, MemberTable, Proposal
 from zetcd.messages.watch import WatchCreateRequest
 
 SLOW = Limit(prefix=b"/a/", requests=2)
-#: It counts as 3,000 bytes.
+#: This request counts as 3,000 bytes.
 LARGE = PutRequest(b"/a/1", bytes(2740))
 
 
@@ -78,14 +78,14 @@ def stage() -> Stage:
 
 
 def limit(stage: Stage, *limits: Limit) -> None:
-    """Set limits as a client does, and let the gateway hear of it as apply tells it."""
+    """Set limits through client requests, then notify the gateway as the apply actor would."""
     for each in limits:
         assert isinstance(stage.do(LimitSetRequest(each)), LimitSetResponse)
     stage.step_node(AuthChanged(2))
 
 
 def refusal(stage: Stage, request: Message, routing_id: bytes = ALICE) -> ErrorBody | None:
-    """Return why a request is refused, None = it is not."""
+    """Send a request and return its error, or None if it succeeds."""
     answer = stage.do(request, routing_id)
     return answer if isinstance(answer, ErrorBody) else None
 
@@ -250,7 +250,10 @@ def test_users_have_limits_of_their_own() -> None:
 
 
 def test_only_the_end_of_an_own_lease_is_free() -> None:
-    """Each of the others costs an entry of the log, and can be repeated for ever."""
+    """Revoking a lease that the user does not own counts against the rate limit.
+
+    Each such request uses a log entry and can be repeated indefinitely.
+    """
     foreign = LeaseGrantRequest(9, 2)
     stage = GuardedStage(*SCENE, foreign, LimitSetRequest(Limit("al", requests=1)), ENABLE)
     assert refusal(stage, LeaseGrantRequest(9, 1)) is None
@@ -301,7 +304,7 @@ def test_who_may_not_make_a_request_takes_nothing_from_its_prefix() -> None:
     assert stage.refusal(RangeRequest(b"a"), BOB) is UserEmpty
     assert stage.refusal(PutRequest(b"a")) is PermissionDenied
     assert refusal(stage, RangeRequest(b"a")) is None
-    # Nor does he learn of the limit.
+    # The error does not reveal the limit to the anonymous client.
     assert stage.refusal(RangeRequest(b"a"), BOB) is UserEmpty
     second = stage.request(RangeRequest(b"a"))
     stage.turn(REFUSAL_SECONDS)
@@ -342,7 +345,7 @@ def test_small_refused_requests_leave_room_for_those_of_others(stage: Stage) -> 
 
 
 def watch(stage: Stage, stream_id: int, key: bytes, routing_id: bytes = ALICE) -> None:
-    """Ask for a watch; if it is passed on, let watch confirm it."""
+    """Request a watch and, if the gateway forwards the request, simulate the watch actor's confirmation."""
     stage.frame(
         routing_id,
         pack_frame(FrameType.WATCH, stream_id, encode(WatchCreateRequest(stream_id, key))),
@@ -369,7 +372,7 @@ def test_watches(stage: Stage) -> None:
     watch(stage, 1005, b"/a/4", BOB)
     stage.confirm()
     assert refused_streams(stage, BOB)
-    # Whoever goes makes room.
+    # Once a client disconnects, its watches no longer count against the limit.
     stage.frame(ALICE, pack_frame(FrameType.GOAWAY, 0))
     stage.now += 1
     watch(stage, 1006, b"/a/4", BOB)

@@ -1,4 +1,7 @@
-"""Log-ins and new passwords at the gateway: passwords go to one actor only, and nobody learns who has one."""
+"""Tests for logins and password changes in the gateway.
+
+Passwords must be sent to only one actor, and responses must not reveal which users have a password.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,7 @@ HASH = b"$2a$10$hash"
 
 
 class Answers:
-    """Implements `Replies` as far as log-ins need it."""
+    """Implements the subset of `Replies` that logins require."""
 
     def __init__(self) -> None:
         self.responses: list[Message] = []
@@ -50,7 +53,7 @@ class Answers:
 
 
 class LoginStage(Stage):
-    """The same with log-ins."""
+    """A stage that also handles logins."""
 
     def __init__(self, *, password_length_min: int = 0) -> None:
         super().__init__()

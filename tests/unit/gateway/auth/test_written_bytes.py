@@ -1,4 +1,4 @@
-"""A write rate is charged with what is really written."""
+"""Tests that the write rate limit counts the bytes that are actually written."""
 
 from __future__ import annotations
 

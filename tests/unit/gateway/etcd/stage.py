@@ -1,4 +1,4 @@
-"""The core of an etcd gateway with a store in memory, and clients of gRPC and HTTP without sockets."""
+"""Test harness for the etcd gateway core, with an in-memory store and socketless gRPC and HTTP clients."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ _WINDOW = 2**31 - 1
 
 
 class EtcdStage(Stage):
-    """A turn also moves bytes between the gateway and its clients."""
+    """A stage that also transfers bytes between the gateway and its clients on every turn."""
 
     def __init__(self, options=None, http: HttpOptions | None = None) -> None:
         self._http_options = http
         self.peers: dict[int, Peer] = {}
-        #: What each HTTP connection was sent.
+        #: The bytes sent to each HTTP connection.
         self.heard: dict[int, bytearray] = defaultdict(bytearray)
         self.closed: set[int] = set()
         super().__init__(options)
@@ -53,7 +53,7 @@ class EtcdStage(Stage):
         return ready
 
     def finish(self) -> int:
-        """Let the node answer until the gateway has nothing to do at once; returns the turns."""
+        """Run the simulated node until the gateway is idle, and return the number of turns taken."""
         gateway, turns, idle = self.gateway, 0, 0
         while idle < 3:
             self.turn(0.002)
@@ -67,7 +67,7 @@ class EtcdStage(Stage):
         return turns
 
     def store(self, requests) -> None:
-        """Apply requests that no client made here."""
+        """Apply requests directly to the store, bypassing the gateway."""
         origin = Origin(1, ActorRole.GATEWAY, 0, 1)
         self.commit(Propose(0, encode(ProposalBatch(origin, 1, tuple(requests), is_internal=True))))
 
@@ -87,7 +87,7 @@ class EtcdStage(Stage):
 
     @staticmethod
     def begin(peer: Peer, path: str, *requests, token: str = "", is_last: bool = True) -> int:
-        """Send a call; returns its stream."""
+        """Start a call and return its stream id."""
         peer.last_stream += 2
         path = path if path.startswith("/") else f"/etcdserverpb.{path}"
         block = header_block(path, *([(b"token", token.encode())] if token else []))
@@ -95,7 +95,7 @@ class EtcdStage(Stage):
             each if isinstance(each, bytes) else each.SerializeToString() for each in requests
         ]
         peer.send(headers(peer.last_stream, block))
-        # In chunks, as the windows of the server open.
+        # Send the body in chunks as the server's flow-control windows open.
         body = b"".join(map(message, encoded))
         for at in range(0, len(body) or 1, 65_536):
             is_end = is_last and at + 65_536 >= len(body)
@@ -118,7 +118,7 @@ class EtcdStage(Stage):
         return any(frame.kind == HEADERS and frame.flags & END_STREAM for frame in frames)
 
     def call(self, path: str, request, kind, token: str = ""):
-        """Return the response to a call on a new connection, or its status if that is not OK."""
+        """Make a call on a new connection and return the response, or the status if the call fails."""
         peer = self.peer()
         stream = self.begin(peer, path, request, token=token)
         self.finish()
@@ -126,7 +126,7 @@ class EtcdStage(Stage):
         return status if status[0] else self.messages(peer, stream, kind)[0]
 
     def is_serving(self) -> bool:
-        """Whether a new client gets an answer."""
+        """Return whether the gateway responds to a new client."""
         peer = self.peer()
         stream = self.begin(peer, "KV/Range", pb.RangeRequest(key=b"k", serializable=True))
         self.finish()
@@ -140,7 +140,7 @@ class EtcdStage(Stage):
         return number
 
     def post(self, path: str, body: str) -> int:
-        """Send a call on a new connection; returns the connection."""
+        """Send a POST request on a new connection and return the connection number."""
         return self.connect(request_of("POST", path, body).encode())
 
     def body_of(self, number: int) -> bytes:

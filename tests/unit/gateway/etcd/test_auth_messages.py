@@ -1,4 +1,4 @@
-"""Users, roles and permissions as etcd's messages, both ways."""
+"""Tests for converting users, roles and permissions to and from etcd's messages."""
 
 from __future__ import annotations
 
@@ -112,7 +112,7 @@ def test_a_request_keeps_its_fields(method: str, message: ProtoMessage, request_
             "UserChangePassword",
             pb.AuthUserChangePasswordRequest(name="al", hashedPassword="no base64"),
         ),
-        # A permission of a kind that etcd does not have: field 1 is 3.
+        # Field 1 is set to 3, which is not a valid etcd permission type.
         (
             "RoleGrantPermission",
             pb.AuthRoleGrantPermissionRequest(

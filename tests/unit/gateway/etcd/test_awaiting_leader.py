@@ -1,4 +1,4 @@
-"""What writes of the etcd API do while nobody leads: they wait, as in etcd."""
+"""Tests that etcd API writes wait while there is no leader, as they do in etcd."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ SOMEBODY = LeaderInfo(TERM + 1, NODE + 1, Role.FOLLOWER)
 
 
 class Writer:
-    """A client that puts, on a clock of its own."""
+    """A client that sends puts and has its own simulated clock."""
 
     def __init__(self, info: LeaderInfo = NOBODY) -> None:
         self.now = 100.0
@@ -54,7 +54,7 @@ class Writer:
         return self._last_id
 
     def turn(self, seconds: float = 0.0) -> list[tuple[int, list[bytes]]]:
-        """Return the proposals that leave: batch and keys."""
+        """Run one turn and return the batch id and keys of each proposal sent."""
         self.now += seconds
         self.service.advance(self.now)
         self.service.check()

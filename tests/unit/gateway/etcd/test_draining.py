@@ -1,4 +1,4 @@
-"""A member that stops, or whose leader does, fails no call of etcd's clients."""
+"""Tests that calls from etcd clients do not fail when a member or its leader shuts down."""
 
 from __future__ import annotations
 

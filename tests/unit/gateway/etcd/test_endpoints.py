@@ -1,4 +1,4 @@
-"""Version, health, liveness, readiness: bodies and statuses as etcd's."""
+"""Tests that the version, health, liveness and readiness endpoints match etcd's bodies and status codes."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ OWN = {"Host": "127.0.0.1:2379"}
 
 @dataclass
 class Member:
-    """A member that stands as the test says; reads wait until they are answered."""
+    """A fake member whose state is set by the test. Reads remain pending until the test completes them."""
 
     has_leader: bool = True
     missing: tuple[str, ...] = ()
@@ -88,7 +88,7 @@ class Member:
 
 
 class Probe(Browser):
-    """A browser whose member answers."""
+    """A test HTTP client that is connected to the endpoints of a fake member."""
 
     def __init__(
         self, member: Member, surface: Surface = Surface.CLIENT, *, has_debug: bool = False
@@ -106,7 +106,7 @@ class Probe(Browser):
     def ask(
         self, target: str, *errors: ZetcdError | None, method: str = "GET"
     ) -> tuple[int, dict[str, str], bytes]:
-        """Ask, answer the reads one after the other, and return the answer."""
+        """Send a request, complete the resulting reads in order and return the HTTP response."""
         (asked,) = self.say(request_of(method, target))
         assert isinstance(asked, HttpRequest)
         self.endpoints.handle(asked)
@@ -346,7 +346,7 @@ def test_checks_are_counted() -> None:
 
 
 def scrape(probe: Probe, method: str = "GET") -> int:
-    """Begin to read the metrics; returns the number of the question to the supervisor."""
+    """Start a metrics scrape and return the id of the request sent to the supervisor."""
     (asked,) = probe.say(request_of(method, "/metrics"))
     assert isinstance(asked, HttpRequest)
     probe.endpoints.handle(asked)
@@ -363,14 +363,14 @@ def test_metrics_are_those_of_the_node() -> None:
     assert (status, headers["content-type"]) == (200, CONTENT_TYPE)
     assert b"\netcd_mvcc_put_total 3\n" in body
     assert b'\netcd_server_version{server_version="3.6.14"} 1\n' in body
-    # An answer that comes twice, or late, is nobody's.
+    # A duplicate or late response is ignored.
     probe.endpoints.node_metrics(NodeFigures(request_id, ()))
     assert probe.listen() == []
 
 
 @pytest.mark.parametrize("method", ["POST", "HEAD", "PUT", "DELETE"])
 def test_metrics_do_not_look_at_the_method(method: str) -> None:
-    """Neither does the handler of Prometheus, which is etcd's."""
+    """The Prometheus handler that etcd uses also ignores the HTTP method."""
     probe = Probe(Member())
     probe.endpoints.node_metrics(NodeFigures(scrape(probe, method), ()))
     probe.listen()
@@ -443,7 +443,7 @@ def test_variables_have_the_shape_of_expvar() -> None:
 
 
 def test_what_is_applied_has_been_committed() -> None:
-    """The metrics of two processes are of two moments: apply may know of more than raft said."""
+    """The raft and apply actors report at different times, so the applied index can exceed the commit index."""
     samples = (
         sample("etcd_server_proposals_committed_total", 8),
         sample("etcd_server_proposals_applied_total", 9),
@@ -556,7 +556,7 @@ def test_a_name_that_is_not_known_to_be_the_members_is_told_what_to_set():
         (OWN | {"Origin": "http://other.example", "Sec-Fetch-Site": "cross-site"}, "*", False),
         (OWN | {"Origin": "https://proxy.example", "Sec-Fetch-Site": "same-origin"}, "*", True),
         (OWN | {"Origin": "http://proxy.example"}, "http://proxy.example", True),
-        # A name that another page has pointed at this member.
+        # DNS rebinding: another site has pointed its host name at this member.
         ({"Host": "x.example", "Origin": "http://x.example"}, "*", False),
     ],
 )

@@ -1,4 +1,7 @@
-"""What one client of the etcd API can cost the others: limits on every path, slow readers, and defects."""
+"""Tests that etcd API clients are isolated from each other.
+
+They cover the limits on every request path, slow readers and internal errors.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +50,7 @@ def test_campaigns_fill_proposals_by_their_size():
     for number in range(20):
         stage.begin(peer, CAMPAIGN, campaign(number, 90_000))
     stage.turn()
-    # The campaigns behind the first full batch wait outside.
+    # Campaigns that arrive after the first full batch are held back.
     assert [len(each.data) // 90_000 for each in stage.proposals()] == [2, 1]
 
 
@@ -82,7 +85,7 @@ def test_a_flood_of_keep_alives_leaves_room_for_a_put_and_is_answered():
 
 
 def created(stage):
-    """Answer the creations of watchers; returns their sessions."""
+    """Confirm the pending watch create requests and return their session ids."""
     stage.finish()
     forwards = [each for each in stage.to_watch if isinstance(each, WatchForward)]
     sessions = [

@@ -1,7 +1,7 @@
-"""The JSON of every call, written down: what clients of the gateway depend on.
+"""Golden-file tests for the JSON form of every call, which the gateway's clients depend on.
 
-After a change on purpose: ``python -m tests.unit.gateway.etcd.test_json_bodies`` writes the file anew, and
-its difference is to be reviewed.
+After an intentional change, run ``python -m tests.unit.gateway.etcd.test_json_bodies`` to regenerate the golden file,
+then review the diff.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _VALUES: dict[int, object] = {
 
 
 def fill(message: Message, depth: int = 0) -> None:
-    """Set every field, of each oneof the last one that is no transaction within a transaction."""
+    """Populate every field. For each oneof, use the last alternative that is not a nested transaction."""
     for field in message.DESCRIPTOR.fields:
         if field.type == FieldDescriptor.TYPE_MESSAGE:
             if depth < _DEPTH_MAX:

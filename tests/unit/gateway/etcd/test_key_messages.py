@@ -1,4 +1,4 @@
-"""What is written by hand has the bytes that protobuf's own classes write."""
+"""Tests that the handwritten encoders produce the same bytes as the generated protobuf classes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Large responses are the same as small ones would be, and no turn makes much of one."""
+"""Tests that large responses are encoded just like small ones, but with only a little work per turn."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def filled(lease=0, **limits):
 
 
 def at_once(request):
-    """Return the response as apply makes it and as a small one is translated."""
+    """Return the apply actor's response, translated in a single step as a small response would be."""
     stage = filled()
     origin = Origin(stage.options.node_id, ActorRole.GATEWAY, 0, 1)
     data = encode(ProposalBatch(origin, 1, (txn_request(request),)))

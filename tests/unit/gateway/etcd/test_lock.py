@@ -1,4 +1,7 @@
-"""Lock and Campaign when calls are repeated and abandoned: one owner, and no lease renewed for a client."""
+"""Tests for retried and abandoned Lock and Campaign calls.
+
+There must be only one owner, and the gateway must never renew a lease on a client's behalf.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ HEADER = ResponseHeader(7, 5)
 
 
 class Queue(EtcdStage):
-    """The name ``n``, and the leases 1 to 3."""
+    """A stage with a lock or election named ``n`` and leases 1 to 3."""
 
     def __init__(self, path, kind):
         super().__init__()
@@ -41,13 +44,13 @@ class Queue(EtcdStage):
         self.turn()
 
     def keys(self):
-        """Return the keys in the order of the queue."""
+        """Return the keys in queue order."""
         self.finish()
         found = self.call("KV/Range", pb.RangeRequest(key=b"n/", range_end=b"n0"), pb.RangeResponse)
         return [each.key for each in sorted(found.kvs, key=lambda kv: kv.create_revision)]
 
     def release(self, key, *then, **response):
-        """Delete a key, execute the requests ``then``, and tell those who watch the key."""
+        """Delete a key, apply the requests in ``then`` and notify the key's watchers."""
         self.store([DeleteRangeRequest(key)])
         deleted = KeyValue(key, 0, self.applier.state.current_revision)
         self.store(then)
@@ -86,7 +89,7 @@ def test_the_owner_keeps_its_key_if_it_asks_again_and_gives_that_up(queue):
 def test_a_call_that_ends_late_leaves_the_key_that_its_retry_holds(queue):
     queue.join(1)
     late = queue.join(2)
-    # Its member is paused: the deletion does not reach it.
+    # The member serving the late call is paused, so the call does not see the deletion.
     queue.store([DeleteRangeRequest(b"n/1")])
     assert queue.owns(queue.join(2))
     queue.abandon(late)

@@ -1,4 +1,4 @@
-"""Every call of etcd's that has a path has it here."""
+"""Tests that every method with an HTTP path in etcd has the same path in zetcd."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def test_every_method_but_those_of_grpc_alone_has_a_path() -> None:
         "/grpc.health.v1.Health/Check",
         "/grpc.health.v1.Health/List",
         "/grpc.health.v1.Health/Watch",
-        # Over HTTP it is /health/cluster.
+        # Over HTTP, the verdict is served at /health/cluster.
         "/zetcdpb.Health/Verdict",
         "/zetcdpb.Standby/ClusterRole",
         "/zetcdpb.Standby/Users",

@@ -1,4 +1,4 @@
-"""What an etcd gateway counts for /metrics."""
+"""Tests for the metrics that an etcd gateway reports on /metrics."""
 
 from __future__ import annotations
 

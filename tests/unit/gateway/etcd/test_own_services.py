@@ -1,4 +1,4 @@
-"""The .proto file for users says what a gateway serves."""
+"""Tests that the published .proto file matches the services that the gateway provides."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def test_protoc_reads_from_the_file_what_the_gateway_serves(tmp_path):
     served = FileDescriptorProto.FromString(DESCRIPTOR.serialized_pb)
     for message in compiled.message_type:
         for field in message.field:
-            # protoc writes down what the library derives from the name.
+            # protoc sets json_name explicitly, whereas the library derives it from the field name.
             described = DESCRIPTOR.message_types_by_name[message.name].fields_by_name[field.name]
             assert field.json_name == described.json_name
             field.ClearField("json_name")

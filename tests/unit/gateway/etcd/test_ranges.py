@@ -1,4 +1,8 @@
-"""Large answers to ranges: collected up to a limit for each and for all, read twice beyond it."""
+"""Tests for large range responses.
+
+Responses are buffered up to a per-response limit and a total limit. A range that exceeds either limit is read twice
+instead.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +41,7 @@ REST = RangeResponse(HEADER, (), False, 1)
 
 
 def test_many_large_answers_at_once_are_not_all_kept() -> None:
-    """The memory of a gateway does not grow with the number of its readers."""
+    """A gateway's memory usage does not grow with the number of readers."""
     peer = Peer()
     again: list[int] = []
 
@@ -64,7 +68,7 @@ def test_many_large_answers_at_once_are_not_all_kept() -> None:
     peer.open_window(1, 2**30)
     answer = pb.RangeResponse.FromString(peer.body(1)[5:])
     assert len(answer.kvs[0].value) == PART_BYTES
-    # What is sent no longer counts.
+    # A response that has been sent no longer counts against the limit.
     (last,) = pendings[:1]
     assert asker.part(last, PART)
     asker.answered(last, REST)
@@ -84,7 +88,7 @@ def parts_of(stage, request):
 
 @pytest.mark.parametrize("limit", [0, 1, 2, 30, 64, 100])
 def test_the_header_of_a_stream_comes_with_its_last_keys(limit):
-    """Counting, or passing keys of later revisions, takes further steps after the last key."""
+    """The read may continue past the last returned key to count keys or to skip keys from later revisions."""
     stage = EtcdStage(options_of(fragment_bytes=4096))
     stage.fill(100, bytes(3_000))
     revision = stage.call("KV/Range", pb.RangeRequest(key=b"k"), pb.RangeResponse).header.revision
@@ -100,7 +104,7 @@ def test_the_header_of_a_stream_comes_with_its_last_keys(limit):
 
 @pytest.fixture
 def large(monkeypatch):
-    """A store whose list is read twice."""
+    """Return a stage with enough keys that listing them requires two passes."""
     monkeypatch.setattr(ranges, "KEPT_BYTES_MAX", 10_000)
     stage = EtcdStage(options_of(fragment_bytes=4096))
     stage.fill(3_000, bytes(100))
@@ -108,7 +112,7 @@ def large(monkeypatch):
 
 
 def overtake(stage):
-    """Change and compact the store when the second reading has begun."""
+    """Modify and compact the store once the second read pass has started."""
     while not stage.gateway.facts()["read_twice"]:
         stage.turn(0.002)
         stage.confirm_reads()

@@ -1,4 +1,4 @@
-"""What etcd's messages mean in ours."""
+"""Tests for converting etcd requests to zetcd messages."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ RANGES = st.builds(
         [{}, {"serializable": True}, {"range_end": b"b"}, {"limit": 1, "serializable": True}]
     ),
 )
-#: What may be wrong with them: cut, bytes changed or added, numbers longer than they need be.
+#: Edits that corrupt an encoded request: truncation, changed or added bytes, and overlong varints.
 EDITS = st.lists(
     st.tuples(st.integers(0, 300), st.binary(max_size=2), st.integers(0, 2)), max_size=3
 )

@@ -1,4 +1,4 @@
-"""Our responses as etcd's messages."""
+"""Tests for converting zetcd responses to etcd messages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A gateway that is full lets calls wait, and serves those who have not filled it."""
+"""Tests that a saturated gateway queues calls and still serves the clients that did not cause the load."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_a_large_write_does_not_wait_until_small_ones_stop_coming():
     for _ in range(10):
         stage.turn(0.1)
         stage.commit()
-        # As many as one batch has taken.
+        # Send as many new puts as one batch consumed.
         for _ in range(4):
             put(stage, busy, 900)
     assert stage.has_ended(other, late)
@@ -72,7 +72,7 @@ def test_a_large_write_does_not_wait_until_small_ones_stop_coming():
 
 
 def begin_bulky(stage, count):
-    """Send writes of which each fills a batch."""
+    """Send writes that are each large enough to fill a batch."""
     peer = stage.peer()
     streams = [put(stage, peer, 90_000) for _ in range(count)]
     for _ in range(count):

@@ -1,4 +1,4 @@
-"""Sessions and frames of the native protocol."""
+"""Tests for session and frame handling in the native protocol."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from zetcd.messages.node import ProposeRefused
 
 
 def session_error(stage: Stage, routing_id: bytes = ALICE) -> ErrorBody:
-    """Return the one frame that a client was sent: an error that concerns its session."""
+    """Assert that the client received only a session-level error, and return that error."""
     stage.turn()
     [(header, body)] = stage.received(routing_id)
     assert header.type == FrameType.ERR
@@ -50,7 +50,7 @@ def is_error(body: ErrorBody, kind: type[ZetcdError]) -> bool:
     return (body.number, body.code, body.text) == (kind.number, kind.code, kind.text)
 
 
-# --- the start of a session -----------------------------------------------------------------------
+# --- session setup --------------------------------------------------------------------------------
 
 
 def test_hello_is_answered_with_limits_and_a_new_session_id() -> None:
@@ -165,13 +165,13 @@ def test_an_unknown_frame_type_is_answered_and_the_session_lives() -> None:
         (b"", InvalidArgument),
         (b"\xc0", InvalidArgument),
         (b"\x91\x7f", UnknownMessage),
-        (b"\x91\xcc\xc8", InvalidArgument),  # 200 is Actor report: known, but not a client's
+        (b"\x91\xcc\xc8", InvalidArgument),  # tag 200 (actor report) is not for clients
         (b"\x91\x40", InvalidArgument),  # a response
         (encode(PutRequest(b"a"))[:-1], InvalidArgument),
         (encode(PutRequest(b"a")) + b"\xc0", InvalidArgument),
-        (b"\x92\x02\x07", InvalidArgument),  # a number for bytes
-        (b"\x92\x02\xc6\xff\xff\xff\xff", InvalidArgument),  # a 4 GiB key that is not there
-        (b"\x94\x04\xdd\xff\xff\xff\xff", InvalidArgument),  # 4 G compares that are not there
+        (b"\x92\x02\x07", InvalidArgument),  # an integer instead of bytes
+        (b"\x92\x02\xc6\xff\xff\xff\xff", InvalidArgument),  # claims to have a 4 GiB key
+        (b"\x94\x04\xdd\xff\xff\xff\xff", InvalidArgument),  # claims to have 4 billion compares
         (b"\x97\x01\xc4\x01a\xc4\x00\x00\x00\x09\x00", InvalidSortOption),
     ],
 )
@@ -192,7 +192,7 @@ def test_a_body_that_cannot_be_decoded_is_refused_and_the_session_lives(
 def test_nesting_beyond_the_decoder_is_refused_as_too_deep() -> None:
     stage = Stage()
     stage.hello()
-    # A transaction whose success holds a transaction, and so on.
+    # Deeply nested transactions, each in the success branch of the previous one.
     body = b"\x93\x04\x90\x91" * 5_000 + b"\x91\x04"
     request_id = stage.raw_request(body)
     stage.turn()
@@ -201,7 +201,7 @@ def test_nesting_beyond_the_decoder_is_refused_as_too_deep() -> None:
 
 
 def test_nesting_in_an_unknown_field_never_reaches_the_log() -> None:
-    """Another member might not be able to decode it; so what is proposed is encoded anew."""
+    """Requests are re-encoded before being proposed, since another member might fail to decode the original."""
     stage = Stage()
     stage.hello()
     put = encode(PutRequest(b"a"))
@@ -321,7 +321,7 @@ def test_a_lease_without_id_gets_one() -> None:
     assert all(0 < each < 2**63 for each in ids)
 
 
-# --- liveness, slow clients, the end --------------------------------------------------------------
+# --- liveness, slow clients and disconnection -----------------------------------------------------
 
 
 def test_a_silent_session_is_pinged_and_then_given_up() -> None:

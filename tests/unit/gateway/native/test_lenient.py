@@ -1,4 +1,4 @@
-"""A request may have str where the protocol has bin."""
+"""Tests that a request may use the MessagePack str type where the protocol specifies bin."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""protocol/schema.json says what a gateway lets pass: each limit of a field is tried from both sides."""
+"""Tests that the gateway enforces the field limits in protocol/schema.json.
+
+Each limit is tested with a value on either side of the boundary.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 
 _URLS: Final = tuple(f"tcp://10.0.0.1:{port}" for port in range(1, 18))
 _STREAM: Final = 9
-#: A request of each kind that nobody refuses.
+#: A valid request of each type.
 GOOD: Final[dict[str, Message]] = {
     "RangeRequest": RangeRequest(b"a"),
     "PutRequest": PutRequest(b"a"),
@@ -45,7 +48,7 @@ LIMITS: Final = {
 
 
 def cases() -> Iterator[object]:
-    """Yield each limit as (message, field, the last value that is allowed, the first that is not)."""
+    """Yield (message, field, last valid value, first invalid value) for each limit."""
     for (message, field), limits in LIMITS.items():
         for name, limit in limits.items():
             last, first = limit, limit + (1 if name.endswith("max") else -1)
@@ -63,7 +66,7 @@ def cases() -> Iterator[object]:
 
 
 def answer(message: str, field: str, value: object) -> ErrorBody | None:
-    """Return how a gateway refuses a request with this value; None: it does not."""
+    """Return the gateway's error for a request with this field value, or None if it is accepted."""
     stage = Stage()
     stage.hello()
     request = msgspec.structs.replace(GOOD[message], **{field: value})

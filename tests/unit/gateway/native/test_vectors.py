@@ -1,4 +1,4 @@
-"""The conformance vectors: current, readable by the plain msgpack package, and kept by the server."""
+"""Tests that the conformance vectors are up to date, decode with plain msgpack and match the server."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def test_the_server_takes_every_positive_request(vector: dict[str, Any]) -> None
     stage.turn()
     for sent, body in stage.received():
         assert str(sent.request_id) == header["request_id"]
-        # Such as the move to a member that is not there: refused, but understood.
+        # A well-formed request can still fail, for example a leadership transfer to an unknown member.
         if isinstance(body, ErrorBody):
             assert body.number not in {101, 102, 103, 104, 110}
 

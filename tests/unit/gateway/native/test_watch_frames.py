@@ -1,4 +1,4 @@
-"""Watch frames between clients and the watch actor."""
+"""Tests for relaying watch frames between clients and the watch actor."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ STREAM = 4
 
 
 class WatchStage(Stage):
-    """A stage with the client's and the watch actor's side of watching."""
+    """A stage that simulates both a watching client and the watch actor."""
 
     def __init__(self, **limits: object) -> None:
         super().__init__(options_of(**limits))
@@ -52,7 +52,7 @@ class WatchStage(Stage):
     def deliver(
         self, revision: int, watch_id: int, stream_id: int = STREAM, **fields: object
     ) -> int:
-        """Send a response as watch would; returns the bytes of its body."""
+        """Send a response as the watch actor would, and return the size of its body in bytes."""
         self.sequence += 1
         response = WatchResponse(
             ResponseHeader(revision, 5),
@@ -159,7 +159,7 @@ def test_watchers_are_limited_per_session() -> None:
     [(header, body)] = stage.received()
     assert isinstance(body, ErrorBody)
     assert (header.request_id, body.number) == (6, TooManyWatches.number)
-    # What a watcher took is given back when it ends.
+    # A canceled watcher no longer counts against the limit.
     stage.deliver(2, 0, created=True)
     stage.deliver(3, 0, canceled=True)
     stage.received()
@@ -286,7 +286,7 @@ def test_after_the_last_fragment_the_stream_can_move() -> None:
 
 
 def errors(stage: WatchStage) -> list[tuple[int, int]]:
-    """Return stream and number of each error that the client was sent."""
+    """Return the stream id and error number of each error sent to the client."""
     return [
         (header.request_id, body.number)
         for header, body in stage.received()

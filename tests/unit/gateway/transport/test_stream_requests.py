@@ -1,4 +1,4 @@
-"""Plain requests over HTTP/2 meet the same server as over HTTP/1.1; curl asks them."""
+"""Tests, using curl, that plain HTTP/2 requests reach the same server as HTTP/1.1 requests."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ VERSION = b'{"etcdserver":"0.1.0","etcdcluster":"not_decided","storage":"3.6.0"}
 
 
 class Application:
-    """Answers /metrics by itself; everything else is the gateway's."""
+    """Serves /metrics directly and passes all other requests to the gateway."""
 
     def __init__(self, core: EtcdGateway) -> None:
         self._core = core
@@ -40,7 +40,7 @@ class Application:
 
 
 async def asked(*arguments: str) -> tuple[int, dict[str, str], bytes]:
-    """Return status, headers and body of what curl is told by a gateway."""
+    """Run curl against a gateway and return the response status, headers and body."""
     loop = asyncio.get_running_loop()
     core = EtcdGateway(options_of())
     application = Application(core)

@@ -1,4 +1,4 @@
-"""A gateway of either protocol with the real hub behind it, and clients that look alike in both."""
+"""Test harness that connects either gateway to a real hub, with one client interface for both protocols."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from zetcd.messages.watch import (
 
 
 class Seen(NamedTuple):
-    """A response; ``what`` is created, refused, canceled, progress or events."""
+    """A summary of a watch response. ``what`` is created, refused, canceled, progress or events."""
 
     what: str
     watch_id: int
@@ -45,7 +45,7 @@ def seen(response) -> Seen:
 
 
 class WithHub:
-    """Adds the watch actor's part to a stage."""
+    """A mixin that adds a simulated watch actor to a stage."""
 
     def __init__(self, **limits):
         tokens = SimpleTokens(300, lambda: WALL, lambda: bytes(8))
@@ -56,7 +56,7 @@ class WithHub:
         self.hub = Hub(self.history, Random(1), WatchOptions())
         self.hub.resynchronise()
         self.history.release()
-        #: The most messages that one turn has sent to watch.
+        #: The largest number of messages sent to the watch actor in a single turn.
         self.turn_messages_max = 0
 
     def restart_watch(self):
@@ -65,7 +65,7 @@ class WithHub:
         self.restart(ActorRole.WATCH)
 
     def serve_watch(self) -> bool:
-        """Do a turn of the hub; returns whether it had anything to do."""
+        """Run one turn of the hub and return whether it did any work."""
         messages, self.to_watch = self.to_watch, []
         self.turn_messages_max = max(self.turn_messages_max, len(messages))
         self.hub.resynchronise()
@@ -79,7 +79,7 @@ class WithHub:
         return bool(messages or deliveries)
 
     def run(self, *, has_quorum=True):
-        """Let gateway, watch, and raft and apply work until nothing is left to do at once."""
+        """Run the gateway and the simulated watch, raft and apply actors until they are idle."""
         idle = 0
         while idle < 5:
             self.turn(0.002)
@@ -106,7 +106,7 @@ class WithHub:
 
 
 class NativeClient:
-    """One session with one stream; it grants credit for all it reads."""
+    """A native client with one session and one stream, which grants credit for everything it reads."""
 
     def __init__(self, stage, token):
         stage.clients_count += 1
@@ -133,7 +133,7 @@ class NativeClient:
 
 
 class GrpcClient:
-    """One connection with one call."""
+    """A gRPC client with one connection and one Watch call."""
 
     def __init__(self, stage, token):
         self.stage, self.peer = stage, stage.peer()

@@ -1,4 +1,4 @@
-"""The rules that all watch streams share: bursts wait, limits, permissions, and a restart of watch."""
+"""Tests for behavior common to all watch streams: bursts, limits, permissions and watch actor restarts."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ def test_a_grpc_client_gets_no_window_while_its_requests_wait():
             each.kind == WINDOW_UPDATE and each.stream_id == client.stream for each in frames
         )
 
-    # Small requests: they fill the gateway's queue before they fill a window.
+    # These requests are small enough to fill the gateway's queue before they exhaust the flow-control window.
     client.send(*[create()] * 1_000)
     stage.run(has_quorum=False)
     client.send(create(bytes(stage.gateway.transport.options.stream_window_bytes // 2)))
@@ -284,7 +284,7 @@ def test_observe_ends_without_a_leader_if_it_has_asked_for_one(elected):
 
 
 def behind_with_a_watcher(kind):
-    """Raft has restarted, and knows of entries that apply has not executed yet."""
+    """Set up a watcher, then simulate a raft actor restart that leaves some entries unapplied."""
     stage = kind()
     stage.change_users(*SCENE, GRANT, ENABLE)
     client = stage.client(stage.token_of("al"))
@@ -328,7 +328,7 @@ def stage(request):
 
 
 def answer_with_next_entry(stage):
-    """Say that an entry is committed which this member has not applied."""
+    """Respond to the read index request with an index that this member has not applied yet."""
     (question,) = stage.taken(ReadIndex)
     stage.step_node(ReadIndexResult(question.request_id, stage.index + 1))
 
@@ -344,7 +344,7 @@ def test_a_write_that_the_member_has_not_applied_is_not_delivered(stage):
     client.send(create())
     stage.run(has_quorum=False)
     answer_with_next_entry(stage)
-    # However long apply takes.
+    # The watch is not created until the entry is applied, no matter how long that takes.
     wait(stage, 8)
     assert client.read() == []
     stage.store([PUT])
@@ -381,7 +381,7 @@ def test_without_an_index_a_watcher_begins_locally_after_a_while(stage, leader):
 
 
 def begin_run(stage):
-    """Return a client that has created watchers one by one, each of which has waited for an index."""
+    """Return a client that has created a series of watchers, each of which waited for a read index."""
     client = stage.client()
     for _ in range(RUN_CONFIRMED_MAX):
         assert waits_for_index(stage, client)

@@ -1,4 +1,4 @@
-"""What an overview says beside the verdict: events, points, and the slow process."""
+"""Tests for the parts of the overview other than the verdict: events, data points and the slow process."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ THREE = "a leader\nb\nc"
 
 
 def events_of(*steps):
-    """Return the events after the start and the first leader, the oldest first."""
+    """Return the events in chronological order, omitting the startup and first leader events."""
     events = Events("a", 0)
     for second, text in ((0, THREE), *steps):
         events.viewed(view_of(described(text)), second)

@@ -1,4 +1,7 @@
-"""NOSPACE goes off once every member has had room for a while, and later each time that it is back."""
+"""Tests that the NOSPACE alarm is disarmed once every member has had free space for a while.
+
+The delay increases each time the alarm recurs.
+"""
 
 from __future__ import annotations
 

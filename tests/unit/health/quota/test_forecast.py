@@ -1,4 +1,7 @@
-"""Steady growth is announced hours ahead; compactions, a restart and one bulk load announce nothing."""
+"""Tests that steady growth triggers a warning hours in advance.
+
+Compactions, a restart or a single bulk load must not trigger a warning.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +14,16 @@ from zetcd.health.quota.forecast import Forecaster, Reading, Retention
 
 HOUR = 3600
 STEP = 60
-#: So that sizes read as percentages.
+#: One percent of the quota in bytes, so that tests can express sizes as percentages.
 PERCENT = 2**24
 
 
 def forecasts(hours, *, start=10, live=0, history=0, every=0, keeps=0, retention=None, **more):
-    """Return the hour, the percentage in use and the forecast at each minute that has one.
+    """Return (hour, percentage used, forecast) for each simulated minute that produces a forecast.
 
-    ``live`` and ``history`` grow by so many percent an hour. ``every`` so many hours, a compaction ``keeps`` so many.
-    ``load`` is the start, the hours and the percent of a bulk load; the member restarts at the hour ``restart``.
+    ``live`` and ``history`` are growth rates in percent per hour. ``every`` is the compaction interval, and ``keeps``
+    is the amount of history retained, both in hours. ``load`` gives a bulk load's start time, duration in hours and
+    size in percent. ``restart`` is the hour at which the member restarts.
     """
     begins, lasts, loaded = more.get("load", (0, 1, 0))
     retention, rng = retention or Retention(), Random(1)

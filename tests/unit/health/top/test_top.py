@@ -1,4 +1,4 @@
-"""The tables of ``top``, and the limit that it advises."""
+"""Tests for the tables that ``top`` shows and the limit that it recommends."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ FLOOD = Usage(60_000, 6_000_000)
 
 
 def fifty(user="u{}", address="10.0.0.{}", prefix="/apps/{}/", flood=FLOOD):
-    """Return fifty clients, of which number 7 floods."""
+    """Return the traffic of fifty clients, with client 7 flooding the cluster."""
     return [
         Flow(
             user.format(n),
@@ -71,14 +71,14 @@ def test_nobody_is_cut_if_nobody_stands_out():
 
 
 def top_of_store(writes, *, is_full=True):
-    """Return the answer for a store of 100 MB, while a shop reads heavily."""
+    """Return the ``top`` result for a 100 MB store under heavy read load from the user "shop"."""
     gateway = GatewayTraffic(60, (Flow("shop", "a", b"/shop/", Usage(60_000)),), writes)
     return top_of([MemberTraffic("one", (gateway,))], (), pressure=StorePressure(10**8, is_full))
 
 
 def test_the_writer_that_filled_the_store_is_named_days_later():
     history = WriteHistory()
-    # In a day the shop writes eight times the store, and compactions keep up.
+    # Over one day, the user "shop" writes eight times the size of the store, and compaction keeps up.
     for now in range(10, 86_401, 10):
         history.note({("shop", "a", b"/shop/"): Usage(received_bytes=100_000)}, 10, now)
     history.note({("batch", "b", b"/import/"): Usage(received_bytes=9e7)}, 10, 86_410)

@@ -1,4 +1,4 @@
-"""Verdicts on every combination of states are true, and their advice is safe."""
+"""Tests that the verdict is accurate and its advice is safe for every combination of states."""
 
 from __future__ import annotations
 
@@ -226,7 +226,7 @@ def test_a_verdict_survives_json():
 
 
 def test_decoding_a_verdict_prepares_no_type():
-    """msgspec inspects types by calling Python. Another thread that runs meanwhile can crash the process."""
+    """msgspec calls Python code to inspect types, and a thread switch at that point can crash the process."""
     program = """
 import sys
 from zetcd.health.verdict import from_json

@@ -1,4 +1,4 @@
-"""A downgrade is ready only when every member reports that for the same entry."""
+"""Tests that a downgrade is ready only when every member reports readiness for the same log entry."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which member the verdict names for a clock or a round trip, and how severely."""
+"""Tests for the members and severity that the verdict reports for clock skew and slow round trips."""
 
 from __future__ import annotations
 

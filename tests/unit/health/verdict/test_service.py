@@ -1,4 +1,4 @@
-"""The verdict advises the commands of the way in which the members are run."""
+"""Tests that the verdict recommends commands that match how the members are deployed."""
 
 from __future__ import annotations
 

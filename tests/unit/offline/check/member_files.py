@@ -1,4 +1,4 @@
-"""The directories of a member that has stopped, made without starting one."""
+"""Test helpers that create a stopped member's data directory without running a node."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def entry(index: int, *requests: Proposal, term: int = 1) -> LogEntry:
 
 
 def history() -> list[LogEntry]:
-    """Return a log in which everything happens: puts, leases, deletes, a compaction."""
+    """Return a log that includes puts, leases, deletes and a compaction."""
     member = LogEntry(
         EntryType.CONF_CHANGE, 1, 1, encode(ConfChange(ConfChangeType.ADD_NODE, MEMBER_ID))
     )
@@ -61,7 +61,7 @@ def history() -> list[LogEntry]:
 
 
 class MemberFiles:
-    """Writes a log and a store; both may stand at different indexes."""
+    """Writes a member's log and store, which do not have to be at the same index."""
 
     def __init__(self, directory: Path) -> None:
         self.member_id = MEMBER_ID
@@ -77,9 +77,9 @@ class MemberFiles:
         released: int = 0,
         life: Life | None = None,
     ) -> None:
-        """Write a log; ``marks`` are indexes of checkpoints; what is up to ``released`` goes.
+        """Write a log with checkpoint marks at the indexes in ``marks``, then release entries up to ``released``.
 
-        Without a ``life`` it is that of a member which has no say yet.
+        If ``life`` is omitted, the log belongs to a member that cannot vote yet.
         """
         options = LogOptions(cluster_id=CLUSTER_ID, member_id=MEMBER_ID, segment_bytes=8192)
         storage = open_log(OSFileSystem(), str(self.paths.wal_dir), options)
@@ -95,7 +95,7 @@ class MemberFiles:
         storage.close()
 
     def replace_log(self, entries: Sequence[LogEntry]) -> None:
-        """Begin a repair of the log, which gets as far as ``entries``."""
+        """Simulate a log repair that has restored only ``entries`` so far."""
         directory = str(self.paths.wal_dir)
         set_log_aside(OSFileSystem(), directory, f"{directory}/damaged/log-1")
         options = LogOptions(
@@ -118,7 +118,7 @@ class MemberFiles:
         lmdb_trust.mark_clean(self.paths.store_dir)
 
     def write_checkpoint(self, entries: Sequence[LogEntry], member_id: int = MEMBER_ID) -> Path:
-        """Write a checkpoint of everything that ``entries`` lead to, made by some member."""
+        """Write a checkpoint of the state after applying ``entries``, as if the given member had created it."""
         made = MemberFiles(self.paths.data_dir.parent / f"maker{entries[-1].index}")
         made.member_id = member_id
         made.write_store(entries)
@@ -140,7 +140,7 @@ class MemberFiles:
         path.write_bytes(content)
 
     def put_into_store(self, table: Table, key: bytes, value: bytes | None) -> None:
-        """Write behind the member's back; None deletes."""
+        """Modify the store directly through LMDB. A value of None deletes the key."""
         with (
             lmdb.open(str(self.paths.store_dir), max_dbs=8, map_size=MAP_BYTES) as environment,
             environment.begin(write=True) as transaction,
@@ -152,7 +152,7 @@ class MemberFiles:
                 transaction.put(key, value, db=database)
 
     def contents(self) -> dict[str, tuple[bytes, int]]:
-        """Return every file with its content and when it was written."""
+        """Return the contents and modification time of every file."""
         return {
             str(path.relative_to(self.paths.data_dir)): (
                 path.read_bytes(),
@@ -164,5 +164,5 @@ class MemberFiles:
 
 
 def part_of(report, name):
-    """Return the part of a report that has this name."""
+    """Return the report part with the given name."""
     return {each.name: each for each in report.parts}[name]

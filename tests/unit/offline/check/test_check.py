@@ -1,4 +1,4 @@
-"""`check_member` says of whole directories that they are well, and finds every damage."""
+"""Tests that `check_member` passes intact data directories and detects every kind of damage."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ LAST = len(ENTRIES)
 
 @pytest.fixture
 def files(tmp_path: Path) -> MemberFiles:
-    """Return a member whose store has applied its whole log."""
+    """Return a member whose entire log has been applied to its store."""
     files = MemberFiles(tmp_path)
     files.write_log(ENTRIES, commit=LAST)
     files.write_store(ENTRIES)
@@ -55,7 +55,7 @@ def test_a_member_that_is_well_passes_in_every_part(files: MemberFiles) -> None:
 
 @pytest.mark.parametrize("harm", ["zeroed", "too long"])
 def test_damaged_lists_of_free_pages_are_corruption(files: MemberFiles, harm: str) -> None:
-    """`zetcd.runtime.lmdb.pages` has the layout."""
+    """See `zetcd.runtime.lmdb.pages` for the page layout."""
     path, page = files.paths.store_dir / "data.mdb", mmap.PAGESIZE
     content = bytearray(path.read_bytes())
     meta = max((0, page), key=lambda at: struct.unpack_from("<Q", content, at + 144))
@@ -207,7 +207,7 @@ def test_what_is_applied_is_committed_also_where_the_log_does_not_say_so(tmp_pat
 
 
 def ahead(tmp_path: Path) -> MemberFiles:
-    """Return a member whose apply was ahead of its log, with a compaction in what is missing."""
+    """Return a member whose store is ahead of its log, where the missing entries include a compaction."""
     files = MemberFiles(tmp_path)
     files.write_log(ENTRIES, commit=LAST)
     more = [entry(LAST + 1, PutRequest(b"a", b"new")), entry(LAST + 2, CompactionRequest(20))]
@@ -272,7 +272,7 @@ def test_a_missing_segment(files: MemberFiles) -> None:
 
 @pytest.fixture
 def checkpointed(tmp_path: Path) -> MemberFiles:
-    """Return a member with two checkpoints, whose log begins after the first entries."""
+    """Return a member with two checkpoints and a log whose first entries have been discarded."""
     files = MemberFiles(tmp_path)
     files.write_checkpoint(ENTRIES[:20])
     # Fetched from another member.
@@ -303,7 +303,7 @@ def test_a_flipped_bit_in_a_checkpoint(checkpointed: MemberFiles, offset: int) -
     checkpointed.flip_bit(newest, offset % newest.stat().st_size)
     report = check_member(checkpointed.paths)
     assert part_of(report, "checkpoint 30").verdict is CheckResult.CORRUPT
-    # The log says that there is one at 30, and the one before it is too old for that.
+    # The log records a checkpoint at index 30, and the previous checkpoint is too old to replace it.
     assert part_of(report, "checkpoint 30 or newer").verdict is CheckResult.CORRUPT
     assert part_of(report, "replay").facts["from_index"] == 20
     assert part_of(report, "table rev").verdict is CheckResult.OK

@@ -1,4 +1,4 @@
-"""What a replay starts from, and where the store is compared, follows from their indexes alone."""
+"""Tests that indexes alone determine where a replay starts and at which point the store is compared."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from zetcd.offline.check.plan import EMPTY_BASE, Base, Comparison, plan_replay
 
 
 def log(first: int = 1, last: int = 100, commit: int = 90, term: int = 3) -> LogIndex:
-    """Return a log with one term."""
+    """Return a log in which all entries have the same term."""
     index = LogIndex(first_index=first, previous_term=term if first > 1 else 0)
     index.replay([EntriesRecord(first, term, last - first + 1, b"")], Location(0, 512))
     mark = SnapshotMetadata(first - 1, term, ConfState())
@@ -42,7 +42,8 @@ def test_a_store_beyond_the_log_is_compared_up_to_what_the_log_knows_as_committe
 
 
 def test_an_uncommitted_entry_of_another_term_is_no_corruption() -> None:
-    # The followers committed something else there, and apply heard of it before this disk.
+    # The followers committed a different entry at this index, and it was applied before it reached the local log on
+    # disk.
     plan = plan_replay(log(), [], store(95, term=4), prefers_oldest=False)
     assert plan.comparison is Comparison.HISTORY
     assert not plan.is_corrupt

@@ -1,4 +1,4 @@
-"""The file by which an archive has the log wait for it."""
+"""Tests for the hold file, which keeps log entries from being discarded before they are archived."""
 
 from __future__ import annotations
 

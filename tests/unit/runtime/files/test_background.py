@@ -1,4 +1,4 @@
-"""A file that does not answer holds up only a thread."""
+"""Tests that a hung file operation blocks only a background thread."""
 
 import os
 

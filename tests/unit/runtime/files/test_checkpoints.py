@@ -1,4 +1,4 @@
-"""Checkpoint files: whole or not there, whatever call the machine dies at; damage is noticed."""
+"""Tests that checkpoint files are created atomically, wherever a crash occurs, and that damage is detected."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ CONF_STATE = ConfState((1, 2, 3))
 
 
 class FakeCopy:
-    """Bytes at one moment."""
+    """A point-in-time copy of a fake store's bytes."""
 
     def __init__(self, content: bytes) -> None:
         self.bytes_total = len(content)
@@ -39,7 +39,7 @@ class FakeCopy:
 
 @dataclass
 class FakeStore:
-    """Tables that are nothing but an index, a term and some bytes."""
+    """A fake store that consists only of an index, a term and some filler bytes."""
 
     disk: MemoryFileSystem
     index: int
@@ -50,7 +50,7 @@ class FakeStore:
         return struct.pack(">QQ", self.index, self.term) + self.filling
 
     def read(self) -> MemoryTransaction:
-        """Show a cluster without a version, which gets format 1."""
+        """Return an empty store with no cluster version, so that checkpoints use format 1."""
         return MemoryBackend().read()
 
     def begin_copy(self) -> FakeCopy:
@@ -158,7 +158,7 @@ def test_a_name_that_an_earlier_process_has_left_is_durable_once_prepared(
     disk: MemoryFileSystem,
 ) -> None:
     class Killed(Exception):
-        """Between the rename and the sync of its directory."""
+        """Simulates a kill between the rename and the directory sync."""
 
     def kill(kind: str) -> None:
         if kind == "sync_directory":
@@ -177,7 +177,7 @@ def test_a_name_that_an_earlier_process_has_left_is_durable_once_prepared(
 def test_a_checkpoint_whose_name_may_not_be_durable_ends_the_process(
     disk: MemoryFileSystem,
 ) -> None:
-    """Were it taken for a checkpoint that could not be made, the next look would find and mark it."""
+    """If this were treated as an ordinary checkpoint failure, the next scan would find the file and mark it."""
 
     def fail(kind: str) -> None:
         if kind == "sync_directory":
@@ -216,7 +216,7 @@ def test_an_abandoned_draft_does_not_hinder_the_next(disk: MemoryFileSystem) -> 
 
 
 def prune(files: CheckpointFiles, marked_index: int, *, keep: int) -> int:
-    """Remove what nobody needs, as a member does; return how many went."""
+    """Remove unneeded checkpoints as a member would, and return the number removed."""
     oldest = files.oldest_kept(marked_index=marked_index, keep=keep)
     return 0 if oldest is None else files.prune(oldest)
 
@@ -233,7 +233,7 @@ def test_pruning_keeps_the_newest_marked_and_everything_unmarked(disk: MemoryFil
 def test_with_fewer_marked_checkpoints_than_are_kept_none_is_dispensable(
     disk: MemoryFileSystem,
 ) -> None:
-    """Nor is the log below the only one."""
+    """The log entries that precede the only marked checkpoint must also be retained."""
     for index in (10, 20):
         make(disk, index)
     assert files_on(disk).oldest_kept(marked_index=10, keep=2) is None
@@ -257,11 +257,11 @@ def test_a_removed_checkpoint_stays_readable_where_it_is_open(disk: MemoryFileSy
         pass
 
 
-# --- a crash at every call ---------------------------------------------------------------------------
+# --- crash injection at every call -------------------------------------------------------------------
 
 
 class PowerLost(Exception):
-    """The machine stops now."""
+    """Raised to simulate a power failure."""
 
 
 LAST_INDEX = 60
@@ -279,7 +279,7 @@ def open_wal(disk: MemoryFileSystem) -> LogStorage:
 
 
 def live(disk: MemoryFileSystem, acknowledged: list[int]) -> None:
-    """Log, three checkpoints with their marks, segments released, old checkpoints removed."""
+    """Write a log, create and mark three checkpoints, release segments and remove old checkpoints."""
     storage, files = open_wal(disk), files_on(disk)
     files.prepare()
     for first, last in ((1, 15), (16, 30), (31, 45), (46, LAST_INDEX)):
@@ -297,7 +297,7 @@ def live(disk: MemoryFileSystem, acknowledged: list[int]) -> None:
 
 
 def check(disk: MemoryFileSystem, acknowledged: list[int]) -> None:
-    """Everything acknowledged can be rebuilt, and whatever has a checkpoint's name is whole."""
+    """Assert that all acknowledged entries can be recovered and that every checkpoint file is intact."""
     storage, files = open_wal(disk), files_on(disk)
     files.prepare()
     bases = [files.verify(name).name.index for name in files.names()]
@@ -328,7 +328,7 @@ def stop_at(disk: MemoryFileSystem, number: int) -> None:
     disk.before_call = count_down
 
 
-#: Which unsynced pages a crash keeps.
+#: Policies for which unsynced pages survive a crash.
 KEEPS: dict[str, Callable[[str, int], bool]] = {
     "none": lambda _path, _page: False,
     "all": lambda _path, _page: True,
@@ -339,7 +339,7 @@ KEEPS: dict[str, Callable[[str, int], bool]] = {
 
 
 def remains(disk: MemoryFileSystem) -> Iterator[MemoryFileSystem]:
-    """Yield what a machine may find after its power failed, and what a process finds after a kill."""
+    """Yield the disk states that a process kill or a power failure could leave behind."""
     yield disk.process_crash()
     for keeps in KEEPS.values():
         for names_kept in range(disk.unsynced_names() + 1):
@@ -347,7 +347,7 @@ def remains(disk: MemoryFileSystem) -> Iterator[MemoryFileSystem]:
 
 
 def test_a_crash_at_any_call_loses_nothing_acknowledged() -> None:
-    """Between any two steps of checkpoint, mark, segment cut and release of segments."""
+    """Crash at every step of creating a checkpoint, marking it, cutting a segment and releasing segments."""
     total = calls_of_a_life()
     assert total > 150, "the life is too short to mean anything"
     for number in range(total):
@@ -363,7 +363,7 @@ def test_a_crash_at_any_call_loses_nothing_acknowledged() -> None:
 def test_the_crash_test_notices_a_mark_before_its_checkpoint_is_durable(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """The same test fails if a checkpoint gets its name without a sync: it is able to fail."""
+    """Verify that the crash test can fail, by renaming a checkpoint into place without syncing."""
     monkeypatch.setattr(CheckpointFiles, "give_name", _give_name_without_sync)
     failures = 0
     for number in range(calls_of_a_life()):

@@ -1,4 +1,7 @@
-"""A lost end of the log is noticed, a damaged log gives way to one without a vote, and kept files are limited."""
+"""Tests for detecting a truncated log, replacing a damaged log and limiting how many damaged files are kept.
+
+A member whose log has just been replaced cannot vote.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ HISTORY = History(id=99)
 
 
 def written() -> tuple[MemoryFileSystem, LogStorage]:
-    """Return a log that counts, of several segments."""
+    """Return a disk with a multi-segment log that belongs to an admitted member."""
     disk = MemoryFileSystem()
     log = open_log(disk, "/wal", OPTIONS)
     state, life = HistoryState(HISTORY), Life(log.life.id)

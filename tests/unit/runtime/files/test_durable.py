@@ -1,4 +1,7 @@
-"""Both file systems keep the same promises; the one in memory also loses what was not synced."""
+"""Tests that the real and in-memory file systems provide the same guarantees.
+
+The in-memory file system also simulates the loss of unsynced data.
+"""
 
 from __future__ import annotations
 
@@ -86,11 +89,11 @@ def test_a_directory_that_is_there_keeps_its_mode(tmp_path: Path) -> None:
     path.chmod(0o2775)
     OSFileSystem().make_directory(str(path / "new"))
     assert stat.S_IMODE(path.stat().st_mode) == 0o2775
-    # The bit of the group is inherited; only this user may enter all the same.
+    # The setgid bit is inherited, but the directory is still accessible only to its owner.
     assert stat.S_IMODE((path / "new").stat().st_mode) & 0o777 == 0o700
 
 
-# --- losing what was not synced ----------------------------------------------------------------
+# --- loss of unsynced data ---------------------------------------------------------------------
 
 
 def test_a_crash_loses_unsynced_pages_one_by_one() -> None:

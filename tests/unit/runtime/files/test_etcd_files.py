@@ -1,4 +1,7 @@
-"""No member starts empty beside the files of an etcd, and the refusal has the command that takes them over."""
+"""Tests that a member refuses to start with an empty store in a directory that contains etcd data.
+
+The error must include the command that imports the data.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Directories as people make them are used; what cannot be is refused with something to type."""
+"""Tests that user-created directories are accepted, and that unusable ones produce a suggested fix."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def test_a_file_is_refused(tmp_path: Path) -> None:
 
 
 def as_nobody(path: Path) -> str:
-    """Take a directory as another user, in a process of its own; return what was refused."""
+    """Claim a directory as an unprivileged user in a child process, and return the error message, if any."""
     reader, writer = os.pipe()
     pid = os.fork()
     if pid == 0:
@@ -105,7 +105,7 @@ def test_what_belongs_to_another_user_is_used_if_it_can_be_written_to() -> None:
         path.chmod(0o775)
         os.chown(path, 0, NOBODY)
         assert as_nobody(path) == ""
-        # Run by root once, which is how it happens.
+        # In practice, this happens when the member has been run as root once.
         (path / "lock").touch(mode=0o600)
         refused = as_nobody(path)
         assert f"user {NOBODY} cannot write to {path}/lock, which belongs to user 0" in refused

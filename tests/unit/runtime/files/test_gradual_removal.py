@@ -1,4 +1,4 @@
-"""A removed file shrinks in steps, unless somebody can still read it or the room is needed."""
+"""Tests that a deleted file is truncated gradually, unless it is still in use or the space is needed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def file(tmp_path: Path) -> Path:
 
 
 def held(file: Path) -> list[Path]:
-    """Return paths to the files that had this name and are open in this process."""
+    """Return the /proc paths of deleted files with this name that are still open in this process."""
     links = [each for each in Path("/proc/self/fd").iterdir() if each.exists()]
     return [each for each in links if str(each.readlink()) == f"{file} (deleted)"]
 

@@ -1,4 +1,4 @@
-"""The file that says which history a log belongs to."""
+"""Tests for the file that records which history a log belongs to."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A checkpoint that a peer sends: resumed where it was left, believed only as far as the disk has it."""
+"""Tests that a checkpoint transfer resumes where it stopped and trusts only data that reached the disk."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def test_what_a_power_loss_has_taken_from_the_middle_is_noticed() -> None:
 
 
 def test_what_a_failed_sync_has_lost_is_not_taken_from_the_cache() -> None:
-    """The next sync succeeds and writes nothing: the kernel calls the lost pages clean."""
+    """After a failed sync, the kernel marks the lost pages clean, so the next sync succeeds without writing."""
     disk = MemoryFileSystem()
     incoming = IncomingCheckpoint(files_on(disk), NAME)
     receive(incoming, 0, len(whole()[0]))

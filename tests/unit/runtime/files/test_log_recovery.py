@@ -1,4 +1,4 @@
-"""A log with a gap is opened only if it still proves its term, its vote and its end."""
+"""Tests that a log with a gap is opened only if its term, vote and last entry can still be verified."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ COUNTS = HistoryState(History(id=99), counts_since=1)
 
 
 def written(seed: int, options: LogOptions = OPTIONS):
-    """Return a disk, and the closed log on it, with votes, overwritten entries and marks."""
+    """Return a disk and a closed log that contains votes, overwritten entries and checkpoint marks."""
     disk, rng, state = MemoryFileSystem(), random.Random(seed), HardState(2)
     with closing(open_log(disk, "/wal", options)) as log:
         log.append([StorageAppend(hard_state=state, life=Life(log.life.id), history=COUNTS)])

@@ -1,4 +1,4 @@
-"""The log on disk: appending, reading, segments, identity, failures."""
+"""Tests for the on-disk log: appending, reading, segments, identity checks and failure handling."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def segments(filesystem: MemoryFileSystem) -> list[str]:
 
 
 def first_indexes_of(filesystem: MemoryFileSystem) -> list[int]:
-    """Return where each segment begins, by its name."""
+    """Return the first index of each segment, parsed from its file name."""
     return [int(name.split("-")[1].split(".")[0], 16) for name in segments(filesystem)]
 
 
@@ -253,7 +253,7 @@ def mark(index: int, term: int = 1) -> StorageAppend:
 
 
 def test_the_log_begins_below_its_mark_until_release(disk: MemoryFileSystem) -> None:
-    """Followers that are a little behind still get entries from there, also after a restart."""
+    """Slightly lagging followers can still get the entries before the mark, even after a restart."""
     storage = opened(disk)
     for index in range(1, 31):
         storage.append([appended(index, index, data=bytes(300))])
@@ -268,7 +268,7 @@ def test_the_log_begins_below_its_mark_until_release(disk: MemoryFileSystem) -> 
 
 
 def test_after_a_release_the_log_says_where_it_begins(disk: MemoryFileSystem) -> None:
-    """The entry before the first one is gone, its term is still known."""
+    """The log still knows the term of the discarded entry that precedes its first entry."""
     storage = opened(disk)
     for index in range(1, 31):
         storage.append([appended(index, index, term=1 + index // 10, data=bytes(300))])
@@ -296,7 +296,7 @@ def test_segments_can_be_released_one_at_a_time(disk: MemoryFileSystem) -> None:
 
 
 def test_bytes_are_counted_from_the_newest_mark(disk: MemoryFileSystem) -> None:
-    """A repeated mark at the start of a segment counts nothing anew; a restart counts the same."""
+    """The byte count is not reset by a restart, or when a new segment repeats the checkpoint mark."""
     storage = opened(disk)
     storage.append([appended(1, 1, data=bytes(5000))])
     assert storage.bytes_since_mark > 5000
@@ -310,7 +310,7 @@ def test_bytes_are_counted_from_the_newest_mark(disk: MemoryFileSystem) -> None:
 
 
 def test_a_late_mark_counts_the_log_above_its_index(disk: MemoryFileSystem) -> None:
-    """As when a checkpoint is made during a replay."""
+    """A mark can be written late if, for example, a checkpoint is created during a replay."""
     storage = opened(disk)
     for index in range(1, 21):
         storage.append([appended(index, index, data=bytes(5000))])
@@ -339,7 +339,7 @@ def test_release_deletes_whole_segments_and_the_log_still_opens(disk: MemoryFile
 
 
 def test_release_never_leaves_a_gap(disk: MemoryFileSystem) -> None:
-    """After entries were overwritten, a later segment may hold lower indexes than an earlier one."""
+    """Once entries have been overwritten, a later segment can contain lower indexes than an earlier one."""
     storage = opened(disk)
     for index in range(1, 31):
         storage.append([appended(index, index, data=bytes(300))])
@@ -380,7 +380,7 @@ def test_an_installed_snapshot_replaces_a_log_that_lacks_or_contradicts_it(
 def test_a_log_that_a_snapshot_replaced_opens_whatever_was_released_of_it(
     disk: MemoryFileSystem,
 ) -> None:
-    """The entry that contradicted the mark is gone, those above it are still in the segments left."""
+    """The entry that conflicted with the mark is gone, but later entries remain in the surviving segments."""
     storage = opened(disk)
     for index in range(1, 31):
         storage.append([appended(index, index, term=2, data=bytes(300))])
@@ -401,10 +401,10 @@ def test_a_log_that_a_snapshot_replaced_opens_whatever_was_released_of_it(
 @given(st.data())
 @settings(max_examples=200)
 def test_a_log_that_is_opened_again_says_the_same(data: st.DataObject) -> None:
-    """Whatever was appended, overwritten, replaced by snapshots and released before."""
+    """Reopening preserves the log's state after any sequence of appends, overwrites, snapshots and releases."""
     disk = MemoryFileSystem()
     storage = opened(disk)
-    # No leader has the term before, in which a cluster is founded.
+    # Term 1 is used for bootstrapping the cluster and never has a leader.
     term = 2
     for _ in range(data.draw(st.integers(1, 25))):
         state = storage.state()
@@ -428,7 +428,7 @@ def test_a_log_that_is_opened_again_says_the_same(data: st.DataObject) -> None:
             again = storage.state()
             assert (again.hard_state, again.snapshot) == (before.hard_state, before.snapshot)
             assert again.last_index == before.last_index
-            # The term before the first entry went with its segment: then the log begins one later.
+            # If the term of the preceding entry was lost with a released segment, the log starts one entry later.
             assert again.first_index - before.first_index in (0, 1)
             assert again.tail == before.tail[-len(again.tail) :] or not again.tail
             assert storage.read(again.first_index, again.last_index + 1, 1 << 30) == again.tail
@@ -454,7 +454,7 @@ def test_a_missing_segment_in_the_middle_is_corruption(disk: MemoryFileSystem) -
         opened(disk)
 
 
-# --- whose log it is ------------------------------------------------------------------------------
+# --- log identity ---------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("changes", [{"cluster_id": 0xC2}, {"member_id": 0xA2}])
@@ -524,7 +524,7 @@ def actions() -> list[Callable[[LogStorage], object]]:
 
 
 def test_any_failing_call_stops_the_log_and_loses_nothing_acknowledged() -> None:
-    """The n-th call of the file system fails for every n, until a run passes cleanly."""
+    """Make the nth file system call fail, increasing n until a run completes without a failure."""
     number = 0
     while True:
         number += 1
@@ -565,7 +565,7 @@ def test_disk_full_is_a_disk_failure(disk: MemoryFileSystem) -> None:
 
 
 def test_recovery_syncs_what_only_the_page_cache_held(disk: MemoryFileSystem) -> None:
-    """A killed process leaves a written batch in the page cache: recovered means durable."""
+    """A killed process can leave a batch only in the page cache, so recovery must make it durable."""
     storage = opened(disk)
     storage.write([appended(1, 1)])
     killed = disk.process_crash()
@@ -575,7 +575,7 @@ def test_recovery_syncs_what_only_the_page_cache_held(disk: MemoryFileSystem) ->
 
 
 def test_recovery_reads_the_last_segment_from_the_disk(disk: MemoryFileSystem) -> None:
-    """Only pages that are written back can be dropped, so: sync, drop, read."""
+    """Only clean pages can be dropped from the cache, so recovery must sync, drop and read in that order."""
     opened(disk).close()
     kinds: list[str] = []
     disk.before_call = kinds.append
@@ -611,7 +611,7 @@ def test_unsafe_no_fsync_never_syncs(disk: MemoryFileSystem) -> None:
 
 
 def test_an_interrupted_segment_cut_is_finished() -> None:
-    """Cut the power at every call around a segment cut; no or every unsynced page is kept."""
+    """Simulate a power failure at each call during a segment cut, keeping all or none of the unsynced pages."""
     number = 0
     failed = True
     while failed:
@@ -689,7 +689,7 @@ def test_an_upgraded_log_stays_so_until_a_downgrade_has_released_it(disk: Memory
     storage.append([StorageAppend(snapshot=SnapshotMetadata(4, 1, ConfState((1,))))])
     storage.release(3)
     assert (storage.downgrade(2), upgraded_segments(disk)) == (0, [False])
-    # It has the entry of a later downgrade.
+    # The segment contains the log entry for a later downgrade.
     assert storage.downgrade(4) == 4
 
 
@@ -714,7 +714,7 @@ def test_zeros_ahead_of_the_log_change_no_byte_of_it(keeps_pages: bool) -> None:
         storage = opened(disk, zeroed_bytes=zeroed_bytes)
         for index in range(1, 100):
             storage.append([appended(index, index, data=bytes([index]) * (index % 9) ** 3)])
-        # The power fails before its sync.
+        # The power fails before this write is synced.
         storage.write([appended(100, 100)])
     names = [f"{DIRECTORY}/{name}" for name in segments(plain)]
     assert len(names) > 3

@@ -1,4 +1,4 @@
-"""A log is read while its member writes it."""
+"""Tests for reading a log while the member is still writing to it."""
 
 from __future__ import annotations
 

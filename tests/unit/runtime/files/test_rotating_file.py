@@ -1,4 +1,4 @@
-"""A file of lines: renamed when it is full, begun anew when somebody has moved it, whole when the disk is not."""
+"""Tests that a log file is rotated when full, recreated if moved and kept intact after disk errors."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def test_a_directory_that_is_not_there(tmp_path: Path) -> None:
 
 
 def test_a_full_disk_leaves_no_half_line(path: Path) -> None:
-    """A limit of the process refuses the rest of a line, as a full disk does."""
+    """Simulate a full disk with a file size limit that makes the write fail partway through a line."""
     file = RotatingFile(str(path), bytes_max=1000, files_kept=1)
     file.write(b"whole\n")
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)

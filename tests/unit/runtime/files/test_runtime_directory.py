@@ -1,4 +1,4 @@
-"""Directories are private, used by one supervisor at a time, and count incarnations."""
+"""Tests for directory permissions, exclusive locking by the supervisor and the incarnation counter."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_refuses_a_file_and_a_link(tmp_path: Path) -> None:
 def test_sockets_are_where_they_should_be_if_only_this_user_can_enter(short_path: Path) -> None:
     wanted, spare = short_path / "data" / "run", short_path / "spare"
     assert socket_directory(wanted, spare) == wanted
-    # Whoever manages volumes lets a group into everything that is on them.
+    # Volume managers may grant a group access to everything on a volume.
     wanted.chmod(0o2770)
     assert socket_directory(wanted, spare) == wanted
     assert wanted.stat().st_mode & 0o777 == 0o700
@@ -144,7 +144,7 @@ def test_an_incarnation_is_durable_before_it_is_given_out(
     monkeypatch.setattr(os, "fdatasync", lambda _: synced.append(counter.read_bytes()))
     data = DataDirectory.open(tmp_path / "data")
     for _ in range(INCARNATIONS_RESERVED + 1):
-        # Whatever the file was given since, a power loss may bring back what was synced last.
+        # A power failure can revert the file to its last synced value, regardless of later writes.
         assert data.next_incarnation() <= int(synced[-1])
     assert len(synced) == 2
     data.close()
@@ -194,7 +194,7 @@ def test_a_counter_lost_with_the_power_starts_again(tmp_path: Path) -> None:
 
 @pytest.fixture(name="short_path")
 def make_short_path() -> Iterator[Path]:
-    # Sockets have short paths; directories of tests may be too deep for them.
+    # Unix socket paths are limited in length, and pytest's temporary directories may be too deeply nested.
     with tempfile.TemporaryDirectory(dir="/tmp") as directory:
         yield Path(directory)
 

@@ -1,4 +1,4 @@
-"""A file that only its process reads."""
+"""Tests for an encrypted file that can be read only by the process that wrote it."""
 
 from __future__ import annotations
 

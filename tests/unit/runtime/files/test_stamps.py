@@ -1,4 +1,7 @@
-"""What etcd's runbooks do to a data directory is noticed, and each way on that the refusal names works."""
+"""Tests that changes made to a data directory by following etcd's runbooks are detected.
+
+Each fix that the error message suggests must work.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from zetcd.runtime.files.stamps import Parts, refuse_mixed_parts, stamp_start, s
 
 
 def start(parts: Parts) -> None:
-    """Leave what a member's start leaves."""
+    """Simulate the effects of starting a member on its data directory."""
     refuse_mixed_parts(parts)
     parts.wal_dir.mkdir(parents=True, exist_ok=True)
     stamp_start(parts)
@@ -126,7 +129,7 @@ def test_what_etcdutl_restored_is_to_be_imported(tmp_path: Path) -> None:
 def test_a_crash_between_two_stamps_keeps_no_member_from_starting(tmp_path: Path) -> None:
     parts = Parts(tmp_path, tmp_path / "wal")
     fill(parts)
-    # A directory in the place of the draft makes the write fail.
+    # Creating a directory at the temporary file's path makes the write fail.
     for stamp in (parts.log_stamp, parts.member_stamp) * 2 + (parts.log_stamp,):
         obstacle = stamp.with_name(f"{stamp.name}.new")
         obstacle.mkdir()

@@ -1,4 +1,4 @@
-"""A file reaches the disk in steps, no faster than allowed."""
+"""Tests that a file is flushed to disk incrementally and within the rate limit."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ from zetcd.runtime.files.write_behind import (
 
 
 def handed_at(times: list[float], file_bytes: int) -> tuple[list[int], int]:
-    """Return the bytes handed over at each time, at one least step a second, and the calls for that."""
+    """Return the total bytes submitted for writeback at each time, and the number of calls made.
+
+    The rate is limited to one minimum-size step per second.
+    """
     system = MemoryFileSystem()
     system.make_directory("/d")
     file = system.open("/d/file", is_new=True)
@@ -46,7 +49,7 @@ def test_it_stays_behind_the_writer() -> None:
 
 
 def steps_of_a_pass(sweep: Sweep, now: float) -> int:
-    """Return the number of steps after the first one."""
+    """Run one pass of the sweep and return the number of steps, excluding the first."""
     sweep.advance(now)
     steps = 0
     while sweep.wake_at() < float("inf"):

@@ -1,4 +1,4 @@
-"""A disk that a test can fill."""
+"""Provides a small disk that tests can fill up."""
 
 from __future__ import annotations
 

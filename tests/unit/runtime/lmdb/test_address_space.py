@@ -1,4 +1,7 @@
-"""The map is as large as it was asked for, or as the operating system allows; writes end before it does."""
+"""Tests that the memory map has the requested size, or the largest size that the operating system allows.
+
+Writes must be rejected before the map is full.
+"""
 
 from __future__ import annotations
 
@@ -27,13 +30,13 @@ def test_a_limit_on_address_space_leaves_a_quarter_to_the_process(tmp_path: Path
     done = subprocess.run(command, capture_output=True, text=True, check=True)
     first, second = map(int, done.stdout.split())
     assert first == 3 * GIB
-    # A second map, as a defragmentation needs it, is as large as what is left allows.
+    # A second map, such as the one used for defragmentation, is limited by the remaining address space.
     assert GIB // 4 <= second < GIB
     assert (tmp_path / "copy").stat().st_mode & 0o777 == 0o700
 
 
 def test_a_copy_that_cannot_be_mapped_is_an_error_of_the_system(tmp_path: Path) -> None:
-    """Whoever makes copies gives them up after those, and goes on."""
+    """Callers handle an operating system error by abandoning the copy and continuing."""
     code = f"""
         import resource
         from pathlib import Path
@@ -57,7 +60,7 @@ def test_a_copy_that_cannot_be_mapped_is_an_error_of_the_system(tmp_path: Path) 
 
 
 def test_a_file_that_fills_the_map_is_opened_with_a_larger_one(tmp_path: Path) -> None:
-    """A store at the end of its map goes on after the next start."""
+    """A store that has filled its memory map accepts writes again after a restart."""
     backend = LmdbBackend(tmp_path, map_bytes=1 << 20)
     with backend.write() as transaction:
         transaction.table(Table.META).put(b"a", bytes(900_000))

@@ -1,4 +1,7 @@
-"""What LMDB adds to the backend: files, other processes' view, sizes; the rest is in mvcc/test_backend."""
+"""Tests for LMDB-specific backend behavior: files, visibility to other processes and sizes.
+
+Common behavior is tested in mvcc/test_backend.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ def backend(tmp_path: Path) -> Iterator[LmdbBackend]:
 
 
 def read_in_another_process(directory: Path, key: str) -> str:
-    """Return what a reader process sees of a key of META."""
+    """Read a key from the META table in a separate process and return its value."""
     code = f"""
         from pathlib import Path
         from zetcd.core.mvcc.backend import Table
@@ -96,7 +99,7 @@ def test_pages_in_use_shrink_after_compaction_while_the_file_stays(backend: Lmdb
         store.put(b"a", b"v" * 100_000)
     full = backend.size()
     store.compact(41)
-    # Freed pages are on the free list once another transaction has ended.
+    # Freed pages appear on the free list only after another transaction has finished.
     store.put(b"b")
     after = backend.size()
     assert after.file_bytes >= full.file_bytes
@@ -104,7 +107,7 @@ def test_pages_in_use_shrink_after_compaction_while_the_file_stays(backend: Lmdb
 
 
 def test_the_size_is_known_without_a_free_descriptor(backend: LmdbBackend) -> None:
-    """Clients may have used up all that this process is allowed to open."""
+    """Client connections may have used up all of the process's file descriptors."""
     SmallStore(backend).put(b"a", b"1")
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (0, hard))

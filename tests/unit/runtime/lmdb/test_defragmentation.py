@@ -1,4 +1,4 @@
-"""A store is copied while it is written; copy and store are equal at the end, and the copy is small."""
+"""Tests that defragmenting a store during writes produces a compact copy with identical contents."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def test_a_copy_does_not_hide_that_a_row_is_lost(store, tmp_path, has_checksums)
     with (tmp_path / "db" / "data.mdb").open("r+b") as file, mmap.mmap(file.fileno(), 0) as mapped:
         for page in range(0, len(mapped), mmap.PAGESIZE):
             if mapped[page : page + mmap.PAGESIZE].endswith(b"0a lease", 0, -1):
-                # The end of the pointers to its nodes.
+                # This header field marks the end of the page's node pointer array.
                 mapped[page + 12] -= 2
     store.next_has_checksums = has_checksums
     store.begin_defragmentation()
@@ -78,7 +78,7 @@ def test_a_copy_does_not_hide_that_a_row_is_lost(store, tmp_path, has_checksums)
 
 KEYS = st.integers(0, 9).map(lambda number: b"%d" % number)
 VALUES = st.integers(0, 9).map(lambda number: bytes([number]) * ENTRY_BYTES)
-#: (table, operation, key, value).
+#: Generates (table, operation, key, value) tuples.
 CHANGES = st.tuples(
     st.sampled_from([Table.REV, Table.INDEX, Table.LEASE_KEYS, Table.LEASE, Table.META]),
     st.sampled_from(["set", "set", "delete", "discard", "append"]),
@@ -173,7 +173,7 @@ def test_free_pages_go_back_to_the_file_system_and_a_restart_believes_the_new_fi
     assert lmdb_trust.is_trusted(tmp_path / "db", lmdb_trust.witness(tmp_path / "db"))
     again = opened(tmp_path / "db")
     assert contents(again) == held
-    # And once more, as often as somebody likes.
+    # Defragmentation can be repeated any number of times.
     again.begin_defragmentation()
     assert finish(again) == ""
     assert contents(again) == held
@@ -189,7 +189,7 @@ def test_what_an_interrupted_one_has_left_is_removed(tmp_path: Path) -> None:
     store.close()
     store = opened(tmp_path / "db")
     assert [each.name for each in tmp_path.iterdir()] == ["db"]
-    # One that is under way when the process ends leaves nothing either.
+    # A defragmentation that is still running at shutdown also leaves no files behind.
     store.begin_defragmentation()
     store.close()
     assert [each.name for each in tmp_path.iterdir()] == ["db"]
@@ -243,7 +243,7 @@ def test_a_reader_that_opens_in_the_middle_of_the_switch_is_told_to_come_back(
 
 
 def test_without_room_a_defragmentation_is_given_up_and_leaves_nothing(small_disk: Path) -> None:
-    """At its beginning, and in the middle: log and store need what is left."""
+    """Free space is checked both at the start and during the copy, because the log and the store need it."""
     store = opened(small_disk / "db", slice_pairs_max=1)
     small = SmallStore(store)
     for number in range(10):
@@ -270,7 +270,7 @@ def test_without_room_a_defragmentation_is_given_up_and_leaves_nothing(small_dis
 
 
 def test_a_copy_that_lmdb_cannot_write_is_given_up_and_leaves_nothing(tmp_path: Path) -> None:
-    """The disk shows room, and refuses the write all the same."""
+    """The write fails even though the disk reports free space."""
     store = opened(tmp_path / "db", slice_pairs_max=1)
     SmallStore(store).put(b"k", bytes(1 << 20))
     held = contents(store)

@@ -1,4 +1,4 @@
-"""Tables whose values only their readers see in clear, not whoever has the file."""
+"""Tests that table values are encrypted in the file and decrypted for readers."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def using(key: bytes = KEY) -> EncryptionKeys:
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
-    """A store with encrypted values."""
+    """Return the directory of a store with encrypted values."""
     backend = LmdbBackend(tmp_path, map_bytes=1 << 24, keys=using())
     initialise(backend, Identity(1, 2), ())
     with backend.write() as transaction:
@@ -57,7 +57,7 @@ def test_nobody_opens_it_without_the_key(directory: Path) -> None:
         LmdbBackend(directory, map_bytes=1 << 24)
     with pytest.raises(MissingEncryptionKey, match="not in /disk"):
         LmdbBackend(directory, map_bytes=1 << 24, keys=using(b"x" * 32))
-    # Who looks at no value needs none.
+    # No encryption key is required if values are never read.
     LmdbBackend(directory, map_bytes=1 << 24, has_values=False).close()
 
 

@@ -1,4 +1,4 @@
-"""Errors of the disk have the words of the operating system, not LMDB's."""
+"""Tests that disk errors are reported with the operating system's message instead of LMDB's."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_a_lasting_read_error_of_a_saved_store_is_damage(tmp_path: Path) -> None
 
 
 def test_a_write_that_is_cut_short_names_the_limit_that_it_met(tmp_path: Path) -> None:
-    """LMDB says input/output error, whatever the reason is."""
+    """LMDB reports every short write as an input/output error, regardless of the cause."""
     backend = LmdbBackend(tmp_path, map_bytes=1 << 24)
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (300_000, hard))
@@ -56,7 +56,7 @@ def test_a_write_that_is_cut_short_names_the_limit_that_it_met(tmp_path: Path) -
             transaction.table(Table.META).put(b"a", bytes(1_000_000))
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
-    # What was there before is whole.
+    # The existing data is still intact.
     backend.close()
     LmdbBackend(tmp_path, map_bytes=1 << 24).close()
 
@@ -117,7 +117,7 @@ def test_a_page_that_fails_while_a_cursor_is_opened_is_damage(tmp_path: Path) ->
             content = stored.read()
             for start in range(0, len(content), 4096):
                 if b"k/0003\xff\xff" in content[start : start + 4096]:
-                    # Where the free space of the index's only page begins.
+                    # Corrupt the header field that marks the start of free space in the index's only page.
                     os.pwrite(stored.fileno(), b"\xff\xff", start + 12)
         with pytest.raises(lmdb.Error) as raised, backend.read() as transaction:
             scrub_whole(transaction)

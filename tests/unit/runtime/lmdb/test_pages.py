@@ -1,4 +1,4 @@
-"""The number of free pages, against what was written and removed."""
+"""Tests that the free page count is consistent with the data that was written and deleted."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_big_values_leave_their_pages_free(tmp_path: Path) -> None:
     with environment.begin(write=True) as transaction:
         for number in range(600):
             transaction.delete(b"%d" % number)
-    # Each value took four pages; the list itself needs more than one page.
+    # Each value occupied four pages, and the free list itself spans more than one page.
     assert 2400 <= count(environment, tmp_path) <= 2450
     environment.close()
 
@@ -59,7 +59,7 @@ def test_a_tree_of_many_small_lists_is_added_up(tmp_path: Path) -> None:
         for number in range(20_000):
             transaction.put(b"%d" % number, b"v" * 200)
     last_page = environment.info()["last_pgno"]
-    # A reader keeps every freed page from being used again: one list per transaction.
+    # An open reader prevents freed pages from being reused, so each transaction adds its own free list.
     with environment.begin() as reader:
         for number in range(300):
             with environment.begin(write=True) as transaction:
@@ -67,7 +67,7 @@ def test_a_tree_of_many_small_lists_is_added_up(tmp_path: Path) -> None:
         assert reader.get(b"0") == b"v" * 200
     added = environment.info()["last_pgno"] - last_page
     assert added > 600
-    # Nearly all pages added took the place of one that was freed.
+    # Nearly every added page replaced a page that was freed.
     assert 0.9 * added <= count(environment, tmp_path) <= added
     environment.close()
 
@@ -101,7 +101,7 @@ def held(path: Path) -> bytes:
 def test_a_copy_is_of_the_file_that_is_open_and_not_of_one_that_took_its_place(
     backend: LmdbBackend, tmp_path: Path
 ) -> None:
-    """A defragmentation puts another file there before its readers hear of it."""
+    """Defragmentation replaces the store file before readers are notified."""
     (tmp_path / "db").rename(tmp_path / "old")
     (tmp_path / "db").mkdir()
     (tmp_path / "db" / "data.mdb").write_bytes(bytes(500_000))
@@ -110,7 +110,7 @@ def test_a_copy_is_of_the_file_that_is_open_and_not_of_one_that_took_its_place(
 
 
 def test_a_copy_is_given_up_before_writes_are_refused(backend: LmdbBackend) -> None:
-    """The pages that writes free are kept for it: the file grows with every put."""
+    """Freed pages cannot be reused while a copy is in progress, so the file grows with every put."""
     store, copy = SmallStore(backend), backend.begin_copy()
 
     def read_slowly() -> None:
@@ -122,7 +122,7 @@ def test_a_copy_is_given_up_before_writes_are_refused(backend: LmdbBackend) -> N
         read_slowly()
     copy.close()
     assert not backend.size().refusal(1_000_000, 0)
-    # The pages are free again, and the file grows no more.
+    # The freed pages can now be reused, so the file stops growing.
     file_bytes = backend.size().file_bytes
     for _ in range(200):
         store.put(b"a", b"3" * 50_000)

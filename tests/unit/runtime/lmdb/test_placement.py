@@ -1,4 +1,7 @@
-"""Where a store is after starts, stops, kills and copies, and that a stale one is never used."""
+"""Tests for the store's location after starts, stops, kills and copies.
+
+A stale store must never be used.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +50,7 @@ def located(config: Config, location: object) -> Config:
 
 @pytest.fixture
 def killed(tmp_path: Path, base: Path) -> Config:
-    """A member that has written one row, and was killed."""
+    """Return the configuration of a member that wrote one row and was then killed."""
     data = tmp_path / "data"
     (data / "wal").mkdir(parents=True)
     (data / "wal" / SYNCED_NAME).write_bytes(bytes(16))
@@ -112,13 +115,16 @@ def replace_by_copy(disk: Path) -> None:
 
 def copy_over(disk: Path) -> None:
     copy, before = shutil.copytree(disk, disk.with_name("aside")), lmdb_trust.identity(disk)
-    # The times of files advance with the kernel's tick.
+    # File timestamps advance only once per kernel tick.
     while lmdb_trust.identity(disk) == before:
         shutil.copytree(copy, disk, dirs_exist_ok=True)
 
 
 def restore_changed_files(disk: Path) -> None:
-    """`rsync -a` puts back the files of the log with their old times, and finds no difference in ``disk``."""
+    """Simulate `rsync -a`, which restores the log files with their old timestamps and skips ``disk``.
+
+    It skips that directory because it finds no differences there.
+    """
     os.utime(disk.with_name("wal") / SYNCED_NAME, (1, 1))
 
 

@@ -1,4 +1,4 @@
-"""The kernel reads ahead in a store only while a transaction scans."""
+"""Tests that kernel readahead is enabled for a store only while a transaction is scanning."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ KEYS = [b"%03d" % number for number in range(100)]
 
 
 def reads_ahead(directory):
-    """Return what the kernel says of the store's map; "rr" stands for random reads."""
+    """Return whether readahead is enabled for the store's memory map. The "rr" flag means random reads."""
     lines = Path("/proc/self/smaps").read_text().splitlines()
     of_store = dropwhile(lambda line: not line.endswith(f"{directory}/data.mdb"), lines)
     return "rr" not in next(line for line in of_store if line.startswith("VmFlags")).split()

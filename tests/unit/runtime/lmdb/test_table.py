@@ -1,4 +1,4 @@
-"""A leaf that stands in another one's place hides no key and no event."""
+"""Tests that overwriting one leaf page with another cannot silently hide keys or events."""
 
 from __future__ import annotations
 
@@ -68,5 +68,8 @@ def test_a_revision_does_not_lose_its_last_leaf(tmp_path):
 
 
 def is_leaf_of_keys(page):
-    """Whether it is a leaf of the index or of the records. Its header has the flags, and where its nodes begin."""
+    """Return whether the page is a leaf of the index table or the record table.
+
+    The page header contains the flags and the offset at which the nodes start.
+    """
     return page[10] == 2 and b"key/" in page[int.from_bytes(page[14:16], "little") :]

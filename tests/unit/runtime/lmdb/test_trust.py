@@ -1,4 +1,4 @@
-"""LMDB is believed exactly when no page of it can have been lost."""
+"""Tests that an LMDB store is trusted if and only if none of its pages could have been lost."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ def _leave_a_page(directory: Path) -> Path:
 
 
 def test_a_new_directory_is_not_trusted_but_usable(tmp_path: Path) -> None:
-    """There is nothing to believe on the first start."""
+    """On the first start, there is no existing store to trust."""
     assert not lmdb_trust.open_directory(tmp_path / "db", "boot-1")
     assert (tmp_path / "db").stat().st_mode & 0o777 == 0o700
 
 
 def test_the_same_boot_trusts_what_a_killed_process_left(tmp_path: Path) -> None:
-    """The kernel still has every page that the dead process wrote."""
+    """Without a reboot, the kernel still has every page that the killed process wrote."""
     lmdb_trust.open_directory(tmp_path / "db", "boot-1")
     page = _leave_a_page(tmp_path / "db")
     assert lmdb_trust.open_directory(tmp_path / "db", "boot-1")
@@ -36,7 +36,7 @@ def test_the_same_boot_trusts_what_a_killed_process_left(tmp_path: Path) -> None
 
 
 def test_another_boot_discards_what_was_open(tmp_path: Path) -> None:
-    """Pages may be missing after the death of the operating system."""
+    """Pages may have been lost if the operating system crashed."""
     lmdb_trust.open_directory(tmp_path / "db", "boot-1")
     page = _leave_a_page(tmp_path / "db")
     assert not lmdb_trust.open_directory(tmp_path / "db", "boot-2")
@@ -44,7 +44,7 @@ def test_another_boot_discards_what_was_open(tmp_path: Path) -> None:
 
 
 def test_another_boot_trusts_a_clean_stop_once(tmp_path: Path) -> None:
-    """The clean mark ends with the next start, for from then on pages change again."""
+    """The next start clears the clean shutdown marker, because pages are about to be modified again."""
     lmdb_trust.open_directory(tmp_path / "db", "boot-1")
     _leave_a_page(tmp_path / "db")
     lmdb_trust.mark_clean(tmp_path / "db")
@@ -53,7 +53,7 @@ def test_another_boot_trusts_a_clean_stop_once(tmp_path: Path) -> None:
 
 
 def test_a_directory_without_a_mark_is_discarded(tmp_path: Path) -> None:
-    """Nobody vouches for files of unknown origin."""
+    """Files of unknown origin cannot be trusted."""
     (tmp_path / "db").mkdir()
     page = _leave_a_page(tmp_path / "db")
     assert not lmdb_trust.open_directory(tmp_path / "db", "boot-1")
@@ -61,14 +61,14 @@ def test_a_directory_without_a_mark_is_discarded(tmp_path: Path) -> None:
 
 
 def test_a_file_that_is_not_there_is_not_trusted(tmp_path: Path) -> None:
-    """An incomplete copy of the data directory has the marker only: a checkpoint is needed."""
+    """An incomplete copy of the data directory may contain only the marker, so a checkpoint is required."""
     lmdb_trust.open_directory(tmp_path / "db", "here")
     _leave_a_page(tmp_path / "db").unlink()
     assert not lmdb_trust.open_directory(tmp_path / "db", "here")
 
 
 def test_a_file_that_cannot_be_synced_is_discarded(tmp_path: Path) -> None:
-    """The disk has refused pages that the dead process wrote; the kernel has forgotten them."""
+    """The dead process's pages could not be written to disk, and the kernel has discarded them."""
     lmdb_trust.open_directory(tmp_path / "db", "here")
     page = _leave_a_page(tmp_path / "db")
 
@@ -76,7 +76,7 @@ def test_a_file_that_cannot_be_synced_is_discarded(tmp_path: Path) -> None:
         def open(self, path: str, *, is_new: bool = False, is_read_only: bool = False) -> OSFile:
             file = super().open(path, is_new=is_new, is_read_only=is_read_only)
             if path == str(page):
-                # No system call on it succeeds from now on.
+                # Make every subsequent system call on the file fail.
                 file.close()
             return file
 
@@ -85,7 +85,7 @@ def test_a_file_that_cannot_be_synced_is_discarded(tmp_path: Path) -> None:
 
 
 def test_who_is_distrusted_does_not_become_clean(tmp_path: Path) -> None:
-    """A reader died of the file while its writer was stopping."""
+    """The store file caused a reader to crash while the writer was shutting down."""
     lmdb_trust.open_directory(tmp_path / "db", "here")
     _leave_a_page(tmp_path / "db")
     assert not lmdb_trust.is_distrusted(tmp_path / "db")
@@ -96,7 +96,7 @@ def test_who_is_distrusted_does_not_become_clean(tmp_path: Path) -> None:
 
 
 def test_a_demanded_checkpoint_is_still_demanded_of_a_damaged_file(tmp_path: Path) -> None:
-    """What the log no longer holds is not in a shorter one."""
+    """An older checkpoint would be missing entries that are no longer in the log."""
     lmdb_trust.open_directory(tmp_path / "db", "here")
     lmdb_trust.demand_checkpoint(tmp_path / "db", 7)
     lmdb_trust.distrust(tmp_path / "db")
@@ -104,14 +104,14 @@ def test_a_demanded_checkpoint_is_still_demanded_of_a_damaged_file(tmp_path: Pat
 
 
 def test_a_removed_directory_is_distrusted_and_does_not_disturb_the_stop(tmp_path: Path) -> None:
-    """Somebody removed the store while the member ran."""
+    """The store was deleted while the member was running."""
     assert lmdb_trust.is_distrusted(tmp_path / "db")
     lmdb_trust.mark_clean(tmp_path / "db")
     assert not (tmp_path / "db").exists()
 
 
 def test_another_directory_has_another_witness(tmp_path: Path) -> None:
-    """A copy beside the original is not what the dead process wrote to."""
+    """A copy of the directory must not be mistaken for the original that the dead process wrote to."""
     (tmp_path / "copy").mkdir()
     assert lmdb_trust.witness(tmp_path) == lmdb_trust.witness(tmp_path)
     assert lmdb_trust.witness(tmp_path) != lmdb_trust.witness(tmp_path / "copy")
@@ -163,6 +163,7 @@ def test_a_mount_after_another_has_another_name(tmp_path: Path, kind: str) -> No
     first, its_store, second, another_store = (line.split() for line in done.stdout.splitlines())
     assert first[0] == second[0]
     assert first[1] != second[1]
-    # Boot, device and inode are the same: a store would be believed that has lost what was not synced.
+    # The boot id, device and inode are unchanged. If only those were checked, a store that had lost unsynced data would
+    # be trusted.
     assert its_store[:3] == another_store[:3]
     assert its_store != another_store

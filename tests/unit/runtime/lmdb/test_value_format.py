@@ -1,4 +1,4 @@
-"""Stores with checksums: damage is raised and never returned, and large records take little room."""
+"""Tests that checksummed stores raise an error on corrupt data and store large records compactly."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def backend(tmp_path):
 
 
 def text(rng, size):
-    """Return bytes that shrink to a half."""
+    """Return bytes that compress to half their size."""
     return rng.randbytes(size // 2 + 1).hex().encode()[:size]
 
 
@@ -80,7 +80,7 @@ def test_every_flipped_bit_of_a_value_or_its_key_is_damage(backend, table):
             rows.put(key, wrong)
             assert_unreadable(values, key)
         rows.delete(key)
-        # The table has no other row that could stand between the two keys.
+        # The table has no other row that could sort between the original key and the corrupted key.
         for bit in range(8 if table is Table.META else 0, 8 * len(key)):
             rows.put(flipped(key, bit), stored)
             assert_unreadable(values, key)
@@ -183,7 +183,7 @@ def test_a_first_part_never_passes_for_a_whole_value():
 @pytest.mark.skipif(mmap.PAGESIZE != 4096, reason="etcd's numbers are for pages of 4 KiB")
 @pytest.mark.parametrize(("size", "etcd_bytes"), [(2_100, 4_096), (5_000, 6_144), (9_000, 10_240)])
 def test_incompressible_values_take_no_more_of_the_quota_than_in_etcd(backend, size, etcd_bytes):
-    """etcd keeps two such values in as many pages as they need together."""
+    """etcd stores values of this size in pairs, rounding each pair up to a whole number of pages."""
     rng, before = Random(1), backend.size().used_bytes
     with SmallStore(backend).writer() as writer:
         for number in range(300):

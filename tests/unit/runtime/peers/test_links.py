@@ -1,4 +1,4 @@
-"""Peer links over TCP: what arrives, what is refused and why, and what survives a restart."""
+"""Tests for TCP peer links: delivery, rejection reasons and behavior across restarts."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def free_url() -> str:
 
 
 class Network:
-    """Members on loopback."""
+    """A set of members that communicate over the loopback interface."""
 
     def __init__(self) -> None:
         self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
@@ -77,7 +77,7 @@ def receive(links: ZmqPeerLinks, count: int) -> list[PeerFrame]:
 
 
 def connect(sender: ZmqPeerLinks, to: int, receiver: ZmqPeerLinks) -> None:
-    """Wait until both lanes work."""
+    """Wait until both the urgent lane and the regular lane are connected."""
     wait_until(lambda: sender.send(to, b""), receiver)
     wait_until(lambda: sender.send(to, b"", is_urgent=False), receiver)
     receive(receiver, 2)
@@ -175,7 +175,7 @@ def test_a_peer_that_restarts_is_reached_again(network: Network) -> None:
     wait_until(lambda: not one.send(2, b"lost"), one)
     two = network.start(2, url)
     wait_until(lambda: one.send(2, b"again"), two)
-    # What was sent while it was down does not reach it late.
+    # Messages sent while the peer was down are not delivered after it restarts.
     assert bodies(receive(two, 1)) == [b"again"]
 
 
@@ -188,7 +188,7 @@ def test_a_stuck_peer_is_refused_and_does_not_block(network: Network) -> None:
     while one.send(2, bytes(1_000), is_urgent=False):
         sent += 1
         assert sent < 1_000_000, "a full lane must refuse"
-    # The urgent lane is not behind it.
+    # The urgent lane is not blocked by the full regular lane.
     assert one.send(2, b"heartbeat")
     assert len(receive(two, sent + 1)) == sent + 1
 
@@ -214,7 +214,7 @@ def test_a_frame_that_is_not_for_this_node_is_rejected_with_its_reason(
     for _ in range(3):
         intruder.send_multipart(parts)
     intruder.send(header() + b"good")
-    # The frame behind it still arrives.
+    # A valid frame that follows the rejected frames is still delivered.
     assert bodies(receive(two, 1)) == [b"good"]
     (said,) = two.rejections()
     assert reason in said

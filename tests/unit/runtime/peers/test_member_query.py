@@ -1,4 +1,4 @@
-"""A node that is about to join asks over real sockets; members are played by the test."""
+"""Tests for how a joining node queries the cluster, using real sockets and fake members."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def free_url() -> str:
 
 
 class PlayedMember:
-    """Answers questions on a peer URL until it is told to stop."""
+    """A fake member that responds to queries on a peer URL until it is stopped."""
 
     def __init__(self, node_id: int, respond: Respond) -> None:
         self.url = free_url()
@@ -74,7 +74,7 @@ def test_the_members_say_who_a_node_is() -> None:
         found = ask_who_i_am(Joining.of("b", {"a": (member.url,), "b": (own,)}), (own,))
     assert found[:2] == (0xC, 7)
     with socket.socket() as probe:
-        # The port is free again: the node itself is about to need it.
+        # The port must have been released, because the node is about to bind it.
         host, _, port = own.removeprefix("tcp://").rpartition(":")
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         probe.bind((host, int(port)))

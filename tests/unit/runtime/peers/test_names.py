@@ -1,4 +1,4 @@
-"""Whether a member's certificate is for the address that it comes from."""
+"""Tests for checking that a peer's certificate matches the address it connects from."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from zetcd.runtime.tls.contexts import PeerCertificate
 
 
 def resolve(name: str) -> tuple[str, ...]:
-    """Know one name; no test asks a name server."""
+    """Resolve only "localhost", so that the tests never query a DNS server."""
     if name != "localhost":
         raise OSError(f"{name} is not known")
     return ("127.0.0.1",)
@@ -32,7 +32,7 @@ def certificate(*names: tuple[str, str]) -> PeerCertificate:
             (("IP Address", "10.0.0.1"), ("IP Address", "10.0.0.2")),
             "x509: certificate is valid for 10.0.0.1, 10.0.0.2, not 127.0.0.1",
         ),
-        # Its addresses are looked up.
+        # DNS names are resolved to addresses.
         ((("DNS", "localhost"),), ""),
         ((("IP Address", "10.0.0.1"), ("DNS", "localhost")), ""),
         (

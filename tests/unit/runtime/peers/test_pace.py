@@ -1,4 +1,4 @@
-"""How soon a member that refuses is asked again."""
+"""Tests for the backoff before reconnecting to a member that has refused a connection."""
 
 from __future__ import annotations
 
@@ -18,14 +18,15 @@ def test_refusals_make_pauses_and_a_good_connection_ends_them() -> None:
         pace, loop = PeerPace(), asyncio.get_running_loop()
         began = loop.time()
         for _ in range(3):
-            # Three connections at the same time count as one.
+            # Three simultaneous refusals count as one.
             for _ in range(3):
                 pace.lost(HERE, is_refusal=True)
             await pace.wait(HERE)
         assert loop.time() - began >= 0.65
         pace.lost(HERE, is_refusal=True)
         pace.lost(HERE, is_refusal=False)
-        # Neither this one nor one that was never refused waits: the task does not even yield.
+        # There is no delay after the backoff is reset, or for a peer that never refused. The coroutine does not even
+        # yield.
         for each in (HERE, OTHER):
             task = pace.wait(each)
             try:

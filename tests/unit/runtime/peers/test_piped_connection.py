@@ -1,4 +1,4 @@
-"""Two ends that are joined, over real sockets."""
+"""Tests for piping two connections together, using real sockets."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _SECONDS = 20.0
 
 
 class Pair:
-    """Two joined ends, and the sockets of those who talk through them."""
+    """Two connections that are piped together, and the sockets used to send data through them."""
 
     def __init__(self) -> None:
         self.left, self._left = socket.socketpair()
@@ -55,7 +55,7 @@ def run(test: Callable[[Pair], Awaitable[None]]) -> None:
 
 
 async def fill(sock: socket.socket, chunk: bytes) -> int:
-    """Send until nothing moves any more: all buffers on the way are full; return the chunks sent whole."""
+    """Send until all buffers along the path are full, and return the number of complete chunks sent."""
     sent = 0
     with contextlib.suppress(TimeoutError):
         while True:

@@ -1,4 +1,4 @@
-"""Where sockets of members connect, and that TLS is never left out."""
+"""Tests for how peer connections are routed, including that they never bypass TLS."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def tunnel_to(listener: socket.socket, key: str = KEY) -> PeerTunnel:
 
 
 def asked_for(listener: socket.socket) -> tuple[str, int]:
-    """Return the name and port that a socket asks for at the tunnel."""
+    """Accept a tunnel connection and return the host name and port in its SOCKS request."""
     connection, _ = listener.accept()
     with connection:
         connection.settimeout(20)
@@ -53,7 +53,7 @@ def asked_for(listener: socket.socket) -> tuple[str, int]:
         head = connection.recv(5, socket.MSG_WAITALL)
         name = connection.recv(head[4], socket.MSG_WAITALL).decode()
         port = int.from_bytes(connection.recv(2, socket.MSG_WAITALL), "big")
-        # libzmq takes the end of a connection well, a refusal not.
+        # libzmq handles a closed connection correctly, but not a SOCKS rejection.
         connection.sendall(reply(SUCCEEDED))
         return name, port
 
@@ -91,7 +91,7 @@ def test_a_member_with_tls_is_never_spoken_to_in_clear(
     PeerRoutes().connect(push, (url,))
     with pytest.raises(ValueError, match="no peer-transport-security"):
         PeerRoutes().connect_anywhere(push, url, Channel.SNAPSHOT)
-    # Whoever is connected to later shows that nobody was before.
+    # Make one real connection. If it is the only one accepted, the earlier attempts did not connect.
     PeerRoutes().connect(push, (f"tcp://127.0.0.1:{port_of(listener)}",))
     listener.accept()[0].close()
     listener.setblocking(False)

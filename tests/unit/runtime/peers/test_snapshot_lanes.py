@@ -1,4 +1,7 @@
-"""Snapshots between peer ports: frames go out by sockets of their own and come in by way of raft."""
+"""Tests for snapshot transfers between peer ports.
+
+Frames are sent on dedicated sockets and received through the raft actor.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ CHUNK = SnapshotChunk(10, 2, 0, 3, b"digest", b"abc")
 
 
 class End:
-    """One member's raft and snapshot actor, as far as they carry snapshots."""
+    """The parts of a member's raft and snapshot actors that transfer snapshots."""
 
     def __init__(self, context: zmq.Context[zmq.Socket[bytes]], node_id: int) -> None:
         self.url = free_url()
@@ -42,7 +45,7 @@ class End:
         self.fetcher = LaneFetcher(self.lanes, self.old_fetcher)
 
     def carry(self) -> None:
-        """Hand on what has come to the peer port, as raft does."""
+        """Forward a frame from the peer port to the snapshot lanes, as the raft actor does."""
         deadline = time.monotonic() + PATIENCE_SECONDS
         while not (frames := self.links.receive(1)):
             assert time.monotonic() < deadline, "waited too long"

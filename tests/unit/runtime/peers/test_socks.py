@@ -1,4 +1,4 @@
-"""The beginning of SOCKS5, as libzmq speaks it, in chunks of any size."""
+"""Tests for parsing libzmq's SOCKS5 handshake when it arrives in chunks of any size."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from zetcd.runtime.peers.socks import SUCCEEDED, SocksRequest, SocksTarget, reply
 
 GREETING = bytes((5, 1, 0))
-#: As libzmq 4.3 sends it.
+#: A CONNECT request as sent by libzmq 4.3.
 REQUEST = bytes((5, 1, 0, 3, 6)) + b"ab.raf" + bytes((9, 0x4C))
 
 

@@ -1,4 +1,4 @@
-"""The kernel tells a process that computes from one that sleeps, is stopped or is gone."""
+"""Tests for detecting whether a process is running, sleeping, stopped or gone."""
 
 import os
 import signal

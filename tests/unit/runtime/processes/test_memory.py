@@ -1,4 +1,4 @@
-"""The free memory under the limits of cgroup v1 and v2."""
+"""Tests for calculating free memory under cgroup v1 and v2 limits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Metrics of a process: of this one they are plausible, of a dead one they stay what they were."""
+"""Tests that process metrics are plausible for the current process and unchanged for a dead one."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def test_metrics_of_this_process() -> None:
 
 
 def test_memory_that_processes_share_counts_once() -> None:
-    """A child that has changed nothing adds next to nothing to the sum of both."""
+    """A forked child that has not modified any memory adds almost nothing to the combined total."""
     content = bytearray(os.urandom(1 << 20)) * 64
     reader, writer = os.pipe()
     child = os.fork()

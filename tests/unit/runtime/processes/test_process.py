@@ -1,4 +1,4 @@
-"""Names, age and state of a process, and that a child without a parent ends."""
+"""Tests for process names, age and state, and that a child exits when its parent dies."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def test_the_age_is_that_of_the_process() -> None:
     began = time.monotonic()
     program = "from zetcd.runtime.processes.process import *; print(process_age_seconds())"
     age = float(run(program).stdout)
-    # The kernel counts in hundredths of a second.
+    # The kernel reports process times in hundredths of a second.
     assert -0.011 <= age <= time.monotonic() - began + 0.011
     assert process_age_seconds() >= age
 
@@ -70,7 +70,7 @@ def test_the_soft_limit_of_open_files_is_raised_to_the_hard_one() -> None:
 
 
 def test_only_a_stopped_or_ended_process_is_stopped() -> None:
-    """One that sleeps, as while it waits for input or a disk, is not."""
+    """A sleeping process, such as one waiting for input or disk I/O, does not count as stopped."""
     assert not is_stopped(os.getpid())
     with subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE) as process:
         assert not is_stopped(process.pid)

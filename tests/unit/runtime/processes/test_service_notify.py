@@ -1,4 +1,4 @@
-"""READY=1 reaches the service manager; without one nothing happens."""
+"""Tests that READY=1 is sent to the service manager, and that notifying is a no-op if there is none."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The spawner: forks on request, reports every end, and nothing outlives its parent."""
+"""Tests that the spawner forks on request, reports every exit and leaves no orphaned processes."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def is_gone(pid: int) -> bool:
 
 
 def work(name: str, number: int) -> int:
-    """What the forked processes of these tests do: the name says it."""
+    """Run the behavior selected by ``name`` in a forked test process."""
     if name.startswith("exit"):
         return number
     if name.startswith("raise"):

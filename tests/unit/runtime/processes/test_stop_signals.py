@@ -1,4 +1,4 @@
-"""Signals become something to read, and do nothing else, not even late ones."""
+"""Tests that stop signals are reported through a file descriptor and have no other effect, even if late."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from zetcd.runtime.processes.stop_signals import arrived, stop_signals
 
 
 def exit_code_of(function: Callable[[], bool]) -> int:
-    """Run ``function`` in a child, so that this process keeps its handlers."""
+    """Run ``function`` in a child process, so that this process's signal handlers are unaffected."""
     child = os.fork()
     if child == 0:
         code = 2
@@ -45,7 +45,7 @@ def test_an_interrupt_may_be_left_to_the_parent() -> None:
 
 
 def test_a_hang_up_stops_nothing_without_a_terminal() -> None:
-    """logrotate sends one after it has moved the log files."""
+    """logrotate sends SIGHUP after moving the log files."""
 
     def function() -> bool:
         os.setsid()
@@ -57,7 +57,7 @@ def test_a_hang_up_stops_nothing_without_a_terminal() -> None:
 
 
 def test_only_the_end_of_the_terminal_stops() -> None:
-    """One that a person sends, with the terminal still there, does not."""
+    """A SIGHUP that is sent manually while the terminal is still open is ignored."""
     from_child, to_parent = os.pipe()
     child, terminal = os.forkpty()
     if child == 0:

@@ -1,4 +1,4 @@
-"""Workers run at the same time, and stay within a CPU quota."""
+"""Tests that workers run concurrently and respect the CPU quota."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Real sockets within one process: what is sent there has arrived when the call returns."""
+"""Fixtures for real in-process sockets, which deliver a message before the send call returns."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import zmq
 
 @pytest.fixture
 def pair():
-    """Return a function that makes a bound socket and one that is connected to it."""
+    """Return a function that creates a bound socket and a second socket connected to it."""
     context, sockets = zmq.Context(), []
 
     def make(bound=zmq.PULL, connected=zmq.PUSH, *, frames_max=1_000):

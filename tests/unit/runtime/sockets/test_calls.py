@@ -1,4 +1,7 @@
-"""The calls of a turn: through pyzmq from sources, through the extension in `make test-compiled`."""
+"""Tests for the socket calls that actors make on every turn.
+
+The calls use pyzmq when run from source, and the extension module under `make test-compiled`.
+"""
 
 from __future__ import annotations
 

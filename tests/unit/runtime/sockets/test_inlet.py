@@ -1,4 +1,4 @@
-"""A wait never sleeps while a socket has input: a test that hangs here has lost a wake-up."""
+"""Tests that waiting never blocks while a socket has input. A hang indicates a lost wakeup."""
 
 from __future__ import annotations
 

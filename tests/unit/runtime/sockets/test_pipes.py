@@ -1,4 +1,7 @@
-"""Pipes with the extension or pyzmq at either end. `make test-compiled` has the extension."""
+"""Tests for pipes that use the extension module or pyzmq at either end.
+
+Run `make test-compiled` to include the extension.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ KINDS = [pytest.param("direct", marks=needs_extension), "pyzmq"]
 
 
 class Node:
-    """Opens pipes in a directory of its own; a socket's path must be short."""
+    """Opens pipes in a dedicated directory, because socket paths must be short."""
 
     def __init__(self, directory):
         self.inbox = f"{directory}/inbox"
@@ -74,7 +77,7 @@ def receiving(request):
 
 
 def receive(pipes, count):
-    """Return the next messages; it looks only when the inbox says that there may be one."""
+    """Return the next ``count`` messages, reading only when polling reports that the inbox is readable."""
     frames = []
     while len(frames) < count:
         assert zmq.zmq_poll([(pipes.inbox, zmq.POLLIN)], int(PATIENCE_SECONDS * 1000))
@@ -128,7 +131,7 @@ def test_a_sender_finds_a_restarted_receiver_by_itself(node, sending, receiving)
         return b"again" in frames
 
     wait_until(has_arrived)
-    # The large one is lost, or had not begun to leave.
+    # The large message is lost, unless its transmission had not started yet.
     assert frames in ([b"again"], [LARGE, b"again"])
 
 
@@ -144,7 +147,7 @@ def test_a_message_that_its_sender_left_unfinished_is_dropped(node, sending, rec
 
 
 def test_what_was_sent_leaves_while_the_pipes_linger(node, sending):
-    # libzmq's thread receives while this one waits.
+    # libzmq's I/O thread keeps receiving while the test thread is blocked.
     receiver, sender = node.receiver("pyzmq"), node.sender(sending)
     sender.send(0, b"", LARGE)
     sender.send(0, b"", b"last")
@@ -175,7 +178,10 @@ def test_only_the_first_frame_of_a_message_counts(node, receiving):
 
 @needs_extension
 def test_a_receiver_that_was_far_behind_is_read_for_while_it_is_away(node):
-    """As wal during a slow fdatasync: its next batch must not be limited to what a socket holds."""
+    """Simulate the wal actor during a slow fdatasync.
+
+    Its next batch must not be limited by the size of the socket buffer.
+    """
     receiver, sender = node.receiver("direct"), node.sender("direct")
     sender.send(0, b"", LARGE)
     assert receive(receiver, 1) == [LARGE]
@@ -194,7 +200,7 @@ def test_a_connection_that_speaks_something_else_is_closed_and_harms_no_other(no
         stranger.sendall(b"GET / HTTP/1.1\r\n" * 8)
         sender.send(0, b"", b"a")
         assert receive(receiver, 1) == [b"a"]
-        # The stranger may be accepted only now, and its bytes are read only while the owner receives.
+        # The invalid connection may not have been accepted yet, and its data is read only during receive calls.
         hang_up = select.poll()
         hang_up.register(stranger, select.POLLRDHUP)
         wait_until(lambda: not receiver.receive(1) and hang_up.poll(0))

@@ -1,4 +1,4 @@
-"""What is made, and what is refused, before a node starts."""
+"""Tests for generating and validating certificates before a node starts."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def test_without_https_nothing_is_read_or_said(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("processes", [0, 1])
 def test_an_open_port_beside_a_guarded_one_is_warned_of(tmp_path: Path, processes: int) -> None:
-    """Certificates for clients guard nothing while the native protocol is served without any."""
+    """Client certificates provide no protection if the native port accepts clients without them."""
     authority = Authority(tmp_path / "authority")
     issued = member_certificate(authority)
     text = f"""listen-client-urls = "https://127.0.0.1:1"

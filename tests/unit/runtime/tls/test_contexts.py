@@ -1,4 +1,4 @@
-"""Contexts from files, who is admitted, and files that change."""
+"""Tests for loading TLS contexts from files, admitting clients and detecting file changes."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def test_authorities_demand_certificates(
 
 
 def chained(issued: Issued, *above: Authority) -> Issued:
-    """Return a certificate whose file has those of the authorities above it, too."""
+    """Return a certificate whose file also contains the chain of issuing CAs."""
     files = (issued.certificate, *(each.file for each in above))
     chain = issued.certificate.with_suffix(".chain")
     chain.write_bytes(b"".join(each.read_bytes() for each in files))
@@ -103,7 +103,7 @@ def test_an_intermediate_authority_may_be_the_only_one_that_is_known(
     side = server_side(Config(), security_of(server, trusted_ca_file=str(between.file)))
     ours, _ = shake_hands(side.context, context_of(authority, between.issue("client")))
     assert not side.admission.refusal_of(ours)
-    # A member that connects trusts in the same way.
+    # Outgoing connections follow the same trust rules.
     security = security_of(server, trusted_ca_file=str(between.file))
     theirs = security_of(between.issue("member", hosts=("localhost",)))
     shake_hands(server_side(Config(), theirs).context, client_side(Config(), security))
@@ -262,7 +262,7 @@ def test_the_files_of_a_section() -> None:
 
 
 def test_a_certificate_with_several_common_names_is_nobodys() -> None:
-    """Go takes the last one, others the first."""
+    """Go uses the last common name, whereas other implementations use the first."""
     several = ((("commonName", "alice"),), (("commonName", "root"),))
     assert common_name(CERTIFICATE) == "alice"
     assert common_name({"subject": several}) == ""
@@ -273,7 +273,7 @@ def test_a_change_of_permissions_counts_as_a_change(tmp_path: Path) -> None:
     file = tmp_path / "renewed.pem"
     file.touch(mode=0o200)
     files, before = WatchedFiles((str(file),)), file.stat().st_ctime_ns
-    # The file system's clock is coarse.
+    # File timestamps have a coarse resolution.
     while file.stat().st_ctime_ns == before:
         file.chmod(0o640)
     assert files.have_changed()

@@ -1,4 +1,4 @@
-"""Certificates that Go accepts are accepted, and a refusal names its true cause."""
+"""Tests that certificates accepted by Go are accepted, and that rejections report the actual cause."""
 
 from __future__ import annotations
 
@@ -31,7 +31,10 @@ def security_of(issued, trusted, **more):
 
 
 def refusal(authority, client, trusted=None, **more):
-    """Return why a server of ``authority`` refuses a client; both trust the same file."""
+    """Return the reason that a server with a certificate from ``authority`` rejects the client.
+
+    Both sides trust the same CA file.
+    """
     trusted = trusted or authority.file
     server = authority.issue("server", hosts=("localhost",))
     side = server_side(Config(), security_of(server, trusted, **more))

@@ -1,4 +1,4 @@
-"""Two relays between sockets of ZeroMQ, in this process."""
+"""Tests that connect ZeroMQ sockets through two in-process TLS relays."""
 
 from __future__ import annotations
 
@@ -37,12 +37,12 @@ _MS = 20_000
 
 
 class Member:
-    """One member: a relay in a thread, and the sockets that raft and snapshot would have."""
+    """A fake member with a relay thread and the sockets that the raft and snapshot actors would use."""
 
     def __init__(
         self, security: str, context: zmq.Context[zmq.Socket[bytes]], host: str = "127.0.0.1"
     ) -> None:
-        # The path of a Unix socket has 107 characters at most, and a temporary directory of tests may have them all.
+        # A Unix socket path is limited to 107 characters, and pytest's temporary directory alone may be that long.
         self._stack = ExitStack()
         directory = self._stack.enter_context(tempfile.TemporaryDirectory(dir="/tmp"))
         self.url = f"https://127.0.0.1:{free_port()}"
@@ -294,13 +294,13 @@ def test_a_member_that_comes_up_later_is_reached(
         listener.listen()
         listener.settimeout(_MS / 1000)
         listener.accept()[0].close()
-        # The socket is closed while it waits to connect again, which ends nothing else.
+        # The socket is closed while it is waiting to reconnect. This must not affect anything else.
     assert there.relay.facts()["connections_in"] == "0"
 
 
 @pytest.fixture(name="named")
 def make_named_members(tmp_path):
-    """Return two members that share a certificate, and whose names no name server knows."""
+    """Return two members that share a certificate and have unresolvable host names."""
     authority = Authority(tmp_path / "authority")
     shared = authority.issue("shared", hosts=("*.pods.invalid",), addresses=("127.0.0.1",))
     security = peer_security(authority, shared, "skip-client-san-verification = true")
@@ -335,7 +335,7 @@ def test_an_address_is_used_only_if_the_member_there_names_the_host(named, host,
     hosts.remember([host], "127.0.0.1")
 
     async def connect():
-        # The name still leads to an address where nothing listens.
+        # The name still resolves to an address on which nothing is listening.
         names = NameCache(lambda _name: ("127.0.0.9",))
         destination = Destination(Channel.RAFT, host, port_of(there))
         try:

@@ -1,4 +1,4 @@
-"""Certificates that a member makes for itself."""
+"""Tests for the self-signed certificates that a member generates."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whatever is wrong with a file of certificates, the error has its setting, its path and what to do."""
+"""Tests that every certificate file error includes the setting, the path and a suggested fix."""
 
 from __future__ import annotations
 

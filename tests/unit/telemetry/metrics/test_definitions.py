@@ -1,4 +1,4 @@
-"""The list of metrics: etcd's names, and the same words in the document."""
+"""Tests that the metric definitions use etcd's names and match the documentation."""
 
 from __future__ import annotations
 

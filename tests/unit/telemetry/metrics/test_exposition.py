@@ -1,4 +1,4 @@
-"""Prometheus' text format."""
+"""Tests for the Prometheus text exposition format."""
 
 from __future__ import annotations
 

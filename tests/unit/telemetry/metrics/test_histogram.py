@@ -1,4 +1,4 @@
-"""Counting into buckets."""
+"""Tests for histogram bucket counts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Samples are what their definitions say."""
+"""Tests that metric samples conform to their definitions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Looks into samples."""
+"""Test helpers for inspecting metric samples."""
 
 from __future__ import annotations
 
@@ -14,6 +14,6 @@ def value_of(samples: Iterable[Figure], name: str, *labels: str) -> float:
 
 
 def count_of(samples: Iterable[Figure], name: str, *labels: str) -> int:
-    """Return how much a histogram has observed."""
+    """Return the number of observations in a histogram."""
     (found,) = (each for each in samples if each.name == name and each.labels == labels)
     return sum(found.counts)

@@ -1,4 +1,4 @@
-"""Bolt files in memory."""
+"""Helpers for reading and writing bolt files in memory."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ Pairs = Iterable[tuple[bytes, bytes]]
 
 
 def written(buckets: Mapping[bytes, Pairs]) -> bytes:
-    """Return a file with these buckets, whose pairs are sorted."""
+    """Return a bolt file that contains the given buckets. Each bucket's pairs must be sorted."""
     file = bytearray()
 
     def pwrite(content: bytes, offset: int) -> None:
@@ -32,6 +32,6 @@ def reader_of(content: bytes) -> BoltReader:
 
 
 def everything(content: bytes) -> dict[bytes, list[tuple[bytes, bytes]]]:
-    """Return all buckets of a file."""
+    """Return the contents of every bucket in a bolt file."""
     reader = reader_of(content)
     return {name: list(reader.bucket(name)) for name in reader.names()}

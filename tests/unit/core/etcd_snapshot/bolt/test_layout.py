@@ -1,4 +1,4 @@
-"""Meta pages and their checksum."""
+"""Tests for bolt meta pages and their checksums."""
 
 from __future__ import annotations
 

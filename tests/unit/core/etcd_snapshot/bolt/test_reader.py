@@ -1,4 +1,7 @@
-"""A damaged file is refused or read right; it never raises anything else, and never takes for ever."""
+"""Tests that a damaged bolt file is either read correctly or rejected as corrupt.
+
+The reader must never hang or raise any other exception.
+"""
 
 from __future__ import annotations
 
@@ -59,7 +62,7 @@ def test_the_newer_meta_page_counts() -> None:
 
 
 def looped_at(page: int) -> bytes:
-    """Return the file with ``page`` turned into a branch whose only child is itself."""
+    """Return a copy of the file in which ``page`` is a branch page that has itself as its only child."""
     looped, start = bytearray(WHOLE), page * PAGE_BYTES
     looped[start + 8 : start + 12] = (1).to_bytes(2, "little") + (1).to_bytes(2, "little")
     looped[start + 16 : start + 32] = bytes(8) + page.to_bytes(8, "little")

@@ -1,4 +1,4 @@
-"""What is written is read again, whatever its size; pages are as bbolt wants them."""
+"""Tests that data of any size can be written and read back, and that the pages are valid for bbolt."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_what_is_written_is_read(buckets: dict[bytes, list[tuple[bytes, bytes]]]
 
 
 def test_a_large_tree_has_branches_with_two_children_at_least() -> None:
-    # Long keys make flat branches: three levels of them.
+    # Long keys reduce the fan-out, which results in three levels of branch pages.
     pairs = [(b"%06d" % number + bytes(500), b"v" * 900) for number in range(1_200)]
     content = written({b"key": pairs})
     assert everything(content) == {b"key": pairs}

@@ -1,4 +1,4 @@
-"""Both modes have the same face."""
+"""Tests for the periodic and revision compactors, which share the same interface."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from zetcd.core.mvcc.compactor.compactor import (
 )
 
 HOUR = 3600.0
-#: One write a second, beginning at time 0 with revision 1.
+#: The start time of the simulated workload, which begins at revision 1 and makes one write per second.
 START = 1000.0
 
 
@@ -34,14 +34,14 @@ def test_a_look_moves_the_next_one(compactor: Compactor) -> None:
 
 
 class Run:
-    """Drives one compactor; whatever it proposes happens, unless ``loses``."""
+    """Drives a compactor and applies each compaction that it proposes, unless ``loses`` is set."""
 
     def __init__(self, period: float, *, is_leading: bool = True) -> None:
         self.compactor = PeriodicCompactor(period, START)
         self.is_leading = is_leading
         self.loses = False
         self.compact_revision: Revision = 0
-        #: (seconds since the start, revision) of each proposal.
+        #: A (seconds since the start, revision) pair for each proposal.
         self.proposed: list[tuple[float, Revision]] = []
 
     def until(self, seconds: float) -> Run:
@@ -81,7 +81,7 @@ def test_a_lost_proposal_is_made_again_at_the_next_sample() -> None:
     run.until(115)
     run.loses = False
     run.until(215)
-    # Each time with the revision of a period ago; the next one not before its time.
+    # Each retry uses the revision from one period earlier. After a success, the next compaction waits until it is due.
     assert run.proposed == [(100.0, 1), (110.0, 11), (120.0, 21)]
     assert run.until(220).proposed[3:] == [(220.0, 121)]
 
@@ -109,7 +109,7 @@ def test_a_client_that_was_faster_counts_as_done() -> None:
     run = Run(100.0)
     run.compact_revision = 50
     run.until(205)
-    # At 100 s revision 1 was compacted already; the next is due a period later.
+    # At 100 s, revision 1 has already been compacted, so the next compaction is due one period later.
     assert run.proposed == [(200.0, 101)]
 
 

@@ -1,4 +1,4 @@
-"""What a member remembers of comparisons, and what follows from it."""
+"""Tests for how a member records comparison results and acts on them."""
 
 from __future__ import annotations
 

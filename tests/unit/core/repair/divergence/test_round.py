@@ -1,4 +1,7 @@
-"""A round asks until everybody has answered or is given up; who is given up was not compared."""
+"""Tests that a round queries each member until it responds or the round gives up on it.
+
+In the latter case, the member counts as not compared.
+"""
 
 from __future__ import annotations
 
@@ -95,7 +98,7 @@ def test_the_others_are_compared_without_the_one_that_is_away() -> None:
 
 
 def drive(progress: HashProgress, seconds: float) -> Round:
-    """Return a round in which member 3 answers every query with ``progress``."""
+    """Return a round in which member 3 responds to every query with ``progress``."""
     round_, now = begun(), 10.0
     while now <= 10.0 + seconds:
         for query in round_.queries(now):
@@ -184,12 +187,12 @@ def hashes(*values: tuple[int, int] | tuple[int, int, int]) -> list[MemberHash]:
         ([(1, 7), (2, 7), (3, 8)], different(3)),
         ([(1, 8), (2, 7), (3, 7)], different(1)),
         ([(1, 7), (2, 8), (3, 9)], different(0)),
-        # One of two that answered is wrong, and nobody can say which.
+        # Only two members responded and they disagree, so there is no way to tell which one is wrong.
         ([(1, 7), (3, 8)], different(0)),
-        # A learner is compared but has no vote.
+        # A learner's hash is compared, but does not count toward the majority.
         ([(1, 7), (2, 7), (9, 8)], different(9)),
         ([(1, 7), (9, 8), (8, 8)], different(0)),
-        # Hashes of different compactions say nothing about each other, those of one still do.
+        # Hashes can be compared only if they have the same compaction revision.
         ([(1, 7, 4), (2, 8, 5)], Comparison(Outcome.INCOMPARABLE)),
         ([(1, 7, 4), (2, 7, 5)], Comparison(Outcome.INCOMPARABLE)),
         ([(1, 7, 4), (2, 7, 4), (3, 9, 5)], Comparison(Outcome.INCOMPARABLE)),
@@ -210,6 +213,6 @@ def test_users_are_compared_where_the_auth_revision_is_the_same() -> None:
         return [MemberHash(at, 0xD1, 5, *each) for at, each in enumerate(users, start=1)]
 
     assert compare_hashes(answers((7, 3), (7, 3), (8, 3)), VOTERS) == different(3)
-    # One has not applied the last change yet, and one is of a version that knows no users.
+    # The third member either has not applied the latest change yet or runs a version without user support.
     for third in ((8, 4), (0, 0)):
         assert compare_hashes(answers((7, 3), (7, 3), third), VOTERS) == EQUAL

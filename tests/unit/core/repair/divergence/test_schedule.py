@@ -1,4 +1,4 @@
-"""Rounds begin while leading, spread in time; what came of them is counted by kind."""
+"""Tests that the leader spreads comparison rounds over time and counts their results by outcome."""
 
 from __future__ import annotations
 

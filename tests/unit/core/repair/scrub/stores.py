@@ -1,4 +1,4 @@
-"""A store that has rows in every table, and seeded writes for it."""
+"""Test helpers that populate every table of a store and generate seeded random writes."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ LONG = b"k/" + b"x" * 500
 
 
 def filled(backend=None, keys=6):
-    """Return a machine with history, tombstones, leases, a long key, a limit and counts."""
+    """Return a state machine with key history, tombstones, leases, a long key, a limit and key counts."""
     machine = Machine(backend)
     machine.ask(LeaseGrantRequest(60, 7), LeaseGrantRequest(60, -9))
     machine.ask(LimitSetRequest(Limit(prefix=b"k/", keys=1_000_000)))
@@ -27,7 +27,7 @@ def filled(backend=None, keys=6):
 
 
 def write_something(machine, rng: Random):
-    """Do one thing that apply may do between two slices."""
+    """Perform one random operation that the apply actor could run between two scrub slices."""
     applier, lease = machine.applier, rng.choice([0, 7, -9])
     key = rng.choice([b"k/%04d" % rng.randrange(2_000), b"k/0001", LONG, LONG + b"2"])
     draw = rng.random()

@@ -1,4 +1,4 @@
-"""What is said of records, index entries and lease keys that disagree."""
+"""Tests for how the scrub reports inconsistencies between records, index entries and lease keys."""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""A whole round: no finding in any history, and one for any change of a row that another table knows of."""
+"""Tests for a complete scrub round.
+
+A valid history must never produce a finding. Any change to a row that can be checked against another table must produce
+one.
+"""
 
 from __future__ import annotations
 
@@ -48,19 +52,22 @@ def flips(content, end=None):
 
 
 def changes_of(table, key, value):
-    """Yield what a row may turn into; None = it vanishes. A client's value has only its checksum."""
+    """Yield corrupted variants of a row, where None means that the row is deleted.
+
+    A client's value is protected only by its checksum.
+    """
     yield None
     yield from ((each, value) for each in flips(key))
     if table is not Table.REV:
         yield from ((key, each) for each in flips(value))
         return
-    # Of the header, the key's length and the key.
+    # Flip bits in the header, the key length and the key.
     for end in (HEADER_BYTES, HEADER_BYTES + len(key_of(value))):
         yield from ((key, each) for each in flips(value, end))
 
 
 class Undone(Exception):
-    """Discards a transaction."""
+    """Raised to roll back a transaction."""
 
 
 def findings_after(backend, table, row, changed):
@@ -89,7 +96,7 @@ def test_any_single_change_of_a_row_is_found(table):
         for changed in changes_of(table, *row)
         if not findings_after(backend, table, row, changed)
     ]
-    # No other table says which lease an old version had. That is left to the record's checksum.
+    # No other table records the lease of an old version, so only the record's checksum protects that field.
     lease = slice(16, 24)
     assert not [
         (row, to)

@@ -1,4 +1,4 @@
-"""Damage to LMDB's pages that leaves every value as it is: the order of keys, and rows that vanish."""
+"""Tests for LMDB page corruption that leaves values intact, such as reordered keys and missing rows."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ BRANCH, LEAF = 1, 2
 
 @pytest.fixture
 def file(tmp_path):
-    """A store's file without free pages, which would hold old copies of rows."""
+    """Return a store file that has no free pages, since those would contain stale copies of rows."""
     with closing(LmdbBackend(tmp_path, map_bytes=1 << 26)) as backend:
         filled(backend, keys=500).ask(LeaseGrantRequest(60, int.from_bytes(b"my lease")))
     (tmp_path / "copy").mkdir()
@@ -28,7 +28,7 @@ def file(tmp_path):
 
 
 def found_after(file, kind, has, change):
-    """Change the first page of a kind that has some bytes."""
+    """Modify the first page of the given kind that contains the given bytes, and return the scrub findings."""
     with lmdb.open(str(file.parent), readonly=True, lock=False) as environment:
         size = environment.stat()["psize"]
     content = file.read_bytes()

@@ -1,4 +1,4 @@
-"""What is said of a state, counts and usage that are wrong."""
+"""Tests for how the scrub reports incorrect store state, counts and usage."""
 
 from __future__ import annotations
 

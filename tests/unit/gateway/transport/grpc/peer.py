@@ -1,4 +1,4 @@
-"""A client of the transport made of frames: it says what a test tells it to, and reads everything."""
+"""A frame-level client for the gRPC transport that sends a test's frames and reads all server output."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ SERVER_STREAM: Final = Method("/t.T/ServerStream", server_streams=True)
 CLIENT_STREAM: Final = Method("/t.T/ClientStream", client_streams=True)
 BIDI: Final = Method("/t.T/Bidi", client_streams=True, server_streams=True)
 
-#: Content-type, method and scheme as every test needs them.
+#: Headers that every test needs, such as the method, scheme and content type.
 _COMMON: Final = (
     (b":method", b"POST"),
     (b":scheme", b"http"),
@@ -42,7 +42,7 @@ _COMMON: Final = (
 
 
 def methods() -> tuple[Method, ...]:
-    """Return the methods above with metrics of their own."""
+    """Return copies of the test methods, each with fresh metrics."""
     return tuple(
         Method(m.path, client_streams=m.client_streams, server_streams=m.server_streams)
         for m in (UNARY, SERVER_STREAM, CLIENT_STREAM, BIDI)
@@ -55,7 +55,7 @@ def message(content: bytes, flag: int = 0) -> bytes:
 
 
 def header_block(path: str = UNARY.path, *more: tuple[bytes, bytes]) -> bytes:
-    """Return the block of a call, all literals."""
+    """Return the header block for a call, with every field encoded as a literal."""
     fields = [*_COMMON[:2], (b":path", path.encode()), *_COMMON[2:], *more]
     return b"".join(pack_field(name, value) for name, value in fields)
 
@@ -66,7 +66,7 @@ def headers(stream_id: int, block: bytes, flags: int = END_HEADERS) -> bytes:
 
 
 def data(stream_id: int, payload: bytes, *, is_last: bool = False) -> bytes:
-    """Return DATA frames of at most 16 KiB."""
+    """Split the payload into DATA frames of at most 16 KiB each."""
     chunks = [payload[at : at + 16_384] for at in range(0, len(payload), 16_384)] or [b""]
     return b"".join(
         pack_frame(DATA, END_STREAM if is_last and chunk is chunks[-1] else 0, stream_id, chunk)
@@ -75,13 +75,13 @@ def data(stream_id: int, payload: bytes, *, is_last: bool = False) -> bytes:
 
 
 def call(stream_id: int, content: bytes = b"", path: str = UNARY.path) -> bytes:
-    """Return the frames of a whole call with one message."""
+    """Return the frames for a complete call that contains one message."""
     return headers(stream_id, header_block(path)) + data(stream_id, message(content), is_last=True)
 
 
 @dataclass(frozen=True)
 class Frame:
-    """A frame of the server."""
+    """A frame sent by the server."""
 
     kind: int
     flags: int
@@ -90,7 +90,7 @@ class Frame:
 
 
 def parse(raw: bytes) -> list[Frame]:
-    """Return the frames of ``raw``, which must be whole."""
+    """Parse ``raw``, which must contain only complete frames."""
     frames, position = [], 0
     while position < len(raw):
         first, flags, stream_id = FRAME_HEADER.unpack_from(raw, position)
@@ -102,7 +102,7 @@ def parse(raw: bytes) -> list[Frame]:
 
 
 class Peer:
-    """One connection to a transport, with everything the server ever said."""
+    """A client connection to a transport that records every frame sent by the server."""
 
     def __init__(
         self,
@@ -127,15 +127,15 @@ class Peer:
             self.send(pack_frame(SETTINGS, ACK, 0, b""))
 
     def send(self, *raw: bytes) -> None:
-        """Say something."""
+        """Send raw bytes to the server."""
         assert self.transport.receive(self.number, b"".join(raw), self.now) is None
 
     def events(self) -> list[Event]:
-        """Return what the application hears."""
+        """Return the events that the transport has produced for the application."""
         return self.transport.take_events()
 
     def take(self) -> list[Frame]:
-        """Return what the server says now, until it has nothing more to say."""
+        """Drain the server's pending output and return it as frames."""
         raw = b""
         while self.transport.has_output:
             outputs = self.transport.take_output()
@@ -157,7 +157,7 @@ class Peer:
         }
 
     def goaway(self) -> tuple[int, int, str] | None:
-        """Return the last stream, code and text of the server's GOAWAY, if there is one."""
+        """Return the last stream id, error code and text from the server's GOAWAY, or None if there is none."""
         for frame in reversed(self.take() + self.frames):
             if frame.kind == GOAWAY:
                 numbers = frame.payload[:4], frame.payload[4:8]
@@ -166,7 +166,7 @@ class Peer:
         return None
 
     def resets(self) -> dict[int, int]:
-        """Return the codes with which the server reset streams so far."""
+        """Return the error code for each stream that the server has reset so far."""
         self.take()
         return {
             frame.stream_id: int.from_bytes(frame.payload, "big")
@@ -175,7 +175,7 @@ class Peer:
         }
 
     def status(self, stream_id: int) -> tuple[int, str]:
-        """Return the status and text with which a call ended."""
+        """Return a call's final gRPC status code and message."""
         self.take()
         ends = [
             self.fields(frame)
@@ -186,7 +186,7 @@ class Peer:
         return int(ends[0]["grpc-status"]), ends[0].get("grpc-message", "")
 
     def body(self, stream_id: int) -> bytes:
-        """Return the DATA of a stream so far."""
+        """Return the DATA payload received on a stream so far."""
         self.take()
         return b"".join(
             frame.payload
@@ -195,5 +195,5 @@ class Peer:
         )
 
     def open_window(self, stream_id: int, increment: int) -> None:
-        """Let the server send more."""
+        """Send a WINDOW_UPDATE that allows the server to send more data."""
         self.send(pack_window_update(stream_id, increment))

@@ -1,4 +1,4 @@
-"""Header blocks of answers: percent encoding, details, and their limits."""
+"""Tests for response header blocks: percent encoding, status details and size limits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""When an answer that may be large is made: not before the client has read most of the earlier ones."""
+"""Tests that a potentially large response is built only once the client has read most earlier responses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ CLOSED = {SETTINGS_INITIAL_WINDOW_SIZE: 0}
 
 
 def opened(peer: Peer, *stream_ids: int) -> list[int]:
-    """Return the tokens of new calls."""
+    """Start a call on each stream and return the call tokens."""
     peer.send(*(call(stream_id, b"", UNARY.path) for stream_id in stream_ids))
     return [event.token for event in peer.events()]
 
@@ -43,7 +43,7 @@ def test_even_small_answers_wait_in_the_end() -> None:
 
 
 def test_streams_that_nobody_reads_hold_up_the_others_for_a_moment_only() -> None:
-    """A proxy has many clients on one connection: one of them sleeps."""
+    """Simulate a proxy that multiplexes many clients over one connection, one of which has stopped reading."""
     peer = Peer(OPTIONS, settings=CLOSED)
     asleep, busy, waiting = opened(peer, 1, 3, 5)
     peer.transport.answer(asleep, bytes(LIMIT))

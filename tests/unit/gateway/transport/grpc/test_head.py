@@ -1,4 +1,4 @@
-"""What headers of requests say, and which are refused how."""
+"""Tests for parsing request headers and rejecting invalid ones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Clients that keep to their windows are held back, are never refused, and all get through."""
+"""Tests that clients that respect flow control are slowed down but never rejected, and all complete."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ SMALL = TransportOptions(intake_bytes_max=2 * SIZE, process_intake_bytes_max=4 *
 
 
 class Sender:
-    """Sends its calls as gRPC does: one frame of each in turn, as far as the windows go."""
+    """A client that, like gRPC, sends the frames of its calls round-robin within the flow-control windows."""
 
     def __init__(self, transport: Transport, count: int, size: int = SIZE) -> None:
         self.peer = Peer(transport=transport)
@@ -64,7 +64,7 @@ class Sender:
 
 
 def turn(transport: Transport, senders: list[Sender], *, silent=()) -> list:
-    """Let everybody send a round and hear of new windows; return the calls that have become whole."""
+    """Have each sender send one round and process window updates, then return the fully received calls."""
     for sender in senders:
         if sender not in silent:
             sender.send_round()
@@ -77,7 +77,7 @@ def turn(transport: Transport, senders: list[Sender], *, silent=()) -> list:
 
 
 def round_trips(transport: Transport, sender: Sender, others=()) -> list[int]:
-    """Send all that the windows allow before each answer; return the bytes in memory after each round trip."""
+    """Fill the flow-control windows on every round trip, and return the buffered byte count after each."""
     held = []
     while any(sender.rests.values()):
         assert len(held) < 1_000

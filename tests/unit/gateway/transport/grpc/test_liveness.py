@@ -1,4 +1,4 @@
-"""Pings of both sides, time-outs, and farewells; time is what the test says it is."""
+"""Tests for client and server pings, timeouts and graceful shutdown, using a simulated clock."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ CLIENT_PING = pack_frame(PING, 0, 0, b"12345678")
 
 
 def pass_time(peer: Peer, seconds: float) -> None:
-    """Let time go by, with every timer that falls due."""
+    """Advance the clock, firing every timer that expires along the way."""
     until = peer.now + seconds
     while (due := peer.transport.next_timer()) is not None and due <= until:
         peer.now = due
@@ -44,7 +44,7 @@ def open_stream(peer: Peer) -> int:
     return peer.events()[0].token
 
 
-# --- pings of the client ---------------------------------------------------------------------
+# --- client pings ----------------------------------------------------------------------------
 
 
 def test_pings_are_answered_with_what_they_carry() -> None:
@@ -91,7 +91,7 @@ def test_pings_are_answered_before_the_goodbye() -> None:
 
 
 def test_settings_are_what_the_server_says_first() -> None:
-    """RFC 9113 §3.4, also when a PING has come before the server said anything."""
+    """RFC 9113 §3.4 requires SETTINGS first, even if a PING arrives before the server has sent anything."""
     peer = Peer(is_started=False)
     peer.send(PREFACE, pack_settings({}), CLIENT_PING)
     assert [frame.kind for frame in peer.take()] == [SETTINGS, WINDOW_UPDATE, SETTINGS, PING]
@@ -149,7 +149,7 @@ def test_answers_forgive_strikes() -> None:
     assert peer.goaway() is None
 
 
-# --- pings of the server ---------------------------------------------------------------------
+# --- server pings ----------------------------------------------------------------------------
 
 
 def test_a_silent_client_is_pinged_and_given_up() -> None:
@@ -183,7 +183,7 @@ def test_a_client_that_speaks_is_not_pinged() -> None:
     assert not peer.take()
 
 
-# --- time-outs -------------------------------------------------------------------------------
+# --- timeouts --------------------------------------------------------------------------------
 
 
 def test_the_handshake_has_its_time() -> None:
@@ -268,7 +268,7 @@ def test_a_peer_that_asks_and_does_not_read_is_given_up() -> None:
     assert peer.is_closed
 
 
-# --- farewell --------------------------------------------------------------------------------
+# --- graceful shutdown -----------------------------------------------------------------------
 
 
 def test_a_farewell_lets_calls_end_and_those_on_their_way_begin() -> None:
@@ -281,7 +281,7 @@ def test_a_farewell_lets_calls_end_and_those_on_their_way_begin() -> None:
     (late,) = peer.events()
     peer.send(pack_frame(PING, ACK, 0, ping.payload))
     assert peer.goaway() == (3, ErrorCode.NO_ERROR, "graceful_stop")
-    # What comes now was sent by a client that had been told; it is ignored, the table kept in step.
+    # The client starts this call after receiving GOAWAY. The server ignores the call but keeps the HPACK table in sync.
     peer.send(call(5))
     assert not peer.events()
     peer.transport.answer(late.token, b"")

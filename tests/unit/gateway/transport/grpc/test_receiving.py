@@ -1,4 +1,4 @@
-"""Frames to calls: what is heard, what is refused on its stream, and what ends the connection."""
+"""Tests for turning incoming frames into calls, including stream errors and connection errors."""
 
 from __future__ import annotations
 
@@ -178,7 +178,7 @@ def test_frames_of_extensions_are_ignored() -> None:
     assert len(peer.events()) == 1
 
 
-# --- calls that end by themselves -----------------------------------------------------------------
+# --- calls rejected by the transport --------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -198,7 +198,7 @@ def test_bad_requests_get_a_status(payload: bytes, code: int, text: str) -> None
     got_code, got_text = peer.status(1)
     assert got_code == code
     assert text in got_text
-    # The connection stays, the application heard of the other call only.
+    # The connection remains open, and the application sees only the valid call.
     assert [type(event) for event in peer.events()] == [Call]
     assert peer.transport.assembling_bytes_total == 0
 
@@ -208,7 +208,7 @@ def test_a_message_too_large_ends_its_stream_before_it_is_sent() -> None:
     peer.send(headers(1, header_block()), data(1, message(b"x" * 5000)[:100]))
     assert peer.status(1)[0] == 8
     assert peer.resets() == {1: ErrorCode.NO_ERROR}
-    # What was on its way is no error.
+    # Data that was already in flight does not cause an error.
     peer.send(data(1, b"x" * 4905, is_last=True), call(3))
     assert peer.goaway() is None
     assert peer.resets() == {1: ErrorCode.NO_ERROR}
@@ -282,7 +282,7 @@ def test_cancelled_calls_are_told_unless_they_came_in_the_same_turn() -> None:
     assert not peer.take()
 
 
-# --- streams at fault -----------------------------------------------------------------------------
+# --- stream errors --------------------------------------------------------------------------------
 
 
 def test_data_after_the_end_is_a_fault_of_the_stream() -> None:
@@ -361,7 +361,7 @@ def test_streams_of_all_connections_are_limited() -> None:
 def test_unfinished_messages_are_limited() -> None:
     peer = Peer(TransportOptions(assembling_bytes_max=10_000))
     for stream_id in (1, 3, 5):
-        # Complete or not: the client keeps it here.
+        # Even a complete message remains buffered until the client ends the stream.
         content = message(b"x" * 4000)[: 4005 - stream_id // 3]
         peer.send(headers(stream_id, header_block()), data(stream_id, content))
     assert peer.status(5) == (8, "too many unfinished messages")
@@ -370,7 +370,7 @@ def test_unfinished_messages_are_limited() -> None:
     assert peer.transport.assembling_bytes_total == 0
 
 
-# --- connections at fault -------------------------------------------------------------------------
+# --- connection errors ----------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -443,7 +443,7 @@ def test_headers_on_a_closed_stream() -> None:
 
 def test_data_beyond_the_connections_window() -> None:
     peer = Peer(TransportOptions(connection_window_bytes=65_536))
-    # The window is opened again at once, so only a frame that was not awaited can exceed it.
+    # The server reopens the window immediately, so only an unexpected frame can exceed it.
     connection = peer.transport._connections[peer.number]
     connection.receive_window = 10
     peer.send(headers(1, header_block()), data(1, b"x" * 11))

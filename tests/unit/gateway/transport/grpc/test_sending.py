@@ -1,4 +1,4 @@
-"""What goes out: in order, within every window, everybody in turn, never without a bound."""
+"""Tests that output is ordered, respects flow control, is scheduled fairly and is always bounded."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ from zetcd.api.http2.frames import (
 from zetcd.errors import Code
 from zetcd.gateway.transport.grpc import GrpcStatus, HandlingTimes, Sent, TransportOptions, Writable
 
-#: A client that lets the server send nothing until it says so.
+#: Client settings that prevent the server from sending data until the client opens the window.
 CLOSED = {SETTINGS_INITIAL_WINDOW_SIZE: 0}
 WIDE = {SETTINGS_INITIAL_WINDOW_SIZE: 2**31 - 1}
 
 
 def opened(peer: Peer, *stream_ids: int, path: str = SERVER_STREAM.path) -> list[int]:
-    """Return the tokens of new calls."""
+    """Start a call on each stream and return the call tokens."""
     peer.send(*(call(stream_id, b"", path) for stream_id in stream_ids))
     return [event.token for event in peer.events()]
 
@@ -217,7 +217,7 @@ def test_streams_of_a_full_connection_wait_unless_they_are_empty() -> None:
     assert peer.transport.send(first, b"x" * 995) is Sent.TAKEN
     assert peer.transport.send(first, b"x") is Sent.FULL
     assert peer.transport.send(third, b"x") is Sent.TAKEN
-    # Whatever waits, new calls are served.
+    # New calls are served regardless of how much output is queued.
     (put,) = opened(peer, 7, path=UNARY.path)
     peer.transport.finish(put)
     assert peer.status(7) == (0, "")

@@ -1,4 +1,4 @@
-"""Deadlines fall due once, in order, never early, and at most one slot late."""
+"""Tests that timers fire exactly once, in order, never early and at most one slot late."""
 
 from __future__ import annotations
 

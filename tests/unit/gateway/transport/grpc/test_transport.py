@@ -1,4 +1,4 @@
-"""Connections and tokens: who speaks what, who is forgotten when."""
+"""Tests for protocol detection and for the cleanup of connections and call tokens."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A client of the HTTP transport without sockets, and calls to answer."""
+"""A socketless test client for the HTTP transport, with helpers for making calls."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ ENDPOINTS = {
 
 
 class Browser:
-    """One connection; what the server says collects in `heard`."""
+    """A client connection that accumulates the server's output in `heard`."""
 
     def __init__(self, surface: Surface = Surface.CLIENT, **options: object) -> None:
         limits = replace(HttpOptions(), **options)  # type: ignore[arg-type]
@@ -29,13 +29,13 @@ class Browser:
         self.is_closed = False
 
     def say(self, data: bytes | str) -> list[HttpEvent]:
-        """Send bytes; return what the application hears."""
+        """Send bytes to the server and return the resulting application events."""
         data = data.encode() if isinstance(data, str) else data
         self.transport.receive(self.number, data, self.now)
         return self.listen()
 
     def listen(self) -> list[HttpEvent]:
-        """Take what the server says; return what the application hears."""
+        """Collect the server's output and return the pending application events."""
         events = self.transport.take_events()
         while outputs := self.transport.take_output():
             self.heard += b"".join(output.data for output in outputs)
@@ -43,24 +43,24 @@ class Browser:
         return events + self.transport.take_events()
 
     def wait(self, seconds: float) -> list[HttpEvent]:
-        """Let time pass."""
+        """Advance the clock and return the resulting application events."""
         self.now += seconds
         self.transport.handle_timer(self.now)
         return self.listen()
 
     def post(self, path: str, body: str, headers: Mapping[str, str] | None = None) -> HttpEvent:
-        """Send a call; return the event."""
+        """Send a POST request and return the resulting event."""
         (event,) = self.say(request_of("POST", path, body, headers))
         return event
 
     def call(self, path: str, body: str = "{}", headers: Mapping[str, str] | None = None) -> Call:
-        """Send a call of one message."""
+        """Send a call with a single request message."""
         event = self.post(path, body, headers)
         assert isinstance(event, Call)
         return event
 
     def open(self, path: str) -> Opened:
-        """Begin a call of many messages."""
+        """Start a call with a streaming request body."""
         (event,) = self.say(
             f"POST {path} HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
         )
@@ -68,17 +68,17 @@ class Browser:
         return event
 
     def get(self, target: str, headers: Mapping[str, str] | None = None) -> HttpRequest:
-        """Ask for an endpoint."""
+        """Send a GET request to an endpoint."""
         (event,) = self.say(request_of("GET", target, "", headers))
         assert isinstance(event, HttpRequest)
         return event
 
     def status(self) -> int:
-        """Take the status of the next answer."""
+        """Return the status code of the next response."""
         return int(self.heard.split(b" ", 2)[1])
 
     def answer(self) -> tuple[int, dict[str, str], bytes]:
-        """Take the whole of what was heard as one answer."""
+        """Consume all received data and parse it as a single response."""
         head, _, body = self.heard.partition(b"\r\n\r\n")
         first, *lines = head.decode().split("\r\n")
         self.heard = b""
@@ -120,7 +120,7 @@ def endings(events: list[HttpEvent]) -> list[Closed]:
 
 
 def masked(opcode: int, payload: bytes, *, is_final: bool = True, mask: bytes = b"mask") -> bytes:
-    """Return a frame of a WebSocket's client."""
+    """Return a masked WebSocket frame, as sent by a client."""
     size = len(payload)
     first = bytes((opcode | (0x80 if is_final else 0),))
     if size < 126:

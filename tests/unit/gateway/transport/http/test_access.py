@@ -1,4 +1,4 @@
-"""Hosts, origins and certificates (CVE-2018-1098, CVE-2018-1099, CVE-2018-16886)."""
+"""Tests for host, origin and certificate checks (CVE-2018-1098, CVE-2018-1099, CVE-2018-16886)."""
 
 from __future__ import annotations
 
@@ -92,10 +92,10 @@ def test_pages_of_other_origins_get_no_headers_and_no_calls() -> None:
         ("localhost:2379", "http://localhost:2379", True),
         ("[::1]:2379", "http://[::1]:2379", True),
         ("member.example:2379", "http://member.example:2379", True),
-        # Another scheme or port is another page.
+        # A different scheme or port is a different origin.
         ("127.0.0.1:2379", "https://127.0.0.1:2379", False),
         ("127.0.0.1:2379", "http://127.0.0.1:8080", False),
-        # A name that a stranger has pointed at this machine.
+        # DNS rebinding: an attacker has pointed this host name at the member.
         ("evil.example:2379", "http://evil.example:2379", False),
     ],
 )

@@ -1,4 +1,4 @@
-"""Frames of WebSocket, with the examples of RFC 6455."""
+"""Tests for WebSocket framing, including the examples from RFC 6455."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ HELLO = bytes.fromhex("818537fa213d7f9f4d5158")
 
 
 def read(data: bytes, *, step: int = 1 << 30) -> tuple[bytes, list[Control]]:
-    """Return the bytes of messages, and the control frames."""
+    """Parse the frames and return the combined message payload and the control frames."""
     reader, content, controls = FrameReader(), b"", []
     for at in range(0, len(data), step):
         for each in reader.feed(data[at : at + step]):

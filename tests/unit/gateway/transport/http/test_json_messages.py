@@ -1,4 +1,4 @@
-"""proto3 as JSON, both ways."""
+"""Tests for converting proto3 messages to and from JSON."""
 
 from __future__ import annotations
 

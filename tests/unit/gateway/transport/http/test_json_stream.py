@@ -1,4 +1,4 @@
-"""Objects cut out of a stream."""
+"""Tests for splitting a byte stream into JSON objects."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""However a message is cut, its JSON is that of the whole."""
+"""Tests that a message produces the same JSON no matter how its bytes are split into chunks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""From bytes to calls: what is served, what is refused, and what it may cost."""
+"""Tests for parsing HTTP requests into calls, including invalid requests and resource limits."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def test_what_cannot_be_served(request_text: str, status: int, body: bytes) -> N
     answer = browser.answer()
     assert answer[0] == status
     assert body in answer[2]
-    # The connection is as good as before.
+    # The connection is still usable.
     browser.get("/health")
 
 
@@ -114,7 +114,7 @@ REDIRECTION = b'<a href="/v3/">Temporary Redirect</a>.\n\n'
 def test_what_is_elsewhere_is_redirected(
     method: str, target: str, location: str, body: bytes
 ) -> None:
-    """As Go's ServeMux does: paths with steps too many, and the gateway without its slash."""
+    """Like Go's ServeMux, redirect paths with redundant segments, and /v3 without its trailing slash."""
     browser = Browser()
     assert browser.say(request_of(method, target)) == []
     status, headers, told = browser.answer()

@@ -1,4 +1,4 @@
-"""Connections: how many, how long, and their ends."""
+"""Tests for HTTP connection limits, timeouts and teardown."""
 
 from __future__ import annotations
 

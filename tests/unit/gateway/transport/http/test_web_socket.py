@@ -1,4 +1,4 @@
-"""Streams over WebSocket: a JSON message for each text frame, in both directions."""
+"""Tests for streaming over WebSocket, with one JSON message per text frame in each direction."""
 
 from __future__ import annotations
 
@@ -32,25 +32,25 @@ CREATE = b'{"create_request":{"key":"Zm9v"}}'
 
 
 def asked(browser: Browser, path: str = "/v3/watch", more: Mapping[str, str] | None = None) -> str:
-    """Ask for a WebSocket; return the first line of the answer."""
+    """Request a WebSocket upgrade and return the status line of the response."""
     events = browser.say(request_of("GET", path, "", UPGRADE | dict(more or {})))
     assert not [each for each in events if not isinstance(each, Opened)]
     return browser.heard.partition(b"\r\n")[0].decode()
 
 
 def switched(browser: Browser, path: str = "/v3/watch") -> list[HttpEvent]:
-    """Switch to WebSocket; return what the application hears."""
+    """Upgrade to WebSocket and return the resulting application events."""
     events = browser.say(request_of("GET", path, "", UPGRADE))
     head, _, rest = browser.heard.partition(b"\r\n\r\n")
     assert head.startswith(b"HTTP/1.1 101 Switching Protocols\r\n")
-    # The example of RFC 6455.
+    # This accept value comes from the example in RFC 6455.
     assert b"s3pPLMBiTxaQ9kYGzzhZRbK+xOo=" in head
     browser.heard = rest
     return events
 
 
 def frames(browser: Browser) -> list[tuple[int, bytes]]:
-    """Take the frames that were heard; they are short."""
+    """Consume and return the received frames, whose payloads must be shorter than 126 bytes."""
     heard, browser.heard = browser.heard, b""
     found = []
     while heard:
@@ -84,7 +84,7 @@ def test_a_browser_sends_its_token_as_a_subprotocol() -> None:
     (opened,) = browser.say(request_of("GET", "/v3/watch", "", headers))
     assert isinstance(opened, Opened)
     assert opened.head.token == "al.token"
-    # Browsers end a connection that does not repeat what they have offered.
+    # Browsers close the connection if the server does not echo the subprotocol that they offered.
     assert b"Sec-WebSocket-Protocol: Bearer\r\n" in browser.heard
 
 
@@ -208,7 +208,7 @@ def test_a_lease_is_kept_alive_and_the_server_may_slow_its_client_down() -> None
 def test_who_gets_none(path: str, more: Mapping[str, str], first: str) -> None:
     browser = Browser()
     assert asked(browser, path, more) == first
-    # The connection goes on as it was.
+    # The connection is still usable after the rejected upgrade.
     browser.heard = b""
     assert asked(browser) == "HTTP/1.1 101 Switching Protocols"
 

@@ -1,4 +1,4 @@
-"""Answers: whole ones, lines, lists in parts."""
+"""Tests for writing complete responses, line-delimited streams and lists that are sent in parts."""
 
 from __future__ import annotations
 
