@@ -127,7 +127,13 @@ def test_init_after_a_dry_run_and_after_kills(site):
     first, init = site["node1"], "zetcd init --archive s3://backups/zetcd"
     assert "would run systemctl start" in first.run(f"{bucket('one')}{init} --dry-run")
     first.run("test ! -e /etc/zetcd && ! id zetcd")
-    for step in ("recovery.secret", "peer.crt", "make the data", "run chown", "systemctl enable"):
+    for step in (
+        "recovery.secret",
+        "peer.crt",
+        "initialize the data",
+        "run chown",
+        "systemctl enable",
+    ):
         kill = f"coproc {{ exec {init}; }}; grep -qm1 '{step}' <&$COPROC; kill -9 $COPROC_PID; wait"
         first.type(bucket("one") + kill)
     site.type(CHAPTERS["Start the cluster"][:1], bucket("one"))
@@ -136,7 +142,7 @@ def test_init_after_a_dry_run_and_after_kills(site):
 @pytest.mark.parametrize(
     ("name", "fault", "undo", "cause"),
     [
-        ("node2", "ip rule add dport 2379 prohibit", "ip rule del prohibit", "open port 2379"),
+        ("node2", "ip rule add dport 2379 prohibit", "ip rule del prohibit", "port 2379 is open"),
         ("node2", "ip rule add dport 2380 prohibit", "ip rule del prohibit", "cannot reach node1"),
         ("node1", "sed -i s/node2/x2/ /etc/hosts", "sed -i s/x2/node2/ /etc/hosts", "node1 cannot"),
     ],
@@ -152,7 +158,7 @@ def test_a_network_fault_is_named_and_changes_nothing(site, name, fault, undo, c
 
 
 def test_two_machines_join_at_once_after_kills(site):
-    for step in ("check that the members", "server.key", "promote node2"):
+    for step in ("check that the existing members", "server.key", "promote node2"):
         join = "coproc { exec zetcd join join.secret; }"
         site["node2"].type(f"{join}; grep -qm1 '{step}' <&$COPROC; kill -9 $COPROC_PID; wait")
     _, join, *rest = CHAPTERS["Start the cluster"]
