@@ -180,13 +180,13 @@ def test_a_prepared_cluster_goes_back_under_a_writer_and_forward_again(tmp_path:
                 assert_refused(third, DOWNGRADE_TARGET, LOG_REFUSED, STORE_REFUSED)
                 code, said = downgrade(first, "enable", DOWNGRADE_TARGET, "--wait", "1s")
                 assert code == 1
-                assert f"{third.name} does not answer" in said
+                assert f"{third.name} is not responding" in said
                 restart(third)
                 prepare(second)
             restart(first, DOWNGRADE_TARGET)
             code, said = downgrade(second, "cancel")
             assert code == 1
-            assert f"first upgrade {first.name}" in said
+            assert f"upgrade {first.name} first" in said
             # Roll back one member without its store, as after a power loss, and another with no data, like a new
             # member.
             restart(second, DOWNGRADE_TARGET, loses_store=True)
@@ -256,7 +256,9 @@ def test_no_release_executes_a_fenced_write(tmp_path: Path) -> None:
             write_joining_config(joining, added.members)
             cluster.nodes.append(joining)
             joining.start()
-            wait_until(lambda: "runs a version before 0.3.0" in node.log(), "it is kept out")
+            wait_until(
+                lambda: "is running a version older than 0.3.0" in node.log(), "it is kept out"
+            )
             assert dict(joining.actor("apply-0").facts).get("applied", "0") == "0"
             joining.kill()
             client.member_remove(added.member.id)

@@ -60,7 +60,7 @@ def test_a_time_to_live_is_refused_until_the_last_member_is_upgraded(tmp_path: P
         for today in upgraded:
             upgrade(today)
         with Client(earlier.endpoint) as client:
-            with pytest.raises(NotCapable, match="the version of the member that was asked"):
+            with pytest.raises(NotCapable, match="a version that does not support this request"):
                 client.put(b"brief", b"1", ttl=60)
             client.put(b"ordinary", b"1")
         with Client(today.endpoint) as client:

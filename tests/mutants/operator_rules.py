@@ -66,8 +66,8 @@ OPERATOR: Final = (
         "an authority changes at once",
         "Certificates of a new authority are issued before all members trust it.",
         "rules/certificates.py",
-        '"trust the new authority, too", (*bundle.trusted, newest), issues=False',
-        '"trust the new authority, too", (*bundle.trusted, newest), issues=True',
+        "(*bundle.trusted, newest),\n            issues=False",
+        "(*bundle.trusted, newest),\n            issues=True",
     ),
     Mutant(
         "operator: the claims list no restores",

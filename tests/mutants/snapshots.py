@@ -303,7 +303,8 @@ SNAPSHOTS: Final = (
         (
             Edit(
                 _CHECKPOINT_FILES,
-                "        # An earlier process may have died between a rename and this.\n"
+                "        # A previous process may have crashed after renaming a file but "
+                "before syncing the directory.\n"
                 "        self.filesystem.sync_directory(self.directory)\n",
                 "",
             ),

@@ -204,7 +204,7 @@ class Round:
             if command.returncode == 0:
                 break
         assert "7/7 Prove" in said, said
-        assert "not possible" not in said, said
+        assert "can no longer be compared" not in said, said
 
     def _command(self, number):
         line = self._standby.command("cutover", number=number)

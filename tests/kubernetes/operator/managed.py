@@ -126,7 +126,7 @@ class Managed:
 
         def is_well(status):
             # After a failed step, the status still shows the previous state, which may refer to an earlier spec.
-            if status["state"] != "Ready" or "this step has failed" in status.get("next", ""):
+            if status["state"] != "Ready" or "step failed" in status.get("next", ""):
                 return False
             pods = {name: pod for name, pod in self.pods().items() if is_ready(pod)}
             return set(pods) == {each["name"] for each in status["members"]} and condition(pods)

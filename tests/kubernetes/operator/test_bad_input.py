@@ -75,15 +75,15 @@ def test_refused_specs_a_broken_version_edits_by_hand_and_a_pause(main, namespac
     for wrong, undo, advice in [
         ({"config": "snapshot-cuont = 5"}, {"config": None}, "snapshot-count"),
         ({"version": "0.99.0"}, {"version": __version__}, "one minor version at a time"),
-        ({"encryption": {"keys": {"name": "none"}}}, {"encryption": None}, "the Secret none"),
+        ({"encryption": {"keys": {"name": "none"}}}, {"encryption": None}, "a Secret named none"),
         (
             {"pod": {"labels": {"a b": "c"}}},
             {"pod": {"labels": None}},
-            "Kubernetes refuses the pods",
+            "Kubernetes rejected the pod spec",
         ),
     ]:
         main.edit(**wrong)
-        status = main.await_state("Ready", "the spec is refused")
+        status = main.await_state("Ready", "the new spec was rejected")
         assert advice in status["next"]
         assert ("Settled", "False") in [(e["type"], e["status"]) for e in status["conditions"]]
         main.edit(**undo)
@@ -175,7 +175,7 @@ def test_all_pods_at_once_a_missing_disk_key_an_unreachable_archive_and_a_dead_s
 
     claims = {each["claim"] for each in main.members().values()}
     set_key(2)
-    assert "an encryption key is missing" in main.await_state("Stuck", "exits with code 3")["next"]
+    assert "an encryption key is missing" in main.await_state("Stuck", "exited with code 3")["next"]
     print(main.kubectl("get", "zetcd"))
     main.survive(client, "key put back", lambda: set_key(1))
 

@@ -91,7 +91,7 @@ def test_after_each_disaster_the_newest_data_of_the_archive_is_offered(main, nam
         delete(main, "foreground")
         main.kubectl("delete", "pvc", "--selector=zetcd.dev/cluster=main")
         namespace.apply(manifest)
-        advice = main.await_state("Stuck", "has data of an earlier cluster")["next"]
+        advice = main.await_state("Stuck", "contains data from an earlier cluster")["next"]
         assert not main.pods()
         restored(main, lambda advice=advice: main.type(advice))
         assert value(main, "greeting") == disaster
@@ -121,6 +121,6 @@ def test_a_copy_of_the_namespace_starts_no_member(
 
     until(lambda: "this is a copy of a pod" in str(status("pod", "main-0")), "the pod to refuse")
     new_operator(copy).start()
-    until(lambda: "cannot run in this namespace" in str(status("zetcd", "main")), "the refusal")
+    until(lambda: "cannot be used in this namespace" in str(status("zetcd", "main")), "the refusal")
     until(lambda: not copy.list("pods", "zetcd.dev/cluster=main"), "the copied pod to be stopped")
     client.check(main.endpoints)

@@ -42,7 +42,7 @@ def test_two_restores_to_a_second_and_their_undo(main, namespace, writer):
     main.await_condition("BackedUp", "BackedUp")
     old = main.uids()
     main.edit(restore={"id": "typo", "at": {"mark": "$(HOME); touch /tmp/x"}})
-    assert "$(HOME); touch /tmp/x" in main.await_state("Stuck", "restore typo has failed")["next"]
+    assert "$(HOME); touch /tmp/x" in main.await_state("Stuck", "restore typo failed")["next"]
     assert main.uids() == old
     client.await_writes()
 
@@ -83,7 +83,7 @@ def lose_quorum(main):
     print(main.kubectl("get", "zetcd"), json.dumps(status["recoveryChoices"], indent=1))
     assert [each["way"] for each in status["recoveryChoices"]] == [
         "restore prod",
-        f"continue from {survivor}",
+        f"recover from {survivor}",
     ]
     return status["recoveryChoices"]
 

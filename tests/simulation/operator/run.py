@@ -136,15 +136,15 @@ class Run:
             self.type_command(self.random.choice(commands))
         elif "bring back" in str(choices):
             faults.nodes_return(self)
-        elif "delete the resource" in str(choices):
+        elif "delete and recreate the resource" in str(choices):
             self.order_restore()
-        elif " of an earlier " in text and " To " in text:
+        elif " from an earlier " in text and " To " in text:
             self.choose(self.random.choice(text.split(" To ")[1:]))
         elif "--force" in text:
             self.say(f"> {text.rpartition(': ')[2]}")
             for name in sorted(set(text.rpartition(": ")[2].split()) & set(self.model.pods)):
                 self.model.remove_pod(name)
-        elif "is skipped" in text:
+        elif "was skipped" in text:
             self.edit(restore=None)
         elif text.startswith("restore") and self.status["state"] == "Stuck":
             self._restore_the_newest()
@@ -153,15 +153,15 @@ class Run:
         elif "downgrade enable" in text and self.random.random() < 0.5:
             with suppress(Refused):
                 faults.prepare_roll_back(self)
-        elif needed := re.search(r"Set spec.version to (\d+\.\d+\.\d+)", text):
+        elif needed := re.search(r"Set spec.version (?:back )?to (\d+\.\d+\.\d+)", text):
             self.edit(version=needed[1])
         elif "upgrade one more member" in text:
             claim, digest, pod = re.search(r"pvc (\S+) \S+=(\S+).* delete pod (\S+)", text).groups()
             self.model.claims[claim] = replace(self.model.claims[claim], template=digest)
             faults.delete_pod(self, pod)
-        elif "revert it" in text and self.model.record:
-            self._take_back(text.partition("revert it. ")[2].partition(" ")[0])
-        elif "version" in text and "is refused" in text and self.model.record:
+        elif "revert the spec" in text and self.model.record:
+            self._take_back(text.partition("revert the spec. ")[2].partition(" ")[0])
+        elif "version" in text and "was rejected" in text and self.model.record:
             self.edit(version=self.model.record.accepted.version)
 
     def _take_back(self, failing: str) -> None:
