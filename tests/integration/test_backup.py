@@ -172,11 +172,11 @@ def revert_a_prefix(archive: Path, client: Client, url: str) -> None:
     client.put(b"other", b"1")
     wait_until(lambda: archived_revision(archive) >= revision, "they are archived")
     where = ("p/", "--prefix", "--to-revision", revision, "--endpoints", url)
-    assert "Keys to put back: 149; --yes" in backup("revert", archive, *where)
+    assert "Keys to restore: 149; --yes" in backup("revert", archive, *where)
     assert client.get_prefix(b"p/").count == 1
-    assert "with another value: 1;" in backup("revert", archive, *where, "--yes")
+    assert "their values have changed: 1;" in backup("revert", archive, *where, "--yes")
     assert keys_of(client) == keys_of(client) | old | {b"p/003": b"new", b"other": b"1"}
-    assert "Keys put back: 1" in backup("revert", archive, *where, "--yes", "--overwrite")
+    assert "Keys restored: 1" in backup("revert", archive, *where, "--yes", "--overwrite")
     assert client.get(b"p/003").kvs[0].value == b"3"
     client.delete(b"other")
 
@@ -249,7 +249,7 @@ def test_an_encrypted_archive_outlives_machines_and_its_last_archiver_is_missed(
             with archiving(first, archive, *options):
                 put_and_archive(b"by both", first, second)
             replace_disk(first)
-            assert "still runs" in backup("end", second.config_path, code=1)
+            assert "is still running" in backup("end", second.config_path, code=1)
         backup("end", second.config_path)
         with archiving(first, archive, *options):
             put_and_archive(b"by the new machine", first)

@@ -92,14 +92,14 @@ def test_every_command_works(member: Member, tmp_path: Path, scheme: str) -> Non
     client.user_add(scheme, "added later")
     revision = client.delete(key).header.revision
     stale = typed("prove", place, *identity, *cluster, "--wait", "0", code=1)
-    assert f"ends at revision {revision - 1}, and the cluster is at {revision}" in stale
+    assert f"ends at revision {revision - 1}, but the cluster is at revision {revision}" in stale
     assert "proof FAILED" in typed("list", place)
     backup("run", *once)
     assert f"Restored revision {revision}:" in typed("prove", place, *identity, *cluster)
     point = ("--to-mark", "before", *identity)
     assert typed("get", place, scheme, *point) == f"{scheme}\nhello\n"
     assert "delete" in typed("log", place, scheme, *identity)
-    assert "Keys put back: 1" in typed("revert", place, scheme, *point, *cluster, "--yes")
+    assert "Keys restored: 1" in typed("revert", place, scheme, *point, *cluster, "--yes")
     assert client.get(key).kvs[0].value == b"hello"
     typed("revert", place, scheme, *point, *member.flags[scheme], "--user", "root:wrong", code=1)
     typed("export", place, tmp_path / "out.db", *point)
@@ -110,7 +110,7 @@ def test_every_command_works(member: Member, tmp_path: Path, scheme: str) -> Non
     typed("choose", place, next(place.iterdir()).name)
     restored = typed("restore", "--from", place, "--data-dir", tmp_path / "new", *point)
     assert f"Restored revision {revision - 1} " in restored
-    assert "Archiving has ended" in typed("end", member.node.config_path)
+    assert "Archiving is now disabled" in typed("end", member.node.config_path)
     assert used == set(backup_group.commands)
 
 
@@ -122,7 +122,10 @@ def test_the_archive_of_an_earlier_history_is_not_marked_or_proved(
     record.write_text(json.dumps(json.loads(record.read_text()) | {"history_id": f"{7:016x}"}))
     for command in (("mark", tmp_path, "here"), ("prove", tmp_path)):
         done = run(*command, *member.flags["http"], "--user", "root:secret")
-        assert (done.exit_code, "only earlier histories" in done.output) == (1, True), done.output
+        assert (done.exit_code, "only contains histories from before" in done.output) == (
+            1,
+            True,
+        ), done.output
 
 
 def test_revert_leaves_locks_and_other_keys_alone(member: Member, tmp_path: Path) -> None:

@@ -158,7 +158,7 @@ def test_the_commands_work_on_a_pruned_archive(url: str, tmp_path: Path) -> None
             ("run", "--data-dir", tmp_path / "member", "--to", url, "--once"),
             "Archived up to entry 9",
         ),
-        (("mark", url, "here", "--to-revision", "9", "--wait", "0"), "here is revision 9"),
+        (("mark", url, "here", "--to-revision", "9", "--wait", "0"), "here marks revision 9"),
         (("now", url), "Base backup written: revision 9"),
         (("list", url), "revision 5 to 9"),
         (("verify", url), "revision 9;"),
@@ -174,4 +174,4 @@ def test_the_commands_work_on_a_pruned_archive(url: str, tmp_path: Path) -> None
 def test_refusals_have_their_cause(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "the bucket does not exist" in run("list", "s3://missing/prod").output
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "mistyped")
-    assert "the credentials are wrong" in run("list", url).output
+    assert "the credentials are invalid" in run("list", url).output

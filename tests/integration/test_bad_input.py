@@ -300,7 +300,7 @@ def test_rubbish_on_the_peer_port_changes_nothing(node: Node, bystander: Client)
         for parts in ([b""], [b"", b"x" * 1000], [b"x"] * 50, [own + b"\xc1"], [foreign]):
             stranger.send_multipart(parts)
     for complaint in (
-        "a peer frame is malformed",
+        "received a malformed frame from a peer",
         "dropped malformed frames",
         "cluster ID mismatch",
     ):

@@ -122,6 +122,6 @@ def test_the_port_of_the_etcd_api_is_named(three):
     port = three.nodes[0].client_port
     with (
         Client(f"tcp://127.0.0.1:{port}", timeout=60) as client,
-        pytest.raises(NotConnected, match=f"port {port} speaks the etcd API"),
+        pytest.raises(NotConnected, match=f"port {port} serves the etcd API"),
     ):
         client.get(b"a")

@@ -82,12 +82,12 @@ def test_writes_come_back_by_what_is_printed_and_only_readers_see_prefixes(tmp_p
         nobody, root, shop = (control_as(cluster, each) for each in ("", "root", "shop"))
         add_users(cluster, nobody)
         with flood(cluster.nodes[0]):
-            status = status_with(root, "Live keys fill", "LARGEST", without="compaction")
+            status = status_with(root, "Live keys take up most", "LARGEST", without="compaction")
             # Retry, because a busy member may fail to respond to one of the queries.
             top = eventually(
                 lambda: root(*printed(status, "top")), lambda text: "limit set user batch" in text
             )
-            assert mentions(top, "largest writer", "user batch")
+            assert mentions(top, "heaviest writer", "user batch")
             root(*printed(top, "limit set"))
         largest = re.search(r"^LARGEST.*\n(\S+)", status, re.MULTILINE)[1]
         assert largest == "/batch/"
@@ -99,7 +99,7 @@ def test_writes_come_back_by_what_is_printed_and_only_readers_see_prefixes(tmp_p
         assert "space exceeded" in shop.run("put", "/shop/orders/2", "new").stderr
 
         root(*(largest if each == "PREFIX" else each for each in printed(status, "del")))
-        root(*printed(status_with(root, "A compaction makes room"), "compaction"))
+        root(*printed(status_with(root, "Compaction will free up space"), "compaction"))
         eventually(
             lambda: shop.run("put", "/shop/orders/2", "new"), lambda done: not done.returncode
         )

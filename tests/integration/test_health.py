@@ -100,7 +100,7 @@ def test_the_verdict_follows_failures_down_to_a_lost_quorum_with_users_on(
 
     second.kill()
     wait_until(lambda: not first.status().leader and states(first)["node1"] == "missing", "alone")
-    summary = "Writes through node0 are stopped. It reaches 1 of 3 voting members; 2 are needed."
+    summary = "Writes through node0 are stopped. It can reach 1 of 3 voting members; 2 are needed."
     for control in (native, etcd):
         # Logging in is impossible without a quorum.
         done = control.run("status", "--user=root:secret", "--command-timeout=30s")
@@ -131,7 +131,7 @@ def test_a_replacement_is_refused_interrupted_resumed_and_not_repeated(cluster):
     refused = control.run("member", "replace", "node1", "--even-if-running")
     assert refused.returncode == 1
     assert "quorum" in refused.stderr
-    assert "Nothing was changed." in refused.stderr
+    assert "No changes were made." in refused.stderr
 
     with control.started("member", "replace", "node2") as running:
         lines = running.lines(1)
@@ -146,7 +146,7 @@ def test_a_replacement_is_refused_interrupted_resumed_and_not_repeated(cluster):
     third.start()
     resumed = control.run("member", "replace", "node2")
     assert resumed.returncode == 0, resumed
-    assert "node2 is replaced" in resumed.stderr
+    assert "node2 has been replaced" in resumed.stderr
 
     wait_all_ok(first)
     with client_of(cluster, 30) as client:
@@ -183,7 +183,7 @@ def test_members_that_came_back_empty_pass_no_probe_and_are_not_counted(cluster)
     wait_until(lambda: states(leader) == wanted, "both are known to have no vote")
     verdict = leader.status().verdict
     assert (verdict.writes, verdict.failures_tolerated) == ("stopped", 0)
-    assert f"Keep the data of {leader.name}" in zetcd_status(leader).stdout
+    assert f"Do not delete the data on {leader.name}" in zetcd_status(leader).stdout
     done = Control([web(followers[0])]).run("endpoint", "health", "--command-timeout=1s")
     assert done.returncode == 1
 
@@ -213,7 +213,7 @@ def test_a_member_of_another_history_is_named_and_not_counted(cluster):
     wanted = {"node0": "ok", "node1": "ok", "node2": "foreign"}
     wait_until(lambda: states(first) == states(second) == wanted, "node2 is known as foreign")
     done = eventually(lambda: zetcd_status(first, "--check"), lambda done: done.returncode == 21)
-    assert "node2 runs with another history" in done.stdout
+    assert "node2 runs with a different cluster history" in done.stdout
     wanted = {"node0": "foreign", "node1": "foreign", "node2": "ok"}
     wait_until(lambda: states(third) == wanted, "node2 knows the others as foreign")
     everybody = Control(cluster.endpoints)
@@ -227,7 +227,7 @@ def test_a_member_that_is_unstarted_paused_or_killed_is_described_as_such(tmp_pa
         control("member", "add", "new", "--learner", f"--peer-urls={url}")
         refused = control.run("member", "remove", "new")
         assert refused.returncode == 128
-        assert "has no name" in refused.stderr
+        assert "have no name" in refused.stderr
         assert url in refused.stderr
         assert "removed" in control("member", "remove", "localhost")
         node.process.send_signal(signal.SIGSTOP)

@@ -99,12 +99,21 @@ def test_zetcdctl_with_keys(encrypted: Encrypted) -> None:
 @pytest.mark.parametrize(
     ("flags", "told"),
     [
-        ((), "it is encrypted: name a file with the members' public keys (cacert)"),
+        (
+            (),
+            "the endpoint requires encryption: specify a file containing the members' public keys (cacert)",
+        ),
         (("--cacert=members",), "with a known key"),
-        (("--cacert=members", "--key=bob.key"), "it does not know the key in bob.key (key)"),
-        (("--cacert=bob.pub", "--key=alice.key"), "it has none of the keys in bob.pub (cacert)"),
+        (
+            ("--cacert=members", "--key=bob.key"),
+            "the member does not recognize the key in bob.key (key)",
+        ),
+        (
+            ("--cacert=bob.pub", "--key=alice.key"),
+            "the member's key does not match any key in bob.pub (cacert)",
+        ),
         (("--cacert=members", "--key=none"), "key none: cannot be read: No such file"),
-        (("--cacert=members", "--key=alice.pub"), "key alice.pub: holds only public keys"),
+        (("--cacert=members", "--key=alice.pub"), "key alice.pub: contains only public keys"),
     ],
 )
 def test_zetcdctl_says_what_is_wrong_with_keys(

@@ -101,5 +101,5 @@ def test_a_store_ahead_of_its_log_is_well_as_far_as_the_log_goes(tmp_path: Path)
         report = checked(leader)
     print(msgspec.json.format(msgspec.json.encode(report)).decode())
     assert report.verdict is CheckResult.OK, report
-    assert "ahead of the log" in part_of(report, "store").summary
+    assert "ahead of the local log" in part_of(report, "store").summary
     assert part_of(report, "hash").verdict is CheckResult.OK

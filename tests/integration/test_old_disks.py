@@ -80,7 +80,7 @@ def test_the_member_with_the_only_copy_of_lost_writes_stops_and_keeps_them(tmp_p
             cluster.move_leader(cluster.followers()[0])
         put(away, b"newest")
         kept.start()
-        wait_until(lambda: "serves no data" in verdict(away), "the verdict names the member")
+        wait_until(lambda: "is not serving data" in verdict(away), "the verdict names the member")
         for said in (verdict(away), verdict(kept)):
             assert "committed entries" in said
             assert "zetcdutl export" in said

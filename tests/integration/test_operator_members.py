@@ -34,7 +34,9 @@ def test_another_member_at_the_address_of_a_pod_is_neither_believed_nor_called(
         monkeypatch.setattr(members, "ASK_SECONDS", PATIENCE_SECONDS)
         own = f"{node.config.member_id():x}"
         wait_until(lambda: asyncio.run(ask(own)).verdict, "its verdict")
-        assert asyncio.run(ask("1f")).error == f"another member, {own}, answers at 127.0.0.1"
+        assert (
+            asyncio.run(ask("1f")).error == f"a different member ({own}) is responding at 127.0.0.1"
+        )
 
 
 def test_the_operator_reads_the_scrub_and_manages_a_member_with_only_a_password(

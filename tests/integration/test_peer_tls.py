@@ -321,7 +321,11 @@ def test_a_member_of_another_authority_stays_out_until_it_has_the_right_certific
         outsider = cluster.nodes[2]
         # Both ends of the connection log the reason.
         wait_error(cluster.nodes[0], REJECTED, "failed to verify certificate")
-        wait_error(outsider, "cannot connect to a peer", "may not accept this member's certificate")
+        wait_error(
+            outsider,
+            "cannot connect to a peer",
+            "possibly because it rejected this member's certificate",
+        )
         wait_error(cluster.nodes[0], "cannot connect to a peer", "CERTIFICATE_VERIFY_FAILED")
         with Client(cluster.nodes[0].endpoint) as client:
             client.put(b"a", b"1")

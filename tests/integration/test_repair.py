@@ -314,7 +314,7 @@ def test_a_member_gives_up_at_the_fourth_damage(cluster: Cluster) -> None:
     wait_until(lambda: "member-gave-up" in findings(other), "the verdict says so")
     code, said = node.run_refused()
     assert code == ExitCode.CORRUPTION
-    assert "disk or its memory" in said
+    assert "disk or memory" in said
     shutil.rmtree(node.data_dir / "damaged")
     node.start_serving()
 

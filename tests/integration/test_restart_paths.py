@@ -287,7 +287,7 @@ def test_without_log_and_checkpoint_the_member_refuses_and_says_what_to_do(node:
     for _ in range(2):
         code, said = node.run_refused()
         assert code == ExitCode.CORRUPTION, said
-        assert "could send one" in said
+        assert "can provide one" in said
 
 
 def test_a_follower_after_an_os_crash_catches_up_with_the_others(cluster: Cluster) -> None:
@@ -420,7 +420,7 @@ def test_damage_in_the_middle_of_the_log_is_refused_if_no_store_has_those_entrie
         code, said = node.run_refused()
         assert code == ExitCode.CORRUPTION, said
         assert segment.name in said
-        assert "replace the log" in said
+        assert "from which to restore the log" in said
     assert segment.read_bytes() == bytes(damaged), "the evidence was changed"
 
 

@@ -107,9 +107,9 @@ def site(tmp_path, monkeypatch):
 
 def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site):
     site.type("a", "grant shop --prefix /shop/")
-    site.type("a", "grant shop --prefix /other/", "in use with other permissions")
-    site.type("a", "grant root --prefix /", "in use with other permissions")
-    site.type("a", "grant other --prefix /other/ --out shop", "holds other files")
+    site.type("a", "grant shop --prefix /other/", "in use with different permissions")
+    site.type("a", "grant root --prefix /", "in use with different permissions")
+    site.type("a", "grant other --prefix /other/ --out shop", "contains other files")
     with site.client("a", "shop/client") as shop:
         shop.put(b"/shop/1", b"old key")
         with pytest.raises(PermissionDenied):
@@ -123,15 +123,19 @@ def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site)
             site.type("a", "grant shop --prefix /shop/")
     with site.native_shop("a") as shop:
         revision = shop.put(b"/shop/2", b"new key").header.revision
-    site.type("b", "init --restore recovery.secret", "still runs")
+    site.type("b", "init --restore recovery.secret", "is still running")
     site.stop("a")
     site.archive("a")
 
     foreign = site.directory / "foreign.secret"
     make_recovery_file(Host.of(site.directory), foreign, "archive")
-    site.type("b", "init --restore foreign.secret", "the archive belongs to another cluster")
+    site.type(
+        "b", "init --restore foreign.secret", "the archive is damaged or belongs to another cluster"
+    )
     site.type("b", "init --restore recovery.secret --dry-run")
-    site.type("b", "init --restore recovery.secret --to-revision 99", "before revision 99")
+    site.type(
+        "b", "init --restore recovery.secret --to-revision 99", "revision 99 is not available"
+    )
     site.type("b", "init --restore recovery.secret")
     site.start("b")
     with site.client("b", "shop/client") as shop, site.client("b") as root:
@@ -143,18 +147,24 @@ def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site)
             shop.get(b"/shop/1")
     with pytest.raises(AuthFailed), site.native_shop("b") as shop:
         shop.get(b"/shop/1")
-    site.type("b", "grant shop --prefix /shop/", "as after a revocation")
+    site.type("b", "grant shop --prefix /shop/", "may have been revoked")
     with site.client("b") as root:
         root.role_delete("shop")
     site.type("b", "grant shop --prefix /shop/")
-    site.type("c", "init --restore recovery.secret", f"runs at https://127.0.0.1:{site.ports['b']}")
+    site.type(
+        "c", "init --restore recovery.secret", f"running at https://127.0.0.1:{site.ports['b']}"
+    )
     # A second restore uses the history of the restored cluster, not of the original one.
     site.stop("b")
     site.archive("b")
     restored = read_secret(site.directory / "b/join.secret").cluster_id
     first = read_secret(site.directory / "a/join.secret").cluster_id
-    site.type("c", "init --restore recovery.secret --to-revision 2", f"--cluster: {first:016x}")
-    assert "To restore another point" in site.type("b", "init --restore recovery.secret")
+    site.type(
+        "c",
+        "init --restore recovery.secret --to-revision 2",
+        f"--cluster to select one of the other archived clusters: {first:016x}",
+    )
+    assert "To restore to a different point" in site.type("b", "init --restore recovery.secret")
     assert f"of cluster {restored:016x}" in site.type("c", "init --restore recovery.secret")
 
 
@@ -178,14 +188,14 @@ def test_members_join_and_one_is_replaced(site, tmp_path):
     site.type("d", "init --archive second --dir foreign")
     foreign = tmp_path / "foreign/join.secret"
     foreign.write_text(foreign.read_text().replace(f":{site.ports['d']}", f":{site.ports['a']}"))
-    site.type("b", "join foreign/join.secret", "The secret belongs to another cluster")
-    site.type("a", "join foreign/join.secret", "belongs to another cluster than this machine")
-    site.type("b", "join a/join.secret --name a", "the name is in use")
-    site.type("b", "join a/join.secret --replace x", "must name one of a")
-    site.type("b", "join a/join.secret --replace a", "it is running")
+    site.type("b", "join foreign/join.secret", "The secret either belongs to another cluster")
+    site.type("a", "join foreign/join.secret", "is for a different one")
+    site.type("b", "join a/join.secret --name a", "the name is already in use")
+    site.type("b", "join a/join.secret --replace x", "expected one of a")
+    site.type("b", "join a/join.secret --replace a", "it is still running")
     own = (tmp_path / "a/join.secret").read_text()
     (tmp_path / "moved").write_text(own.replace('/archive"', '/second"'))
-    site.type("b", "join moved", "the archive of another cluster")
+    site.type("b", "join moved", "another cluster's archive")
     site.type("b", "join a/join.secret --dry-run")
     assert (len(site.members()), (tmp_path / "b").exists()) == (1, False)
 
@@ -199,10 +209,10 @@ def test_members_join_and_one_is_replaced(site, tmp_path):
 
     site.archive("a")
     site.stop("a")
-    site.type("c", "init --restore recovery.secret --dir new", "still runs")
+    site.type("c", "init --restore recovery.secret --dir new", "is still running")
     site.start("a")
 
     site.type("a", "rotate begin")
-    site.type("b", "rotate begin", "another member has begun")
+    site.type("b", "rotate begin", "another member has already started")
     site.type("a", "rotate switch", "does not accept the new keys yet")
-    site.type("c", "join b/join.secret --dir new", "older than the last step")
+    site.type("c", "join b/join.secret --dir new", "predates the latest zetcd rotate step")

@@ -170,12 +170,12 @@ def test_tools_find_the_store_after_a_kill_and_a_stop_leaves_nothing_in_memory(
         node.kill()
         saved, directory = node.data_dir / "db/data.mdb", ("--data-dir", str(node.data_dir))
         assert run(["export", str(tmp_path / "kept.db"), *directory]) == 0
-        assert "rebuilt" not in "".join(capsys.readouterr())
+        assert "rebuilding" not in "".join(capsys.readouterr())
         assert not saved.exists()
 
         shutil.copytree(node.data_dir, tmp_path / "copy", ignore=shutil.ignore_patterns("run"))
         assert run(["export", str(tmp_path / "copy.db"), "--data-dir", str(tmp_path / "copy")]) == 0
-        assert "rebuilt" in "".join(capsys.readouterr())
+        assert "rebuilding" in "".join(capsys.readouterr())
 
         assert run(["defrag", *directory]) == 0
         assert saved.exists()
@@ -188,7 +188,7 @@ def test_tools_find_the_store_after_a_kill_and_a_stop_leaves_nothing_in_memory(
             file.seek(-100, os.SEEK_END)
             file.write(b"damage")
         node.start_serving()
-        assert "have the checksum" in node.log()
+        assert "does not match the checksum" in node.log()
         with client_of(node) as client:
             assert_filled(client, 1)
 

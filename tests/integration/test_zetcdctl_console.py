@@ -56,14 +56,14 @@ def test_requests_reach_the_member_that_is_up(tmp_path):
                 assert ask(port, "GET", f"{prefix}/console/")[0] == 502
                 process.send_signal(signal.SIGINT)
                 assert process.wait(PATIENCE_SECONDS) == 5
-                assert process.stdout.read().strip() == b"Ctrl-C ends it."
+                assert process.stdout.read().strip() == b"Press Ctrl-C to stop."
             finally:
                 process.kill()
 
 
 @pytest.mark.parametrize(
     ("scheme", "code", "text"),
-    [("tcp", 128, "must be http://"), ("http", 2, "no endpoint answers")],
+    [("tcp", 128, "of the form http://"), ("http", 2, "cannot connect to any endpoint")],
 )
 def test_it_does_not_start_without_a_member(capsys, scheme, code, text):
     (unused,) = free_ports(1)

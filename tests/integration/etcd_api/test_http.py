@@ -190,7 +190,7 @@ def test_leases_by_both_of_their_paths(follower: HttpClient) -> None:
             11,
             "etcdserver: mvcc: required revision is a future revision",
         ),
-        ("/v3/kv/range", {"key": "not base64"}, 400, 3, "key: is 'not base64', must be base64"),
+        ("/v3/kv/range", {"key": "not base64"}, 400, 3, "key: expected base64, got 'not base64'"),
         ("/v3/election/leader", {"name": "bm9uZQ=="}, 500, 2, "election: no leader"),
     ],
 )

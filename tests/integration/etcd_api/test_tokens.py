@@ -261,13 +261,16 @@ def test_which_web_tokens_are_believed(scene: Scene, way: Way, keys: Path) -> No
     ("option", "named"),
     [
         ("jwt,sign-method=none,pub-key={0}/issuer.pem", "sign-method"),
-        (_JWT + ",pub-key", "has no value"),
-        (_KINDS["jwt"] + ",pub-key={0}/other.pem", "given twice"),
+        (_JWT + ",pub-key", "is missing a value"),
+        (_KINDS["jwt"] + ",pub-key={0}/other.pem", "specified more than once"),
         (_KINDS["jwt"] + ",ttl=soon", "invalid auth options: ttl"),
         (_JWT, "missing key data"),
         (_JWT + ",pub-key={0}/absent.pem", "No such file"),
         (_JWT + ",pub-key={0}/other.pem,priv-key={0}/issuer-key.pem", "don't match"),
-        ("jwt,sign-method=RS256,pub-key={0}/issuer.pem", "another sign-method"),
+        (
+            "jwt,sign-method=RS256,pub-key={0}/issuer.pem",
+            "wrong type of key for the configured sign-method",
+        ),
     ],
 )
 def test_a_member_does_not_start_with_bad_options(

@@ -58,7 +58,7 @@ ENDPOINTS: Final = {
         503,
         (
             b"[+]data_corruption ok\n[+]serializable_read ok\n"
-            b"[-]linearizable_read failed: etcdserver: no leader (waits for two others)\n"
+            b"[-]linearizable_read failed: etcdserver: no leader (waiting for two others)\n"
             b"[+]non_learner ok\n\n"
         ),
     ),

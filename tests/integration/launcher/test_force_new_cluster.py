@@ -114,6 +114,6 @@ def test_a_directory_without_data_is_refused(tmp_path: Path) -> None:
     (error,) = [
         str(line["error"]) for line in member.lines() if line["msg"] == "failed to start etcd"
     ]
-    assert f"there is none in {tmp_path}/infra0/infra0.etcd" in error
+    assert f"none was found in {tmp_path}/infra0/infra0.etcd" in error
     assert mentions(error, "--data-dir", "--wal-dir")
     assert not (tmp_path / "infra0" / "infra0.etcd").exists()

@@ -64,7 +64,7 @@ def test_the_log_names_the_port_that_was_free(member: Member) -> None:
 
 
 def test_advertising_every_interface_is_warned_of(member: Member) -> None:
-    (line,) = [each for each in member.lines() if "every interface" in str(each)]
+    (line,) = [each for each in member.lines() if "wildcard address" in str(each)]
     assert line["level"] == "warn"
     assert "advertise-client-urls" in str(line)
 
@@ -154,5 +154,5 @@ def test_a_file_with_every_setting_of_etcds_sample_starts(tmp_path: Path) -> Non
         assert put(url_of(member), b"a") == 2
         warnings = [each["msg"] for each in member.lines() if each["level"] == "warn"]
     assert [each for each in warnings if "unknown key" in str(each)] == [
-        f'unknown key "{key}" in etcd.yml is ignored' for key in ignored
+        f'ignoring unknown key "{key}" in etcd.yml' for key in ignored
     ]

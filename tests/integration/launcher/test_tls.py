@@ -120,7 +120,11 @@ def test_zetcdctl_checks_and_is_checked(
         ([f"--endpoints={secured.target}", cacert, *pair], 0, "OK"),
         ([at, "--insecure-skip-tls-verify", *pair], 0, "OK"),
         ([at, cacert], 2, "--cert and --key"),
-        ([at, f"--cacert={stranger.file}", *pair], 2, "its certificate is refused"),
+        (
+            [at, f"--cacert={stranger.file}", *pair],
+            2,
+            "the server's certificate failed verification",
+        ),
         ([f"--endpoints=http://{secured.target}"], 2, f"use https://{secured.target}"),
         ([f"--endpoints=tcp://{secured.target}"], 2, f"use https://{secured.target}"),
         ([at, cacert, pair[0]], 1, "key is missing"),

@@ -73,7 +73,7 @@ MISTAKES = {
     "password": lambda client: client.user_add("al", 1234),
     "peer_urls": lambda client: client.member_update(1, "not a list"),
     "function": lambda client: client.update("k", "v"),
-    "the result of function": lambda client: client.update("k", lambda _: None),
+    "the function's return value": lambda client: client.update("k", lambda _: None),
     "on_lost": lambda client: client.register("k", on_lost=1),
     "endpoints": lambda _: Client(5),
 }

@@ -34,12 +34,14 @@ PASSING = (
     "was abandoned",
     "The outcome is unknown",
     "behind its source",
-    "a cutover has not finished",
+    "an unfinished cutover",
     "is slow",
     "is behind",
-    "is missing",
-    "no replicator runs",
-    "could not follow",
+    # The punctuation excludes "is missing from", which reports a difference between the stores.
+    "is missing.",
+    "is missing,",
+    "no replicator is running",
+    "would be unable to replicate",
 )
 
 

@@ -88,10 +88,10 @@ def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
         standby.wait_following()
         code, said = typed(*standby.command("cutover", "--check"))
         assert code == 1
-        assert "Nothing was changed" in said
+        assert "No changes were made" in said
         assert "set [standby] pass-to" in said
         assert [e.startswith("Note:") for e in said.splitlines() if node.endpoint in e] == [False]
-        assert f"Clients of {old.url} bypass the standby" in said
+        assert f"Clients that connect to {old.url} bypass the standby" in said
 
         standby.pass_through()
         standby.wait_following()
@@ -111,7 +111,7 @@ def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
         with direct:
             for attempt in fence.state(PATIENCE_SECONDS).fences:
                 fence.send(Lift(attempt), PATIENCE_SECONDS)
-        assert mentions(cut_over(node.config, etcd.options), "Error:", "may its source")
+        assert mentions(cut_over(node.config, etcd.options), "Error:", "the source may be too")
         etcd.kill()
         code, said = typed(*standby.command("cutover"))
         assert (code, "Done." in said) == (0, True), said
@@ -121,11 +121,11 @@ def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
 def the_check_lists_all(etcd, config, direct, fence, monkeypatch):
     (old,) = etcd.members
     said = cut_over(config, replace(etcd.options, password="wrong"))
-    assert "The source refuses the replicator" in said
-    assert "role root" in said
+    assert "The source is denying access to the replicator" in said
+    assert "root role" in said
 
     lax = config_with(config, trusted_ca_file="", client_cert_auth=False)
-    assert "without a certificate" in cut_over(lax, etcd.options, check=True)
+    assert "would accept clients without one" in cut_over(lax, etcd.options, check=True)
 
     elsewhere = etcd.authority.issue("elsewhere", addresses=("127.0.0.9",))
     other = config_with(config, cert_file=str(elsewhere.certificate), key_file=str(elsewhere.key))
@@ -139,12 +139,12 @@ def the_check_lists_all(etcd, config, direct, fence, monkeypatch):
         patch.setattr(readiness, "_NEAR_QUOTA", 0.0)
         said = cut_over(other, etcd.options)
     for text in (
-        "Nothing was changed",
-        f"cat (pid {stranger.pid}) is connected to etcd's port {old.hidden_port} and bypasses",
-        "still fenced by attempt 7",
-        "The source has the alarm NOSPACE",
-        "of its quota of 64 MiB, and its alarm NOSPACE would lift the fence. Compact and",
-        "would refuse this member's certificate",
+        "No changes were made",
+        f"cat (pid {stranger.pid}) is connected directly to etcd on port {old.hidden_port}, bypassing",
+        "still fenced by cutover attempt 7",
+        "The source has an active NOSPACE alarm",
+        "of its 64 MiB quota. In this version, a NOSPACE alarm would override the fence. Compact and",
+        "would reject this member's certificate",
     ):
         assert text in said
     alarm(direct, "DEACTIVATE")
@@ -185,14 +185,16 @@ def attempts_that_fail_leave_etcd_as_it_was(etcd, config, member, fence):
             member.ask(SwitchRequest(action, attempt, fence.peer), PATIENCE_SECONDS)
 
     said = expect(
-        "Another cutover is under way", config, etcd.options, after=("2/7", faster_command)
+        "Another cutover is in progress", config, etcd.options, after=("2/7", faster_command)
     )
-    assert "This one has changed nothing" in said
+    assert "this command made no changes" in said
 
     def overdue():
         wait_open(member)
 
-    said = expect("The source serves as before", config, etcd.options, after=("4/7", overdue))
+    said = expect(
+        "The source continues to serve clients", config, etcd.options, after=("4/7", overdue)
+    )
     assert "6/7" not in said
     wait_until(lambda: not fence.state(PATIENCE_SECONDS).fences, "the alarm is disarmed")
 
@@ -216,19 +218,19 @@ def test_two_clusters_exchange_their_roles_and_one_is_lost(tmp_path):
             west.wait_following()
             said = cut_over(second.config, from_west)
             assert "not seeded from this source" in said
-            assert "Correct --from" in said
+            assert "Check --from" in said
             wait_until(socket_path(first.config).exists, "the primary knows of its replicator")
             assert "is a primary" in cut_over(first.config, from_west)
 
             with a.watch(b"key") as at_east, b.watch(b"key") as at_west:
-                said = expect("The source is its standby.", second.config, from_east)
+                said = expect("The source is now its standby.", second.config, from_east)
                 assert "7/7 Prove   121 keys" in said
                 assert b.keep_alive_once(lease).ttl == 600
                 assert b.put(b"key", b"west").header.revision == revision + 1
                 with pytest.raises(IsStandby):
                     a.put(b"key", b"refused")
 
-                expect("The source is its standby.", first.config, from_west)
+                expect("The source is now its standby.", first.config, from_west)
                 assert a.put(b"key", b"east", prev_kv=True).prev_kv.value == b"west"
                 assert a.keep_alive_once(lease).ttl == 600
                 for watch in (at_east, at_west):
@@ -266,8 +268,8 @@ def a_disaster_tells_everybody(node, client, source, lease, revision):
     line = (*STANDBY, "promote", node.config_path)
     code, said = typed(*line)
     assert code == 1
-    assert f"This cluster has revision {revision}." in said
-    assert "Nothing was changed" in said
+    assert f"This cluster is at revision {revision}." in said
+    assert "No changes were made" in said
 
     request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"lock"))
     stream = source.stream("Watch/Watch", request, pb.WatchResponse, ends=False)

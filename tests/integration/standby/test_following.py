@@ -122,7 +122,7 @@ def test_the_buffer_outlasts_a_compaction_and_a_source_that_does_not_fit_is_name
             same = ["--name", member.name, "--initial-advertise-peer-urls", member.peer_url]
             same += ["--data-dir", str(tmp_path / "same")]
             assert zetcdutl(["snapshot", "restore", str(snapshot), "--standby", *same])
-            assert "another --initial-cluster-token" in capsys.readouterr().err
+            assert "a different --initial-cluster-token" in capsys.readouterr().err
             for value in (b"2", b"3", b"4"):
                 etcd.client.put(b"/a", value)
             standby.seed(snapshot)

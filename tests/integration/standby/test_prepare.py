@@ -136,7 +136,7 @@ def test_an_etcd_with_raised_limits_a_crl_and_peer_certificates_moves(tmp_path):
         assert not any(each.directory.exists() for each in machines)
 
         for machine, step in [(each, each.follow(each.first_command())) for each in machines]:
-            url = re.search(r"listen-client-urls to (\S+),", step)[1]
+            url = re.search(r"listen-client-urls to (\S+) and leave", step)[1]
             # The suggested port may be in use by another test.
             url = f"{url.rpartition(':')[0]}:{free_base_port(1)}"
             machine.start_etcd(url)

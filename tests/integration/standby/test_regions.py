@@ -152,7 +152,7 @@ def test_a_replicator_beside_a_primary_reloads_its_certificate_and_stops_its_own
         users_are_copied_without_a_snapshot(old, west, audit)
 
         wait_verdict(old, lambda verdict: verdict.replicators, "the replicator has tried")
-        expect("could not follow", new.config, origin.options, check=True)
+        expect("would be unable to replicate", new.config, origin.options, check=True)
         shutil.copy(good.certificate, bad.certificate)
         shutil.copy(good.key, bad.key)
         wait_verdict(old, lambda v: any(each.reaches for each in v.replicators), "it has reloaded")

@@ -84,7 +84,7 @@ def follow(standby):
 
 def take_over(standby, lease):
     revision = standby.origin.revision()
-    said = cut_over(standby, f"7/7 Prove   2 keys are equal at revision {revision}")
+    said = cut_over(standby, f"7/7 Prove   2 keys match at revision {revision}")
     with standby.client() as client:
         assert client.call_any(LeaseKeepAliveRequest(lease)).ttl == 600
         answer = client.put(b"/a", b"new", prev_kv=True)
@@ -117,7 +117,7 @@ def test_only_an_etcd_whose_fence_is_weak_is_refused_near_its_quota(tmp_path):
             standby.pass_through()
             standby.wait_following()
             is_weak = status.version.startswith("3.5.")
-            text = "MiB of its quota of 16 MiB" if is_weak else "Ready for a cutover"
+            text = "MiB of its 16 MiB quota" if is_weak else "Ready for a cutover"
             cut_over(standby, text, check=True)
 
 
@@ -128,14 +128,14 @@ def test_a_zetcd_source_of_0_3_0_is_followed_and_replaced_after_its_upgrade(tmp_
     node.environment = environment_of("0.3.0")
     with old, Standby(tmp_path / "west", with_users(old), extra=encrypted) as standby:
         lease = follow(standby)
-        assert "pass-to" not in cut_over(standby, "Upgrade all its members to 0.4.0")
+        assert "pass-to" not in cut_over(standby, "Upgrade all of its members to 0.4.0")
 
         node.stop()
         node.environment = {}
         node.start()
         wait_until(lambda: logs_in(node, "root", PASSWORD), "the source serves again")
         standby.wait_following()
-        assert "The source is its standby." in take_over(standby, lease)
+        assert "The source is now its standby." in take_over(standby, lease)
 
 
 def test_a_zetcd_source_that_is_prepared_to_go_back_is_refused(tmp_path):
@@ -143,4 +143,4 @@ def test_a_zetcd_source_that_is_prepared_to_go_back_is_refused(tmp_path):
         with Client(east.endpoints, timeout=PATIENCE_SECONDS) as client:
             client.call_any(DowngradeRequest(DowngradeAction.ENABLE, "0.3"))
         standby.wait_following()
-        cut_over(standby, "Upgrade all its members to 0.4.0")
+        cut_over(standby, "Upgrade all of its members to 0.4.0")
