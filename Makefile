@@ -1,4 +1,4 @@
-# The same commands for people and for CI. `make` alone lists them.
+# Developers and CI use the same targets. Run `make` without arguments to list them.
 # Nothing is installed outside .venv, except Debian's python3-venv when it is missing and we are root.
 
 SHELL := /bin/bash
@@ -43,16 +43,16 @@ BASE ?=
 ENGINE ?= $(firstword $(foreach each,buildah podman docker,$(shell command -v $(each))))
 RELEASE := build/release
 LOWEST := build/lowest
-# Each dependency is at work in one of these.
+# Together, these tests exercise every dependency.
 LOWEST_TESTS := tests/fuzz --ignore=tests/fuzz/pipes tests/unit/{common/keys,telemetry,commands/etcd,runtime/tls} \
   tests/unit/runtime/test_{client_socket,jwt_keys,native_keys}.py tests/unit/actors/test_password_actor.py \
   tests/unit/backup/stores/test_cloud.py::test_objects_are_written_once tests/integration/test_dependencies.py
 NEWEST := build/newest
 NEWEST_PYTHON := 3.14
-# What a new Python changes: the dependencies, the event loop, fork, threads and the collector.
+# Tests for the areas that a new Python version affects: dependencies, the event loop, fork, threads and GC.
 NEWEST_TESTS := $(LOWEST_TESTS) tests/unit/client tests/unit/test_supervisor.py \
   tests/integration/test_single_node.py::test_the_api_end_to_end
-# bench and tests of this repository on the compiled zetcd: -P keeps the sources in the current directory out.
+# Runs benchmarks and tests against the compiled build. PYTHONSAFEPATH stops the source tree from shadowing it.
 COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
 PREFER_COMPILED = $(MAKE) --no-print-directory $(RELEASE)/.stamp || { rm -rf $(RELEASE); echo "zetcd: measuring the sources"; }
 APISERVER ?= $(CURDIR)/build/apiserver/bin/kube-apiserver
@@ -68,14 +68,14 @@ help:
 ##@ Use
 
 .PHONY: run
-run: $(VENV)/.run-stamp ## start a local cluster of three nodes, try it, and show what to type next (BASE_PORT=5000 moves its ports)
+run: $(VENV)/.run-stamp ## start a local three-node cluster, run a demo and suggest next steps (BASE_PORT=5000 changes the ports)
 	@exec $(BIN)/zetcd local --nodes $(NODES) $(if $(BASE_PORT),--base-port $(BASE_PORT)) --demo --console edit
 
 .PHONY: wheel
-wheel: $(RELEASE)/.stamp ## build dist/*.whl with the busiest modules compiled: for production, and what `make bench` measures
+wheel: $(RELEASE)/.stamp ## build dist/*.whl with the hot modules compiled, for production and `make bench`
 
 .PHONY: wheels
-wheels: | $(BIN)/python ## build dist/all/*.whl for every Python and machine, some minutes each (PYTHONS=3.13 MACHINES=aarch64)
+wheels: | $(BIN)/python ## build dist/all/*.whl for each Python version and architecture; takes minutes per wheel (PYTHONS=3.13 MACHINES=aarch64)
 	@$(PIP) install 'uv>=0.8'
 	for python in $(PYTHONS); do
 	  for machine in $(MACHINES); do
@@ -92,22 +92,22 @@ image: ## build the images for Kubernetes and for kubeadm, with buildah, podman 
 	options="--file deploy/Containerfile --build-arg COMPILE=$(COMPILE) $(if $(BASE),--build-arg BASE=$(BASE))"
 	export BUILDAH_LAYERS=true
 	$(ENGINE) build $$options --target zetcd --tag "$(REGISTRY)/zetcd:$$version" .
-	# kubeadm asks for an image called etcd, and chooses its flags by the version in the tag.
+	# kubeadm expects an image named etcd, and selects its flags based on the version in the tag.
 	$(ENGINE) build $$options --target kubeadm --tag "$(REGISTRY)/etcd:$$api-zetcd.$$version" .
 	echo "zetcd: built $(REGISTRY)/zetcd:$$version and $(REGISTRY)/etcd:$$api-zetcd.$$version"
 
 .PHONY: docs
-docs: $(VENV)/.docs-stamp ## build the manual as a site with a search, in build/site; any warning is an error
+docs: $(VENV)/.docs-stamp ## build the manual as a searchable site in build/site, treating warnings as errors
 	@$(BIN)/sphinx-build --quiet --fail-on-warning --fresh-env --conf-dir tools/site --doctree-dir build/doctrees . build/site
 	echo "zetcd: open build/site/index.html"
 
 .PHONY: release
-release: $(RELEASE)/.stamp ## build the packages and charts into dist/release with checksums, and try each outside the checkout
+release: $(RELEASE)/.stamp ## build the packages and charts into dist/release with checksums, and test them outside the checkout
 	@$(NEED_HELM)
 	exec $(BIN)/python -m tools.release
 
 .PHONY: clean
-clean: ## remove what was built and every cache; data directories stay
+clean: ## remove build output and caches, but not data directories
 	@rm -rf $(VENV) .go-programs build dist *.egg-info .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage.*
 	rm -f zetcd/gateway/etcd/proto/*_pb2.py zetcd/gateway/etcd/proto/*_pb2.pyi
 	find zetcd tests bench -name __pycache__ -type d -prune -exec rm -rf {} + 2>/dev/null || true
@@ -115,7 +115,7 @@ clean: ## remove what was built and every cache; data directories stay
 ##@ Change the code
 
 .PHONY: verify
-verify: $(VENV)/.dev-stamp ## gate that changes nothing: lint, format, types, imports, style
+verify: $(VENV)/.dev-stamp ## check lint, formatting, types, imports and style without modifying files
 	@$(BIN)/ruff check $(CODE)
 	$(BIN)/ruff format --check $(CODE)
 	$(BIN)/mypy zetcd
@@ -124,19 +124,19 @@ verify: $(VENV)/.dev-stamp ## gate that changes nothing: lint, format, types, im
 	$(BIN)/python -m pytest -q tests/tidy/test_tidy.py
 
 .PHONY: fix
-fix: $(VENV)/.dev-stamp ## rewrite what the linters can fix by themselves
+fix: $(VENV)/.dev-stamp ## apply automatic lint and formatting fixes
 	@$(BIN)/ruff check --fix --exit-zero $(CODE)
 	$(BIN)/ruff format $(CODE)
 
 .PHONY: generate
-generate: $(VENV)/.dev-stamp ## write tables, vectors and the clients' types after a change of protocol/schema.json (needs Go and Cargo)
+generate: $(VENV)/.dev-stamp ## regenerate tables, test vectors and client types from protocol/schema.json (needs Go and Cargo)
 	@$(BIN)/python -m tools
 	$(BIN)/python clients/c/tools/messages.py
 	go -C clients/go generate
 	ZETCD_WRITE=1 exec cargo test --quiet --locked --all-features --manifest-path clients/rust/Cargo.toml --test schema
 
 .PHONY: lock
-lock: $(VENV)/.dev-stamp ## pin the dependencies again (needs uv in .venv)
+lock: $(VENV)/.dev-stamp ## regenerate the dependency lock files (needs uv in .venv)
 	@options="--generate-hashes --no-emit-index-url --no-header --universal --python-version 3.11 --quiet"
 	$(BIN)/uv pip compile pyproject.toml --group build $$options --output-file requirements.lock
 	$(BIN)/uv pip compile pyproject.toml --group build --group dev $$options \
@@ -149,7 +149,7 @@ lock: $(VENV)/.dev-stamp ## pin the dependencies again (needs uv in .venv)
 ##@ Tests
 
 .PHONY: test
-test: $(VENV)/.dev-stamp ## run linters, type checks, the tests without clusters, and one story for each feature, in about seven minutes (JOBS=1 runs them in turn)
+test: $(VENV)/.dev-stamp ## run linters, type checks, non-cluster tests and one scenario per feature; takes about seven minutes (JOBS=1 runs serially)
 	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "not extended" $(PYTEST)
 
 .PHONY: test-extended
@@ -157,11 +157,11 @@ test-extended: $(VENV)/.dev-stamp ## run the tests that `make test` leaves out: 
 	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "extended and not overlapping" $(PYTEST)
 
 .PHONY: test-overlapping
-test-overlapping: $(VENV)/.dev-stamp ## run the long tests that CI leaves out because others cover their subject (part of `make test-long`)
+test-overlapping: $(VENV)/.dev-stamp ## run the long tests that CI skips because they overlap with other tests (part of `make test-long`)
 	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m overlapping $(PYTEST)
 
 .PHONY: test-compiled
-test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run those tests on the compiled modules that concern them (part of `make test-all`)
+test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run the relevant tests against the compiled modules (part of `make test-all`)
 	@$(COMPILED) ZETCD_IS_COMPILED=1 $(BIN)/python -m pytest -n $(or $(JOBS),3) -o pythonpath= -m "not interpreted" \
 	  tests/unit/common/test_compiled.py tests/unit/{actors,api/http2,gateway,runtime} tests/unit/core/{apply,etcd_snapshot,lease,mvcc,raft,wal,watch} tests/datadriven \
 	  tests/integration/test_single_node.py tests/integration/test_cluster_faults.py tests/integration/grpc_transport \
@@ -175,7 +175,7 @@ test-lowest: $(LOWEST)/.stamp ## run a selection of the tests with the lowest de
 	@PYTHONPATH="$(CURDIR)" exec $(LOWEST)/bin/python -m pytest $(LOWEST_TESTS) $(PYTEST)
 
 .PHONY: test-newest
-test-newest: $(NEWEST)/.stamp ## run a selection of the tests on the newest Python (part of `make test-all`; micromamba installs it if need be)
+test-newest: $(NEWEST)/.stamp ## run a selection of the tests on the newest Python (part of `make test-all`; micromamba installs it if needed)
 	@PYTHONPATH="$(CURDIR)" exec $(NEWEST)/bin/python -m pytest -n $(or $(JOBS),3) $(NEWEST_TESTS) $(PYTEST)
 
 .PHONY: test-rest
@@ -193,80 +193,80 @@ test-all: ## run everything that CI runs, in about an hour
 	$(MAKE) --no-print-directory test-rest
 
 .PHONY: test-long
-test-long: ## run what is too long for CI, for several hours, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients, Kubernetes
+test-long: ## run the pre-release suites, which take several hours: mutants, all faults, search, lifecycle, fuzzing, S3, built clients, Kubernetes
 	@for target in test-overlapping mutants robustness damage disk-faults search lifecycle cutovers failovers test-setup test-sources test-load fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: fresh
-fresh: ## run the README's commands on bare Debians, as root (DEBIAN=trixie PYTEST=tests/unit is the short form)
+fresh: ## run the README's commands on clean Debian systems, as root (DEBIAN=trixie PYTEST=tests/unit for a short run)
 	@PYTEST="$(PYTEST)" exec .ci/fresh $(DEBIAN)
 
 ##@ Faults and models
 
 .PHONY: sim
-sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs this many from there, MILD=1, UPGRADE=1, MEETING=1, REPAIR=1)
+sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs n seeds, MILD=1, UPGRADE=1, MEETING=1, REPAIR=1)
 	@exec $(BIN)/python -m tests.simulation --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,100)) $(if $(MILD),--mild) \
 	  $(if $(UPGRADE),--upgrade) $(if $(MEETING),--meeting) $(if $(REPAIR),--repair) $(if $(STORY),--story $(STORY))
 
 .PHONY: sim-operator
-sim-operator: $(VENV)/.dev-stamp ## run the operator's rules against random faults (SEED=n replays one, COUNT=n runs this many from there)
+sim-operator: $(VENV)/.dev-stamp ## run the operator's rules against random faults (SEED=n replays one, COUNT=n runs n seeds)
 	@exec $(BIN)/python -m tests.simulation.operator --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,2000))
 
 .PHONY: search
-search: $(VENV)/.dev-stamp ## try every order of events on the cores of raft and the cutover, within small bounds (STORY=removal BOUND=timeouts=2)
+search: $(VENV)/.dev-stamp ## explore all event orderings in the Raft and cutover cores, within small bounds (STORY=removal BOUND=timeouts=2)
 	@$(if $(STORY)$(BOUND),,$(BIN)/python -m tests.search.cutover)
 	exec $(BIN)/python -m tests.search $(STORY) $(addprefix --bound ,$(BOUND))
 
 .PHONY: fuzz
-fuzz: $(VENV)/.dev-stamp ## feed the parsers mutated input until the first finding (TARGET=name SEED=n COUNT=inputs)
+fuzz: $(VENV)/.dev-stamp ## fuzz the parsers, stopping at the first failure (TARGET=name SEED=n COUNT=inputs)
 	@exec $(BIN)/python -m tests.fuzz $(if $(TARGET),--target $(TARGET)) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT))
 
 .PHONY: fuzz-pipes
-fuzz-pipes: $(VENV)/.dev-stamp ## fuzz the C code of the pipes under sanitizers, for ten minutes (SEED=n COUNT=100 short runs)
+fuzz-pipes: $(VENV)/.dev-stamp ## fuzz the C pipe implementation under sanitizers for ten minutes (SEED=n COUNT=100 short runs)
 	@exec $(BIN)/python -m tests.fuzz.pipes.programs $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--times $(COUNT))
 
 .PHONY: mutants
-mutants: $(VENV)/.dev-stamp ## plant known bugs in copies of the code: simulator and tests must catch each (MATCH=text JOBS=2)
+mutants: $(VENV)/.dev-stamp ## inject known bugs into copies of the code and check that the simulator and tests catch them (MATCH=text JOBS=2)
 	@exec $(BIN)/python -m tests.mutants $(if $(MATCH),--match "$(MATCH)") $(if $(JOBS),--jobs $(JOBS))
 
 .PHONY: robustness
-robustness: $(VENV)/.dev-stamp ## inject faults into real clusters and check every promise (DRAW=20 ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)
+robustness: $(VENV)/.dev-stamp ## inject faults into real clusters and check every guarantee (DRAW=20 ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)
 	@exec $(BIN)/python -m tests.robustness $(if $(ROW),--row $(ROW)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(MATCH),--match "$(MATCH)") $(if $(JSON),--json) $(if $(KEEP),--keep) \
 	  $(if $(DRAW),--draw $(DRAW)) $(if $(PROGRAMS),--programs $(PROGRAMS)) $(if $(SURROUNDINGS),--surroundings $(SURROUNDINGS))
 
 .PHONY: lifecycle
-lifecycle: $(VENV)/.dev-stamp ## run real clusters through random tasks and accidents (SEED=n replays one, COUNT=n from there, STEPS=20, SURROUNDINGS=random JOBS=4)
+lifecycle: $(VENV)/.dev-stamp ## run real clusters through random operations and failures (SEED=n replays one, COUNT=n runs n seeds, STEPS=20, SURROUNDINGS=random JOBS=4)
 	@exec $(BIN)/python -m tests.lifecycle --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,20)) $(if $(STEPS),--steps $(STEPS)) \
 	  $(if $(SURROUNDINGS),--surroundings $(SURROUNDINGS)) $(if $(JOBS),--jobs $(JOBS))
 
 .PHONY: test-surroundings
-test-surroundings: $(VENV)/.dev-stamp ## try distance, thin lines, firewalls and wrong clocks in namespaces, as root
+test-surroundings: $(VENV)/.dev-stamp ## test high latency, low bandwidth, firewalls and clock skew in namespaces, as root
 	@exec $(BIN)/python -m pytest -v tests/surroundings $(PYTEST)
 
 .PHONY: cutovers
-cutovers: $(VENV)/.dev-stamp ## move from real etcd clusters: by the manual, then under load with random kills (SEED=n replays one, COUNT=n from there)
+cutovers: $(VENV)/.dev-stamp ## migrate from real etcd clusters, first as documented, then under load with random kills (SEED=n replays one, COUNT=n runs n seeds)
 	@$(if $(SEED)$(COUNT),,$(BIN)/python -m pytest -m cutovers tests/manual/test_migrate.py)
 	exec $(BIN)/python -m tests.robustness.cutover --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,50))
 
 .PHONY: failovers
-failovers: $(VENV)/.dev-stamp ## 30 exchanges and disasters between two regions, behind HAProxy with an apiserver, as root (SEED=n replays ten, COUNT=n seeds, MEMBERS=n)
+failovers: $(VENV)/.dev-stamp ## run 30 planned and unplanned failovers between two regions, behind HAProxy with an apiserver, as root (SEED=n replays ten, COUNT=n seeds, MEMBERS=n)
 	@$(NEED_APISERVER)
 	exec $(BIN)/python -m tests.robustness.failover --apiserver "$(APISERVER)" --members $(or $(MEMBERS),3) --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,3))
 
 .PHONY: test-setup
-test-setup: $(VENV)/.dev-stamp ## type docs/setup.md on three machines with a real systemd, in namespaces, as root: two years, a lost machine, a restore
+test-setup: $(VENV)/.dev-stamp ## follow docs/setup.md on three systemd hosts in namespaces, as root; simulates two years, a host loss and a restore
 	@exec $(BIN)/python -m pytest -xv -m systemd tests/manual/test_setup.py $(PYTEST)
 
 .PHONY: damage
-damage: $(VENV)/.dev-stamp ## damage the files of members under load, and check that they repair them (SEED=n replays one, COUNT=n from there)
+damage: $(VENV)/.dev-stamp ## corrupt members' files under load and check that the files are repaired (SEED=n replays one, COUNT=n runs n seeds)
 	@exec $(BIN)/python -m tests.robustness.damage --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,200))
 
 .PHONY: disk-faults
-disk-faults: $(VENV)/.dev-stamp ## slow, stall and fail real devices under load, with kills and power losses, as root (SEED=n replays one, COUNT=n from there)
+disk-faults: $(VENV)/.dev-stamp ## slow, stall and fail real devices under load, with kills and power losses, as root (SEED=n replays one, COUNT=n runs n seeds)
 	@exec $(BIN)/python -m tests.robustness.disk_faults --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,50))
 
 .PHONY: test-sources
-test-sources: $(VENV)/.dev-stamp ## follow and replace etcd 3.5, 3.6 and the pinned 3.7, and zetcd of this and the last release
+test-sources: $(VENV)/.dev-stamp ## test replication and cutover from etcd 3.5, 3.6, the pinned 3.7, and the current and previous zetcd
 	@for version in 3.5 3.6; do
 	  ZETCD_TEST_ETCD=$$version $(BIN)/python -m pytest -m "sources or cutovers or integration" -k "not zetcd_source and not test_member" tests/integration/standby $(PYTEST)
 	  ZETCD_TEST_ETCD=$$version $(BIN)/python -m tests.robustness.cutover
@@ -275,31 +275,31 @@ test-sources: $(VENV)/.dev-stamp ## follow and replace etcd 3.5, 3.6 and the pin
 	exec $(BIN)/python -m tests.robustness.cutover
 
 .PHONY: test-load
-test-load: $(VENV)/.dev-stamp ## run the same bursts and a rolling restart on etcd and on zetcd, and compare waits and memory (MATCH=leases)
+test-load: $(VENV)/.dev-stamp ## run the same bursts and a rolling restart on etcd and on zetcd, and compare latency and memory (MATCH=leases)
 	@exec $(BIN)/python -m tests.differential.load $(if $(MATCH),--match "$(MATCH)")
 
 ##@ zetcd's own clients, in clients/
 
 .PHONY: protocol
-protocol: $(VENV)/.dev-stamp ## play the protocol's dialogues to every client, or to one (DRIVER="node driver.js" MATCH=watch CLUSTER=1 LOCK=600)
+protocol: $(VENV)/.dev-stamp ## run the protocol conformance tests against one or all clients (DRIVER="node driver.js" MATCH=watch CLUSTER=1 LOCK=600)
 	@exec $(BIN)/python -m protocol.conformance $(if $(CLUSTER),--cluster) $(if $(LOCK),--lock $(LOCK)) $(if $(SEED),--seed $(SEED)) $(if $(MATCH),--match "$(MATCH)") $(if $(DRIVER),-- $(DRIVER))
 
 .PHONY: test-clients
-test-clients: $(VENV)/.dev-stamp ## run the tests and linters in clients/, and try keys and users (part of `make test-all`; MATCH=rust)
+test-clients: $(VENV)/.dev-stamp ## run the tests and linters in clients/, and test key and user authentication (part of `make test-all`; MATCH=rust)
 	@exec $(BIN)/python -m pytest -v tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
 .PHONY: test-install
-test-install: $(VENV)/.dev-stamp ## install each of clients/ into a new project by its README, and run its example (MATCH=rust)
+test-install: $(VENV)/.dev-stamp ## install each client into a new project as its README describes, and run its example (MATCH=rust)
 	@exec $(BIN)/python -m pytest -v -m "built or clients" tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
-##@ Clients and servers of others
+##@ Third-party clients and servers
 
 .PHONY: clients
-clients: $(VENV)/.dev-stamp ## run clients that others have written: Go, Python, Node.js, Rust, Java (builds some, for minutes)
+clients: $(VENV)/.dev-stamp ## test third-party Go, Python, Node.js, Rust and Java clients (some take minutes to build)
 	@exec $(BIN)/python -m pytest -m clients -v tests/integration/etcd_api $(PYTEST)
 
 .PHONY: test-s3
-test-s3: $(VENV)/.dev-stamp ## run the archive's tests on SeaweedFS, a real S3 server (WEED=path to weed; else micromamba installs it)
+test-s3: $(VENV)/.dev-stamp ## run the archive's tests on SeaweedFS, a real S3 server (WEED=path to weed; otherwise micromamba installs it)
 	@weed="$${WEED:-$(CURDIR)/build/seaweedfs/bin/weed}"
 	[ -x "$$weed" ] || micromamba create -y -q -p "$(CURDIR)/build/seaweedfs" -c conda-forge seaweedfs
 	WEED="$$weed" exec $(BIN)/python -m pytest tests/integration/test_backup_s3.py $(PYTEST)
@@ -307,11 +307,11 @@ test-s3: $(VENV)/.dev-stamp ## run the archive's tests on SeaweedFS, a real S3 s
 ##@ Console and Kubernetes
 
 .PHONY: test-console
-test-console: $(VENV)/.dev-stamp ## try the console in Chromium, and lint it (part of `make test-all`; needs chromium and Node.js)
+test-console: $(VENV)/.dev-stamp ## test the console in Chromium, and lint it (part of `make test-all`; needs chromium and Node.js)
 	@exec $(BIN)/python -m pytest tests/console $(PYTEST)
 
 .PHONY: console-pictures
-console-pictures: $(VENV)/.dev-stamp ## take pictures of every page of the console into build/, and renew those of the manual
+console-pictures: $(VENV)/.dev-stamp ## save screenshots of every console page in build/, and update the ones in the manual
 	@exec $(BIN)/python -m tests.console.pictures
 
 .PHONY: charts
@@ -321,13 +321,13 @@ charts: $(VENV)/.dev-stamp ## check the Helm charts, shell scripts and the CI wo
 	exec $(BIN)/python -m pytest -m charts tests/charts $(PYTEST)
 
 .PHONY: test-kubernetes
-test-kubernetes: $(VENV)/.dev-stamp ## run the stories on a real Kubernetes in namespaces of this machine, as root (MATCH=chart)
+test-kubernetes: $(VENV)/.dev-stamp ## run the scenarios on a real Kubernetes cluster in local Linux namespaces, as root (MATCH=chart)
 	@exec $(BIN)/python -m pytest -v -m kubernetes tests/kubernetes $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
 ##@ Benchmarks
 
 .PHONY: bench
-bench: $(VENV)/.bench-stamp ## measure latency against load beside etcd, in twenty minutes (SETUPS=three ROUNDS=1; WORKLOADS="put-100 get-100" for closed loops)
+bench: $(VENV)/.bench-stamp ## compare latency under load with etcd; takes twenty minutes (SETUPS=three ROUNDS=1; WORKLOADS="put-100 get-100" for closed loops)
 	@$(PREFER_COMPILED)
 	$(COMPILED) exec $(BIN)/python -m bench $(if $(WORKLOADS),short $(WORKLOADS),curve $(SETUPS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
@@ -337,30 +337,30 @@ bench-sweep: $(VENV)/.bench-stamp ## measure zetcd and etcd on slow and stalled 
 	$(COMPILED) exec $(BIN)/python -m bench sweep $(SWEEP)
 
 .PHONY: bench-apiserver
-bench-apiserver: $(VENV)/.bench-stamp ## measure a real kube-apiserver on zetcd and on etcd (APISERVER=its path; else micromamba installs it)
+bench-apiserver: $(VENV)/.bench-stamp ## measure a real kube-apiserver on zetcd and on etcd (APISERVER=its path; otherwise micromamba installs it)
 	@$(NEED_APISERVER)
 	$(PREFER_COMPILED)
 	$(COMPILED) exec $(BIN)/python -m bench apiserver --program "$(APISERVER)" $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-standby
-bench-standby: $(VENV)/.bench-stamp ## measure a standby's lag, a cutover's pause, passing through and an exchange of regions, in five minutes (APISERVER as above)
+bench-standby: $(VENV)/.bench-stamp ## measure standby lag, cutover pause, pass-through and region switchover; takes five minutes (APISERVER as above)
 	@$(NEED_APISERVER)
 	$(PREFER_COMPILED)
 	$(COMPILED) exec $(BIN)/python -m bench standby --program "$(APISERVER)"
 
 .PHONY: bench-distance
-bench-distance: $(VENV)/.bench-stamp ## measure calls and a catch-up beside etcd with members 80 ms apart, in three minutes, as root
+bench-distance: $(VENV)/.bench-stamp ## compare request and catch-up times with etcd for members 80 ms apart, as root; takes three minutes
 	@$(PREFER_COMPILED)
 	$(COMPILED) exec $(BIN)/python -m bench distance
 
 .PHONY: soak
-soak: $(VENV)/.bench-stamp ## run a real kube-apiserver, clients and faults for two hours, and plot what grows (MINUTES=10; APISERVER as above)
+soak: $(VENV)/.bench-stamp ## run a real kube-apiserver, clients and faults for two hours, and plot resource growth (MINUTES=10; APISERVER as above)
 	@$(NEED_APISERVER)
 	$(PREFER_COMPILED)
 	$(COMPILED) exec $(BIN)/python -m bench soak --program "$(APISERVER)" $(if $(MINUTES),--minutes $(MINUTES))
 
-# --- set-up: idempotent; a stamp is newer than what it was made from ---------------------------------
-# The lock files are complete. Without --no-deps, the pip of Debian 12 can pass over the pin of a package with extras.
+# --- Setup. These rules are idempotent, and run again when a stamp file is older than its inputs. ---
+# The lock files are complete. Without --no-deps, Debian 12's pip can ignore the pin for a package with extras.
 
 $(VENV)/.run-stamp: requirements.lock pyproject.toml hatch_build.py $(wildcard zetcd/gateway/etcd/proto/*.proto) | $(BIN)/python
 	@echo "zetcd: installing what it needs to run into $(VENV)"
@@ -383,7 +383,8 @@ $(VENV)/.docs-stamp: requirements-docs.lock $(VENV)/.run-stamp
 	$(PIP) install --no-deps --require-hashes --requirement requirements-docs.lock
 	touch $@
 
-# Wheels only: old versions have none for a new Python, and do not build there. The oldest Python has them all.
+# Install only wheels and prefer the oldest Python, because old releases have no wheels for newer Pythons and fail to
+# build on them.
 $(LOWEST)/.stamp: pyproject.toml requirements-dev.lock | $(VENV)/.run-stamp
 	@echo "zetcd: installing the lowest versions into $(LOWEST)"
 	python=$(BIN)/python
@@ -426,8 +427,8 @@ $(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -name '*.[ch]' -o -name
 
 $(BIN)/python:
 	@python=
-	# The system's own first, if it can make environments: distributions build it with profile-guided
-	# optimisation, and one client's put takes 5 to 8 % less time with it.
+	# Prefer the system Python if it can create virtual environments. Distributions build it with profile-guided
+	# optimization, which reduces single-client put latency by 5 to 8%.
 	if /usr/bin/python3 -c 'import sys, ensurepip, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
 	  python=/usr/bin/python3
 	fi

@@ -49,17 +49,17 @@ tests:
         alertname: ZetcdWarning
         exp_alerts:
           - exp_labels: {severity: warning, job: zetcd}
-            exp_annotations: {summary: "The cluster accepts writes, but has a problem. For details, run: zetcdctl status"}
+            exp_annotations: {summary: "The cluster is accepting writes but has a problem. For details, run: zetcdctl status"}
       - eval_time: 59m
         alertname: ZetcdAtRisk
         exp_alerts:
           - exp_labels: {severity: critical, job: zetcd}
-            exp_annotations: {summary: "One more failure can stop writes. For details, run: zetcdctl status"}
+            exp_annotations: {summary: "One more failure could stop writes. For details, run: zetcdctl status"}
       - eval_time: 70m
         alertname: ZetcdWritesDoNotWork
         exp_alerts:
           - exp_labels: {severity: critical, job: zetcd}
-            exp_annotations: {summary: "No member reports that the cluster accepts writes. For details, run: zetcdctl status"}
+            exp_annotations: {summary: "No member reports that the cluster is accepting writes. For details, run: zetcdctl status"}
 
   - name: one of three members is down
     interval: 1m
@@ -73,7 +73,7 @@ tests:
         alertname: ZetcdMemberDown
         exp_alerts:
           - exp_labels: {severity: warning, job: zetcd, instance: node3}
-            exp_annotations: {summary: "The member node3 cannot be scraped."}
+            exp_annotations: {summary: "Member node3 cannot be scraped."}
 
   - name: two of three members are down, then three of three
     interval: 1m
@@ -218,7 +218,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: zetcd, instance: node1, listener: peer, file: cert-file}
             exp_annotations:
-              summary: "The peer cert-file of node1 expires within 14 days, or has expired."
+              summary: "The peer cert-file on node1 expires within 14 days, or has expired."
 
   - name: the archive was proved at the beginning, and never again
     interval: 1h

@@ -16,55 +16,55 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No member reports that the cluster accepts writes. For details, run: zetcdctl status"
+          summary: "No member reports that the cluster is accepting writes. For details, run: zetcdctl status"
 
       - alert: ZetcdAtRisk
         expr: max by (job) (zetcd_cluster_status{job="zetcd", status="at-risk"}) == 1
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "One more failure can stop writes. For details, run: zetcdctl status"
+          summary: "One more failure could stop writes. For details, run: zetcdctl status"
 
       - alert: ZetcdWarning
         expr: max by (job) (zetcd_cluster_status{job="zetcd", status="warning"}) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The cluster accepts writes, but has a problem. For details, run: zetcdctl status"
+          summary: "The cluster is accepting writes but has a problem. For details, run: zetcdctl status"
 
       - alert: ZetcdMemberDown
         expr: up{job="zetcd"} == 0
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "The member {{ $labels.instance }} cannot be scraped."
+          summary: "Member {{ $labels.instance }} cannot be scraped."
 
       - alert: ZetcdNoLeader
         expr: etcd_server_has_leader{job="zetcd"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The member {{ $labels.instance }} has no leader."
+          summary: "Member {{ $labels.instance }} has no leader."
 
       - alert: ZetcdLeaderChanges
         expr: increase(etcd_server_leader_changes_seen_total{job="zetcd"}[15m]) > 3
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The leader changed {{ $value | humanize }} times within 15 minutes."
+          summary: "The leader has changed {{ $value | humanize }} times in the last 15 minutes."
 
       - alert: ZetcdAlarm
         expr: etcd_debugging_server_alarms{job="zetcd"} == 1
         labels: {severity: critical}
         annotations:
-          summary: "The {{ $labels.alarm_type }} alarm is active, so writes are refused."
+          summary: "The {{ $labels.alarm_type }} alarm is active, so writes are being rejected."
 
       - alert: ZetcdSpaceLow
         expr: etcd_mvcc_db_total_size_in_use_in_bytes{job="zetcd"} / etcd_server_quota_backend_bytes{job="zetcd"} > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The store of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota."
+          summary: "The store on {{ $labels.instance }} is using {{ $value | humanizePercentage }} of its quota."
 
       - alert: ZetcdSlowDisk
         expr: >-
@@ -87,20 +87,20 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Writes through {{ $labels.instance }} are refused or have an unknown outcome."
+          summary: "Writes through {{ $labels.instance }} are being rejected or have an unknown outcome."
 
       - alert: ZetcdRestarts
         expr: increase(zetcd_actor_restarts_total{job="zetcd"}[15m]) > 2
         labels: {severity: warning}
         annotations:
-          summary: "The process {{ $labels.actor }} of {{ $labels.instance }} was restarted {{ $value | humanize }} times within 15 minutes."
+          summary: "The {{ $labels.actor }} process on {{ $labels.instance }} has restarted {{ $value | humanize }} times in the last 15 minutes."
 
       - alert: ZetcdDescriptorsLow
         expr: max by (instance) (zetcd_actor_open_fds{job="zetcd"}) / on (instance) process_max_fds{job="zetcd"} > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A process of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit."
+          summary: "A process on {{ $labels.instance }} is using {{ $value | humanizePercentage }} of its file descriptor limit."
 
       - alert: ZetcdNotEncrypted
         expr: zetcd_encryption_members_without_key{job="zetcd"} > 0
@@ -113,7 +113,7 @@ groups:
         expr: zetcd_certificate_expiry_time_seconds{job="zetcd"} - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "The {{ $labels.listener }} {{ $labels.file }} of {{ $labels.instance }} expires within 14 days, or has expired."
+          summary: "The {{ $labels.listener }} {{ $labels.file }} on {{ $labels.instance }} expires within 14 days, or has expired."
 
       # This alert fires early, because a source that serves Kubernetes keeps only five minutes of history.
       - alert: ZetcdStandbyBehind
@@ -141,7 +141,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is not serving clients, because it has been repairing its {{ $labels.part }} for 15 minutes."
+          summary: "{{ $labels.instance }} has been repairing its {{ $labels.part }} for 15 minutes and is not serving clients."
 
       # Remove this rule if snapshots are your only backup.
       - alert: ZetcdNotArchived

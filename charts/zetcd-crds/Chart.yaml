@@ -1,6 +1,6 @@
 apiVersion: v2
 name: zetcd-crds
-description: The resource EtcdCluster. It has a chart of its own, so that uninstalling the operator deletes no cluster.
+description: The EtcdCluster CRD. It is packaged separately so that uninstalling the operator does not delete clusters.
 type: application
 version: 0.5.0
 appVersion: 0.5.0

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: zetcd-operator
-description: Runs zetcd clusters that repair themselves. Needs the chart zetcd-crds.
+description: An operator for self-healing zetcd clusters. Requires the zetcd-crds chart.
 type: application
 version: 0.5.0
 appVersion: 0.5.0

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: zetcd
-description: A zetcd cluster of fixed size, with TLS and continuous backup. It needs no operator.
+description: A fixed-size zetcd cluster with TLS and continuous backup. No operator is required.
 type: application
 version: 0.5.0
 appVersion: "0.5.0"

@@ -282,7 +282,7 @@ def test_founders_that_start_early_do_not_make_the_last_one_wait(new_pods, tmp_p
     pods.start(2, "restore")
     pods.run(2)
     pods.await_ready()
-    assert "no cluster to continue" in pods.log(2)
+    assert "no cluster to restore" in pods.log(2)
 
 
 def test_found_beside_does_not_cover_a_later_cluster_with_the_same_id(new_pods, tmp_path):

@@ -266,7 +266,7 @@ def test_texts_stay_texts():
         ({"replicas": 2}, "replicas.*1, 3, 5, 7"),
         ({"storage": {"size": "12GB"}}, "storage.size"),
         ({"quota": "8Gi"}, "storage.size is 12Gi.*40960Mi.*57344Mi"),
-        ({"replicas": 1, "storage": {"ephemeral": True}}, "ephemeral needs replicas of 3"),
+        ({"replicas": 1, "storage": {"ephemeral": True}}, "ephemeral requires at least 3 replicas"),
         ({"tls": {"mode": "Provided"}}, "tls.secrets.peer must name a Secret"),
         ({"tls": {"secrets": {"client": "c"}}}, "tls.secrets.client must"),
         ({"config": {"data-dir": "/tmp"}}, "config.data-dir is set by the chart"),

@@ -135,10 +135,10 @@ def main(seconds="180"):
         shoot_keys(page, node, client)
         cluster.nodes[2].kill()
         page.goto(url_of(node))
-        expect(page.locator(".events")).to_contain_text("node2 does not answer.")
+        expect(page.locator(".events")).to_contain_text("node2 stopped responding.")
         visit(page, page.url, "One more failure", "member-down")
         cluster.kill_all()
-        visit(page, page.url, "No answer from this member.", "no-answer")
+        visit(page, page.url, "This member is not responding.", "no-answer")
     for name, published in PUBLISHED.items():
         shutil.copy(FOLDER / f"{name}.png", ROOT / "docs" / "images" / f"{published}.png")
 

@@ -36,9 +36,9 @@ def test_a_typed_time_finds_a_key_that_was_deleted_later(page, node, client):
     page.goto(url_of(node, "keys?in=then/"))
     press(page, "As of…")
     for text, problem in (
-        ("<b>noon", '"<b>noon" is not a time'),
+        ("<b>noon", '"<b>noon" is not a valid time'),
         ("2999-01-01 00:00", "is in the future"),
-        ("2020-01-01 00:00", "This member knows times only from"),
+        ("2020-01-01 00:00", "This member has no timestamps before"),
     ):
         ask(page, text)
         expect(page.locator("dialog").get_by_role("alert")).to_contain_text(problem)

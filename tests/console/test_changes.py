@@ -112,8 +112,8 @@ def test_a_binary_value_is_replaced_by_a_file(page, node, client):
     ("theirs", "said", "button", "result"),
     [
         (b"a\nb\nC\nd", "is now merged into your text", "Save", b"A\nb\nC\nd"),
-        (b"x\nb\nc", "Saving it replaces that change", "Save over revision", b"A\nb\nc"),
-        (None, "the key was deleted meanwhile", "Save", b"A\nb\nc"),
+        (b"x\nb\nc", "Saving will overwrite the change", "Save over revision", b"A\nb\nc"),
+        (None, "the key has since been deleted", "Save", b"A\nb\nc"),
     ],
     ids=["other lines", "same line", "deleted"],
 )
@@ -142,7 +142,7 @@ def test_a_write_of_the_same_bytes_is_no_conflict_and_undo_compares_too(page, no
     expect_notice(page, "Saved as revision")
     client.put(b"again", b"3")
     press(page, "Undo")
-    expect_notice(page, "Nothing was saved: revision")
+    expect_notice(page, "Nothing was saved: the key has since been modified at revision")
     assert value_of(client, b"again") == b"3"
 
 
@@ -172,7 +172,7 @@ def test_a_new_key_never_replaces_one(page, node, client):
     page.get_by_role("textbox", name="Value").fill("2")
     page.get_by_role("textbox", name="Key").fill("new/taken")
     press(page, "Save")
-    expect(page.get_by_role("alert")).to_have_text("Nothing was saved: this key exists.")
+    expect(page.get_by_role("alert")).to_have_text("Nothing was saved: this key already exists.")
     page.get_by_role("textbox", name="Key").fill("new/free")
     press(page, "Save")
     expect(page.locator(".value")).to_have_text("2")
@@ -186,7 +186,7 @@ def test_a_save_whose_answer_is_lost_is_not_repeated(page, node, client):
     edit(page, node, "lost").fill("2")
     page.route("**/kv/txn", lambda route: (route.fetch(), route.abort()), times=1)
     press(page, "Save")
-    expect(page.get_by_role("alert")).to_contain_text("Not known whether it was saved")
+    expect(page.get_by_role("alert")).to_contain_text("may or may not have been saved")
     expect(page.locator(".diff").last.locator("*")).to_have_text(["- 1", "+ 2"])
     press(page, "Save")
     expect(page.locator(".value")).to_have_text("2")
@@ -209,7 +209,7 @@ def test_put_back_restores_the_lease_of_then_and_undo_the_one_of_now(page, node,
     page.goto(url_of(node, "keys?key=permanent"))
     for name in ("Read only", "Put back the value before"):
         press(page, name)
-    expect(page.get_by_role("dialog")).to_contain_text("no longer expires")
+    expect(page.get_by_role("dialog")).to_contain_text("and not expire")
     press(page, "Put back")
     expect_notice(page, "Saved as revision")
     assert client.get(b"permanent").kvs[0].lease == 0
@@ -220,7 +220,7 @@ def test_put_back_restores_the_lease_of_then_and_undo_the_one_of_now(page, node,
     page.reload()
     for name in ("Read only", "Put back the value before"):
         press(page, name)
-    expect(page.get_by_role("dialog")).to_contain_text("will have no lease, and never expires")
+    expect(page.get_by_role("dialog")).to_contain_text("will have no lease and never expire")
 
 
 def test_a_value_that_is_too_large_says_so_and_a_failure_ends_the_last_notice(page, node, client):
@@ -232,7 +232,7 @@ def test_a_value_that_is_too_large_says_so_and_a_failure_ends_the_last_notice(pa
     page.get_by_role("link", name="large").click()
     expect(page.locator("h2")).to_have_text("size/large")
     press(page, "Edit")
-    expect(page.get_by_text("more than 256 KiB are not edited as text")).to_be_visible()
+    expect(page.get_by_text("larger than 256 KiB cannot be edited as text")).to_be_visible()
     client.delete(b"size/large")
     file = {"name": "value", "mimeType": "text/plain", "buffer": b"short"}
     page.get_by_label("Replace it by a file").set_input_files(file)

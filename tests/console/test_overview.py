@@ -202,20 +202,20 @@ def test_the_sentences_follow_members_that_are_killed_and_come_back(page, cluste
     expect(page.get_by_role("table", name="Processes of node2")).to_contain_text("raft-0")
     try:
         third.kill()
-        expect(headline).to_have_text("One more failure can stop writes.")
-        expect(page.locator(".verdict")).to_contain_text("node2 does not answer.")
+        expect(headline).to_have_text("One more failure could stop writes.")
+        expect(page.locator(".verdict")).to_contain_text("node2 is not responding.")
         second.kill()
         expect(headline).to_have_text("Writes through node0 are stopped.")
-        expect(events).to_contain_text("node1 does not answer.")
+        expect(events).to_contain_text("node1 stopped responding.")
         page.goto(url_of(own, "keys?key=kept"))
         expect(page.locator(".value")).to_have_text("still here")
-        expect(page.get_by_text("this member's copy, which may be old")).to_be_visible()
+        expect(page.get_by_text("this member's local data, which may be stale")).to_be_visible()
         expect(page.locator(".alerts")).to_contain_text("Writes through node0 are stopped.")
         page.goto(url_of(own))
         expect(events).to_be_visible()
         own.kill()
-        expect(headline).to_have_text("No answer from this member.")
-        expect(page.get_by_text("What you see below is from")).to_be_visible()
+        expect(headline).to_have_text("This member is not responding.")
+        expect(page.get_by_text("The data below was last updated at")).to_be_visible()
     finally:
         for node in cluster.nodes:
             if not node.is_running:

@@ -39,7 +39,7 @@ def test_the_verdict_is_for_everybody_and_the_rest_for_users(page, node):
     expect(page.locator("tbody tr")).to_have_count(3)
     page.locator("main").get_by_role("button", name="Sign in").click()
     sign_in(page, NAME, "wrong")
-    expect(page.get_by_role("alert")).to_have_text("The user or the password is wrong.")
+    expect(page.get_by_role("alert")).to_have_text("Incorrect user name or password.")
     sign_in(page, NAME, "pw")
     expect(page.get_by_role("heading", name="Events")).to_be_visible()
     expect(page.locator(".user")).to_have_text(NAME)
@@ -61,7 +61,7 @@ def test_a_user_sees_what_its_roles_allow(page, node):
     refusal = "Your roles do not allow this. You may read: team/own/… team/shared/…"
     for place in ("keys?key=secret", "keys?in=team/other/", "watch?prefix=team/"):
         page.goto(url_of(node, "leases"))
-        expect(page.get_by_text("There is no lease of a key that you may read.")).to_be_visible()
+        expect(page.get_by_text("There is no lease on any key that you may read.")).to_be_visible()
         page.goto(url_of(node, place))
         expect(page.get_by_text(refusal)).to_be_visible()
 
@@ -111,7 +111,7 @@ def test_a_user_who_sees_some_keys_of_a_lease_is_not_offered_to_revoke_it(page, 
 def test_top_is_for_administrators(page, node):
     page.goto(url_of(node, "top"))
     sign_in(page, NAME, "pw")
-    expect(page.get_by_text("This page is for users with the role root.")).to_be_visible()
+    expect(page.get_by_text("This page requires the root role.")).to_be_visible()
     with page.expect_navigation():
         press(page, "Sign out")
     sign_in(page, "root", "pw")

@@ -28,12 +28,12 @@ spec:
         - {name: Next, type: string, jsonPath: .status.next}
       schema:
         openAPIV3Schema:
-          description: A zetcd cluster that the operator keeps running.
+          description: A zetcd cluster managed by the operator.
           type: object
           required: [spec]
           x-kubernetes-validations:
             - rule: size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-              message: write a name of at most 40 lower-case letters, digits and hyphens that begins with a letter
+              message: the name must begin with a letter and contain at most 40 lower-case letters, digits and hyphens
           properties:
             apiVersion: {type: string}
             kind: {type: string}
@@ -45,12 +45,12 @@ spec:
                 - rule: "!has(self.quota) || !isQuantity(self.quota) || !isQuantity(self.storage.size) || quantity(self.storage.size).asApproximateFloat() >= 5.0 * quantity(self.quota).asApproximateFloat()"
                   message: "storage.size must be at least five times the quota: raise storage.size, or lower quota"
                 - rule: "!has(self.restore) || has(self.backup) || (has(self.restore.from) && (has(self.restore.from.archive) || has(self.restore.from.snapshot) || has(self.restore.from.volumes) || has(self.restore.from.survivor)))"
-                  message: "without spec.backup the cluster has no archive of its own: write restore.from with archive, snapshot, volumes or survivor"
+                  message: "the cluster has no archive of its own without spec.backup, so restore.from must specify archive, snapshot, volumes or survivor"
                 - rule: "!has(oldSelf.restore) || !has(self.restore) || self.restore.id != oldSelf.restore.id || self.restore == oldSelf.restore"
                   message: "a restore cannot be changed: write a new restore.id"
               properties:
                 version:
-                  description: The version of zetcd, 0.3.0 or later. A change restarts the members one at a time, and may span one minor version.
+                  description: The version of zetcd, 0.3.0 or later. It can be changed by at most one minor version at a time, which triggers a rolling restart.
                   type: string
                   maxLength: 64
                   x-kubernetes-validations:
@@ -69,7 +69,7 @@ spec:
                     - rule: self in [1, 3, 5, 7]
                       message: write 1, 3, 5 or 7; to stop all members, set hibernated to true
                 storage:
-                  description: The volume of each member.
+                  description: Settings for each member's volume.
                   type: object
                   required: [size]
                   properties:
@@ -84,9 +84,9 @@ spec:
                         - rule: "!isQuantity(self) || quantity(self).compareTo(quantity('2Gi')) >= 0"
                           message: write at least 2Gi
                         - rule: "!isQuantity(self) || quantity(self).compareTo(quantity(oldSelf)) >= 0"
-                          message: "volumes cannot shrink: write at least the former size"
+                          message: "volumes cannot shrink, so the size must be at least its previous value"
                     className:
-                      description: The StorageClass of the volumes; if it is unset, Kubernetes uses its default class. A change replaces the members one at a time.
+                      description: The StorageClass of the volumes; if it is unset, Kubernetes uses its default class. Changing it replaces the members one at a time.
                       type: string
                       maxLength: 253
                       pattern: &name '^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'
@@ -102,7 +102,7 @@ spec:
                       maxLength: 24
                       x-kubernetes-validations: &duration
                         - rule: self.matches('^([0-9]{1,5}[hms]){1,3}$')
-                          message: write hours, minutes or seconds, such as 168h, 15m or 30s
+                          message: expected a duration in hours, minutes or seconds, such as 168h, 15m or 30s
                 quota:
                   description: The store size at which writes are refused. Defaults to a sixth of storage.size, at most 8Gi.
                   type: string
@@ -147,16 +147,16 @@ spec:
                       maxItems: 32
                       items: {type: string, maxLength: 253, pattern: '^(([*][.])?[a-z0-9]([-.a-z0-9]*[a-z0-9])?|[0-9a-f]*:[0-9a-f]*:[:0-9a-f]+)$'}
                     secrets:
-                      description: Secrets with ca.crt, tls.crt and tls.key, as cert-manager writes them. Members load a change without a restart.
+                      description: Secrets with ca.crt, tls.crt and tls.key, in cert-manager's format. Members pick up changes without a restart.
                       type: object
                       required: [peer, server, client]
                       x-kubernetes-validations:
                         - rule: self == oldSelf
-                          message: "tls.secrets cannot be changed: change the content of the Secrets"
+                          message: "tls.secrets cannot be changed; update the contents of the Secrets instead"
                       properties:
                         peer: {description: "The peer certificate, valid for *.NAME-members.NAMESPACE.svc, as server and client. Its authority must sign nothing else.", type: string, maxLength: 253, pattern: *name}
                         server: {description: "The server certificate, valid for *.NAME-members.NAMESPACE.svc and NAME.NAMESPACE.svc.", type: string, maxLength: 253, pattern: *name}
-                        client: {description: "The client certificate of the user root, signed by the same authority as the server certificate. The operator uses it.", type: string, maxLength: 253, pattern: *name}
+                        client: {description: "The root user's client certificate, signed by the same authority as the server certificate. The operator uses it.", type: string, maxLength: 253, pattern: *name}
                 auth:
                   description: Enables authentication. Removing this field does not disable it.
                   type: object
@@ -175,7 +175,7 @@ spec:
                   required: [keys]
                   properties:
                     keys:
-                      description: A Secret whose key "keys" holds the encryption keys, newest first. A change restarts the members.
+                      description: A Secret whose key "keys" holds the encryption keys, newest first. Changing it restarts the members.
                       type: object
                       required: [name]
                       properties: &secret
@@ -186,19 +186,19 @@ spec:
                   required: [keys]
                   properties:
                     keys:
-                      description: A Secret with the keys "members.key" and "clients.pub". Members load a change without a restart.
+                      description: A Secret with the keys "members.key" and "clients.pub". Members pick up changes without a restart.
                       type: object
                       required: [name]
                       properties: *secret
                 pod:
-                  description: Settings that are copied into each pod. A change restarts the members one at a time.
+                  description: Settings that are copied into each pod. Changing them restarts the members one at a time.
                   type: object
                   properties:
                     labels: &texts {type: object, maxProperties: 64, additionalProperties: {type: string, maxLength: 1024}}
                     annotations: *texts
                     nodeSelector: *texts
                     resources:
-                      description: Resources of the member's container. By default it requests 250m and 512Mi, and has no limits.
+                      description: Resource requirements for the member's container. By default it requests 250m and 512Mi, and has no limits.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     tolerations:
@@ -276,11 +276,11 @@ spec:
                       required: [name]
                       properties: *secret
                     metadataCredentials:
-                      description: Ask the cloud's metadata service for the pod's credentials.
+                      description: Whether to fetch the pod's credentials from the cloud provider's metadata service.
                       type: boolean
                       default: false
                     recipients:
-                      description: Encrypt the archive for these public keys.
+                      description: Public keys used to encrypt the archive.
                       type: array
                       maxItems: 16
                       items: {type: string, pattern: '^age1[a-z0-9]{58}$'}
@@ -289,12 +289,12 @@ spec:
                       type: object
                       required: [name]
                       properties: *secret
-                    every: {description: Each change is archived within this time., type: string, default: 10s, maxLength: 24, x-kubernetes-validations: *duration}
+                    every: {description: Maximum delay before a change is archived., type: string, default: 10s, maxLength: 24, x-kubernetes-validations: *duration}
                     window: {description: How far back a point-in-time restore can go., type: string, default: 168h, maxLength: 24, x-kubernetes-validations: *duration}
                     baseEvery: {description: Time between base backups., type: string, default: 24h, maxLength: 24, x-kubernetes-validations: *duration}
                     proveEvery: {description: Time between test restores., type: string, default: 24h, maxLength: 24, x-kubernetes-validations: *duration}
                     resources:
-                      description: Resources of the archiver's container. By default it requests 50m and 128Mi, and has the member's limits.
+                      description: Resource requirements for the archiver's container. By default it requests 50m and 128Mi, and has the member's limits.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                 restore:
@@ -303,7 +303,7 @@ spec:
                   required: [id]
                   x-kubernetes-validations:
                     - rule: "!has(self.at) || !has(self.from) || !(has(self.from.snapshot) || has(self.from.volumes) || has(self.from.survivor))"
-                      message: "only an archive has points: remove restore.at"
+                      message: "a restore point can only be selected in an archive; remove restore.at"
                   properties:
                     id: {description: A name for this restore. It must differ from the ids of this resource's earlier restores., type: string, maxLength: 63, pattern: *name}
                     from:
@@ -318,7 +318,7 @@ spec:
                           message: set from.archive to s3://, gs:// or az://BUCKET/FOLDER; or set from.claim, and set from.archive to a directory on that claim
                       properties:
                         archive: {description: "The URL of an archive, or its directory on from.claim.", type: string, minLength: 1, maxLength: 1024}
-                        cluster: {description: "The cluster to restore from the archive, as zetcd backup list names it.", type: string, pattern: '^[-0-9a-f]{1,33}$'}
+                        cluster: {description: "The cluster to restore from the archive, as shown by zetcd backup list.", type: string, pattern: '^[-0-9a-f]{1,33}$'}
                         credentials: *credentials
                         identity: *identity
                         snapshot: {description: The path of an etcd or zetcd snapshot file on from.claim., type: string, minLength: 1, maxLength: 1024}
@@ -330,13 +330,13 @@ spec:
                       type: object
                       x-kubernetes-validations:
                         - rule: "[has(self.time), has(self.revision), has(self.mark)].filter(x, x).size() <= 1"
-                          message: write only one of time, revision and mark
+                          message: specify only one of time, revision and mark
                       properties:
                         time: {description: "The time to restore, such as 2026-12-18T14:03:21Z.", type: string, format: date-time}
                         revision: {type: integer, format: int64, minimum: 1}
                         mark: {description: The name of a mark created with zetcd backup mark., type: string, minLength: 1, maxLength: 128}
                 foundBeside:
-                  description: Clusters in the archive that a new cluster may ignore, as zetcd backup list names them. Unless all are listed, a new cluster can start only from the archive's newest data.
+                  description: Clusters in the archive that a new cluster may ignore, as shown by zetcd backup list. Unless all are listed, a new cluster can start only from the archive's newest data.
                   type: array
                   maxItems: 64
                   items: {type: string, pattern: '^[-0-9a-f]{1,33}$'}
@@ -356,7 +356,7 @@ spec:
                 clusterId: {description: The id that identifies this cluster in its archive., type: string}
                 volumes: {description: The name of the set of volumes in use., type: string}
                 endpoint: {type: string}
-                clientSecret: {description: "The Secret with ca.crt, and with tls.crt and tls.key of the user root.", type: string}
+                clientSecret: {description: "The Secret that contains ca.crt and the root user's tls.crt and tls.key.", type: string}
                 members: &rows {type: array, items: {type: object, additionalProperties: {type: string}}}
                 backup: {type: object, additionalProperties: {type: string}}
                 keptVolumes: *rows

@@ -140,7 +140,7 @@ class Release:
         if self.is_installed():
             sys.exit(
                 f"{self.name} is installed, but the Secret {name} is missing, and its members and clients would "
-                "not trust a new authority. Restore the Secret, or apply one rendering with tls.newAuthorities=true"
+                "not trust a new authority. Restore the Secret, or render and apply once with tls.newAuthorities=true"
             )
         files = new_authority(name)
         self.save(name, {}, files, {})
@@ -166,4 +166,4 @@ if __name__ == "__main__":
     try:
         Release(json.loads(sys.argv[1])).provide()
     except lightkube.ApiError as refusal:
-        sys.exit(f"Kubernetes refuses a call: {refusal}")
+        sys.exit(f"The Kubernetes API rejected a request: {refusal}")

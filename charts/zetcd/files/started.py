@@ -26,12 +26,12 @@ def page(address, path, *, must_succeed=False):
         response = connection.getresponse()
         text = response.read().decode(errors="replace")
     except (OSError, http.client.HTTPException) as error:
-        sys.exit(f"The member does not answer yet: {error}")
+        sys.exit(f"The member is not responding yet: {error}")
     finally:
         connection.close()
     if must_succeed and response.status != 200:
         sys.exit(
-            "The member does not serve yet. If that lasts, run `zetcdctl status` in this pod, "
+            "The member is not serving yet. If this persists, run `zetcdctl status` in this pod, "
             f'and see "A roll-out that waits" in `zetcd manual kubernetes`.\n{text}'
         )
     return text
@@ -68,7 +68,7 @@ def require_scrub(address):
     if not float(scrub.get("last_round_time_seconds", 0)):
         share = float(scrub.get("progress_ratio", 0))
         sys.exit(
-            f"The upgrade continues when this member has scrubbed its store: {share:.0%} done."
+            f"The upgrade will continue once this member has scrubbed its store: {share:.0%} done."
         )
 
 
@@ -94,7 +94,7 @@ def require_authentication(password):
 def enable_authentication(client, password):
     if not password or password != password.rstrip("\r\n"):
         sys.exit(
-            "The password in the Secret of auth.rootPassword is empty or ends with a line break. "
+            "The password in the auth.rootPassword Secret is empty or ends with a line break. "
             "Correct the Secret, and delete this pod."
         )
     if "root" in client.user_list().users:

@@ -87,7 +87,7 @@ class Volume:
             return
         if not command:
             self.wait(self.earlier_clusters)
-            say("The archive has no cluster to continue: this member founds one with the others.")
+            say("The archive has no cluster to restore, so the members will bootstrap a new one.")
             return
         if snapshot := self.plan["snapshot"]:
             text = f"Waiting for {snapshot}; `helm get notes` shows how to copy it."
@@ -102,7 +102,7 @@ class Volume:
         Path("restoring").rename("data")
         remove("point", snapshot)
         subprocess.run(["sync", "-f", "."], check=True)
-        say("The data is in place, and the member starts: there is nothing to type.")
+        say("The data has been restored and the member is starting. No action is required.")
 
     def earlier_clusters(self):
         """Return the reason why an empty cluster must not be bootstrapped, if there is one."""
@@ -113,14 +113,12 @@ class Volume:
             ["zetcd", "backup", "list", url, "--json"], capture_output=True, text=True, check=False
         )
         if listed.returncode:
-            return (
-                f"Waiting until the archive shows whether it has a cluster: {listed.stderr.strip()}"
-            )
+            return f"Waiting until the archive can be checked for existing clusters: {listed.stderr.strip()}"
         names = [lasting_name(each) for each in json.loads(listed.stdout) if self.has_served(each)]
         if set(names) <= set(self.plan["foundBeside"]):
             return ""
         return (
-            f"Waiting: this volume is empty, no member serves, and {url} has an earlier cluster. "
+            f"Waiting: this volume is empty, no member is serving, and {url} has an earlier cluster. "
             f"If all volumes are lost, set restore.archive, or foundBeside: {json.dumps(names)} to start empty. "
             "Then upgrade the release, and delete its pods."
         )
@@ -166,7 +164,8 @@ class Volume:
             if status == 200 and (not text or POINT.fullmatch(text)):
                 points.append(text)
             return (
-                not points and f"Waiting for {first}, which restores first and chooses the point."
+                not points
+                and f"Waiting for {first}, which restores first and chooses the restore point."
             )
 
         self.wait(no_point)
@@ -209,7 +208,7 @@ class Volume:
             # Members without data must be reset too, because they know about the previous cluster and would wait for
             # it.
             say(
-                "Most members have lost their data, and storage is ephemeral: this one starts again, empty."
+                "A majority of members have lost their ephemeral storage, so this member is restarting with no data."
             )
             remove("lost")
             Path("data").rename("lost")

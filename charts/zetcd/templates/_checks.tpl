@@ -1,4 +1,4 @@
-{{/* Refuses what the schema cannot express, before anything that runs is changed. */}}
+{{/* Validates constraints that the schema cannot express, before any running resource is changed. */}}
 
 {{- define "zetcd.checkValues" -}}
 {{- $v := .Values }}
@@ -7,23 +7,23 @@
 {{- end }}
 {{- $least := include "zetcd.quotaMebibytes" . | mul 5 }}
 {{- if gt $least (include "zetcd.mebibytes" $v.storage.size | int64) }}
-  {{- fail (printf "storage.size is %s, but quota %s needs at least %dMi: write %sMi, which is seven times the quota" $v.storage.size $v.quota $least (include "zetcd.advisedMebibytes" .)) }}
+  {{- fail (printf "storage.size is %s, but quota %s requires at least %dMi. The recommended size is %sMi, seven times the quota" $v.storage.size $v.quota $least (include "zetcd.advisedMebibytes" .)) }}
 {{- end }}
 {{- if and $v.storage.ephemeral (lt (int $v.replicas) 3) }}
-  {{- fail "storage.ephemeral needs replicas of 3 or more: a single member would lose everything with its pod" }}
+  {{- fail "storage.ephemeral requires at least 3 replicas, because losing the only pod would lose all data" }}
 {{- end }}
 {{- range $use := list "peer" "server" "client" }}
   {{- if ne (eq $v.tls.mode "Provided") (get $v.tls.secrets $use | empty | not) }}
-    {{- fail (printf "tls.mode is %s: tls.secrets.%s must name a Secret with Provided, and be empty otherwise" $v.tls.mode $use) }}
+    {{- fail (printf "tls.mode is %s: tls.secrets.%s must name a Secret in Provided mode and must be empty in other modes" $v.tls.mode $use) }}
   {{- end }}
 {{- end }}
 {{- range $field, $url := dict "backup.to" $v.backup.to "restore.archive" $v.restore.archive }}
   {{- if and $url (not (regexMatch "^(s3|gs|az)://" $url)) (not (and $v.backup.claim (regexMatch "^/backups?(/|$)" (clean $url)))) }}
-    {{- fail (printf "%s is %q: write a URL with s3://, gs:// or az://, or a directory such as prod together with backup.claim" $field $url) }}
+    {{- fail (printf "%s is %q: expected an s3://, gs:// or az:// URL, or a directory such as prod together with backup.claim" $field $url) }}
   {{- end }}
 {{- end }}
 {{- if and $v.backup.to $v.backup.recipients $v.backup.proveEvery (not $v.backup.identitySecret) }}
-  {{- fail "proofs of an encrypted archive need a secret key: set backup.identity.name, or set backup.proveEvery to \"\"" }}
+  {{- fail "test restores of an encrypted archive require a secret key; set backup.identity.name, or set backup.proveEvery to \"\"" }}
 {{- end }}
 {{- $points := compact (list $v.restore.revision $v.restore.time $v.restore.mark) }}
 {{- if or (gt (len $points) 1) (and (or $points $v.restore.cluster) (not $v.restore.archive)) (and $v.restore.archive $v.restore.snapshot) }}
@@ -31,13 +31,13 @@
 {{- end }}
 {{- end }}
 
-{{/* The StatefulSet and the volumes remember the members, also after `helm uninstall`. */}}
+{{/* The StatefulSet and the volumes record the member list. The volumes retain it even after `helm uninstall`. */}}
 {{- define "zetcd.checkChanges" -}}
 {{- $name := include "zetcd.name" . }}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $existing := include "zetcd.existingNames" . | fromJsonArray }}
 {{- if and $existing (not (has $name $existing)) }}
-  {{- fail (printf "these values name the members after %q, but they are named after %q, and another name would make an empty cluster: set fullnameOverride to %[2]q, or restore a backup into a new release" $name (first $existing)) }}
+  {{- fail (printf "these values would change the members' base name to %q from %q, which would create an empty cluster; set fullnameOverride to %[2]q, or restore a backup into a new release" $name (first $existing)) }}
 {{- end }}
 {{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) }}
 {{- range list $set $claim }}
@@ -45,13 +45,13 @@
   {{- if and $before (ne $before (include "zetcd.initialCluster" $)) }}
     {{- $count := splitList "," $before | len }}
     {{- $tls := contains "https://" $before | ternary "with" "without" }}
-    {{- fail (printf "%s was made with replicas: %d and %s TLS. The chart can change neither: keep those values, or restore a backup into a new release" $name $count $tls) }}
+    {{- fail (printf "%s was installed with replicas: %d and %s TLS, and neither can be changed. Keep those values, or restore a backup into a new release" $name $count $tls) }}
   {{- end }}
 {{- end }}
 {{- with $set }}
   {{- $before := dig "metadata" "annotations" "zetcd.dev/storage" "" . }}
   {{- if ne $before (include "zetcd.storage" $) }}
-    {{- fail (printf "storage was %s, and a StatefulSet cannot change it: keep those values, or see \"Grow the volumes\" in `zetcd manual kubernetes`" $before) }}
+    {{- fail (printf "storage was previously %s, and a StatefulSet's storage cannot be changed. Keep those values, or see \"Grow the volumes\" in `zetcd manual kubernetes`" $before) }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -27,7 +27,7 @@
 {{- end }}
 {{- range $key, $_ := $.Values.config }}
   {{- if hasKey $own $key }}
-    {{- fail (printf "config.%s is set by the chart: remove it. values.yaml has quota, tls, encryption and native instead" $key) }}
+    {{- fail (printf "config.%s is set by the chart and must be removed. Use the quota, tls, encryption and native values instead" $key) }}
   {{- end }}
 {{- end }}
 {{- if eq $scheme "https" }}

@@ -10,7 +10,7 @@ Each template calls this first. It brings both spellings of a value into the one
   {{- $key := splitList "." . | last }}
   {{- $names := list (dig $key "name" "" $parent) (get $parent (print $key "Secret")) | compact | uniq }}
   {{- if gt (len $names) 1 }}
-    {{- fail (printf "%s.name is %q, but %sSecret is %q: remove the second" . (first $names) . (last $names)) }}
+    {{- fail (printf "%s.name is %q, but %sSecret is %q; remove the latter" . (first $names) . (last $names)) }}
   {{- end }}
   {{- $_ := set $parent (print $key "Secret") (first $names | default "") }}
 {{- end }}

@@ -17,7 +17,7 @@
   {{- else if and (ne $owner $name) (include "zetcd.seesCluster" $) }}
     {{- fail (printf "tls.clientAuthorityOf is %q, but the Secret %s is missing: install that release first" $owner $secret) }}
   {{- else if and $isInstalled (not $tls.newAuthorities) }}
-    {{- fail (printf "%s is installed, but the Secret %s is missing, and its members and clients would not trust a new authority. If it was deleted, `helm rollback` to the present revision brings it back. To make a new one, add --set tls.newAuthorities=true once" $name $secret) }}
+    {{- fail (printf "%s is installed, but the Secret %s is missing, and its members and clients would not trust a new authority. If it was deleted, restore it with `helm rollback` to the current revision. To create a new authority, add --set tls.newAuthorities=true once" $name $secret) }}
   {{- else }}
     {{- $_ := set $authorities $use (genCAWithKey $secret 3650 (genPrivateKey "ecdsa")) }}
   {{- end }}

@@ -51,7 +51,7 @@ export async function post(path, body, { signal, needsLeader, isAnonymous = fals
 }
 
 export const asCallError = (error) =>
-  error instanceof CallError ? error : new CallError("the member does not answer", 14);
+  error instanceof CallError ? error : new CallError("the member is not responding", 14);
 
 /** Makes a call without retrying it. */
 export async function attempt(

@@ -32,13 +32,13 @@ async function resolve(text) {
   // Use the member's clock, because the revision timestamps were recorded by the member.
   const { time: now } = await readOverview(Math.floor(Date.now() / 1000));
   const at = parseTime(text, now);
-  if (Number.isNaN(at)) throw new Error(`"${text}" is not a time. Write it like ${FORMS}.`);
-  if (at > now) throw new Error(`${clock(at)} is in the future: this member's clock says ${clock(now)}.`);
+  if (Number.isNaN(at)) throw new Error(`"${text}" is not a valid time. Use a format such as ${FORMS}.`);
+  if (at > now) throw new Error(`${clock(at)} is in the future. The time on this member is ${clock(now)}.`);
   const { moment, compact_revision: compacted, needs_user: needsUser } = await readOverview(Math.max(1, at));
   if (needsUser) throw new Error("Sign in first.");
   if (!moment?.revision) {
-    const known = moment ? `times only from ${clock(moment.known_since)} on` : "no times yet";
-    throw new Error(`This member knows ${known}. Give a revision, or ask a member that has run for longer.`);
+    const known = moment ? `before ${clock(moment.known_since)}` : "yet";
+    throw new Error(`This member has no timestamps ${known}. Enter a revision, or use a member with a longer uptime.`);
   }
   if (moment.revision < compacted)
     throw new Error(`${clock(at)} was revision ${number(moment.revision)}. History begins at ${number(compacted)}.`);
@@ -73,7 +73,7 @@ export function askPast(place) {
       const text = when.value.trim();
       if (text) resolve(text).then(show, (error) => fill(problem, error.message));
       else if (box.value) show({ rev: box.valueAsNumber });
-      else fill(problem, "Give a time or a revision.");
+      else fill(problem, "Enter a time or a revision.");
     }
     const buttons = h("div.row.end", button("Cancel", close), h("button.primary", "Show"));
     return form("form.stack", submit, field("Time", when), field("Or revision", box), times, problem, buttons);
@@ -90,7 +90,7 @@ export function pastBanner({ key, revision, link }, parameters) {
   const last = h("a", { href: link({ key, rev: upto }) }, `revision ${number(upto)}`);
   const missing = upto
     ? ["Changes up to ", last, " were made at about that time, and are not shown."]
-    : "The last changes may be missing.";
+    : "The most recent changes may be missing.";
   const text = at ? [time(at), `: ${shown}. `, upto !== revision && missing] : `${shown}.`;
   return h("div.banner.past", h("p", "The keys as of ", text), h("a", { href: link({ key, rev: 0 }) }, "Back to now"));
 }

@@ -20,12 +20,12 @@ function tell(tone, key, text, ...actions) {
 }
 
 export const failureText = ({ isAmbiguous, isDenied, message }) => {
-  if (isAmbiguous) return `Not known whether it was saved: ${message}. Check the value before you try again.`;
+  if (isAmbiguous) return `The change may or may not have been saved: ${message}. Check the value before retrying.`;
   return `Nothing was saved: ${isDenied ? "your roles do not allow this" : message}.`;
 };
 
 export const conflictText = (found) =>
-  `Nothing was saved: ${found ? `revision ${number(found.revision)} has written the key` : "the key was deleted"} meanwhile.`;
+  `Nothing was saved: the key has since been ${found ? `modified at revision ${number(found.revision)}` : "deleted"}.`;
 
 /** Returns the lease to set when replacing one entry with another, or undefined if the lease is unchanged. */
 const leaseChange = (from, to) => (from?.lease === to?.lease ? undefined : (to?.lease ?? NO_LEASE));
@@ -104,7 +104,7 @@ async function apply(key, seen, value, options) {
 
 export async function deleteKey(key, seen) {
   if (!(await allowChanges())) return;
-  const content = h("p", h("code", shortName(key)), " will be deleted. You can undo that.");
+  const content = h("p", h("code", shortName(key)), " will be deleted. You can undo this.");
   if (await confirmed("Delete this key?", content, "Delete", "Keep it", "danger")) await apply(key, seen, null);
 }
 
@@ -122,10 +122,10 @@ function showCommand(title, key, value, seen, { lease, note }) {
   const [name, text] = [quoted(key), quoted(value)];
   const put = `zetcdctl put ${flag}-- ${name ?? "KEY"} ${text ?? "< value.bin"}`;
   return dialog(title, (close) => [
-    h("p", 'This console only reads: it changes keys with console = "edit" in the configuration. In a terminal:'),
+    h("p", 'This console is read-only. To change keys, set console = "edit" in the configuration, or run:'),
     command(put),
-    name === null && h("p", "The key cannot be written as a shell argument. Write its bytes in place of KEY."),
-    h("p", "Add your endpoint and user. The command does not check whether the key has changed meanwhile."),
+    name === null && h("p", "The key cannot be shown as a shell argument. Replace KEY with the key's bytes."),
+    h("p", "Add your endpoint and user. The command does not check whether the key has since been changed."),
     note,
     h("div.row.end", text === null && downloadButton(value), button("Close", close)),
   ]);
@@ -140,17 +140,17 @@ async function leasePlan(seen, old) {
   if (lease === NO_LEASE) {
     return {
       lease,
-      note: h("p", `It had no lease then, so it leaves lease ${leaseName(seen.lease)} and no longer expires.`),
+      note: h("p", `That revision had no lease, so the key will lose lease ${leaseName(seen.lease)} and not expire.`),
     };
   }
   const answer = await attempt("lease/timetolive", { ID: lease }, { needsLeader: true }).catch(() => ({}));
   if (Number(answer.TTL ?? 0) >= 0) {
-    return { lease, note: h("p", `It gets its lease ${leaseName(lease)} back, and is deleted when that expires.`) };
+    return { lease, note: h("p", `The key will be reattached to lease ${leaseName(lease)} and expire with it.`) };
   }
-  const then = seen?.lease ? `keeps lease ${leaseName(seen.lease)}` : "will have no lease, and never expires";
+  const then = seen?.lease ? `will keep lease ${leaseName(seen.lease)}` : "will have no lease and never expire";
   return {
     lease: undefined,
-    note: h("p.banner.warn", `Its lease ${leaseName(lease)} no longer exists. The key ${then}.`),
+    note: h("p.banner.warn", `The original lease ${leaseName(lease)} no longer exists. The key ${then}.`),
   };
 }
 

@@ -33,8 +33,8 @@ function editable(value) {
 
 const whyNoBox = (value) =>
   value.length > SHOWN_BYTES_MAX
-    ? `Values of more than ${size(SHOWN_BYTES_MAX)} are not edited as text.`
-    : "A text box cannot hold this value unchanged.";
+    ? `Values larger than ${size(SHOWN_BYTES_MAX)} cannot be edited as text.`
+    : "This value cannot be edited as text without corrupting it.";
 
 export class Editor {
   #problem = h("div.stack", { role: "alert" });
@@ -104,7 +104,7 @@ export class Editor {
     const [file] = this.chooser.files;
     this.#file = null;
     if (file?.size > FILE_BYTES_MAX) {
-      this.#say(`The file has ${size(file.size)}; no member takes more than ${size(FILE_BYTES_MAX)}.`);
+      this.#say(`The file is ${size(file.size)}, but no member accepts more than ${size(FILE_BYTES_MAX)}.`);
     } else if (file) {
       this.#file = fromArray(new Uint8Array(await file.arrayBuffer()));
     }
@@ -139,7 +139,7 @@ export class Editor {
       const conflict = await change(key, this.seen, value);
       if (!conflict || (this.key && conflict.found?.value === value)) this.#close(key);
       else if (this.key) await this.#resolve(conflict.found);
-      else this.#say("Nothing was saved: this key exists.");
+      else this.#say("Nothing was saved: this key already exists.");
     } catch (error) {
       this.#say(failureText(error));
       if (error.isAmbiguous) announce("changed");
@@ -155,8 +155,8 @@ export class Editor {
     const canMerge = base && theirs && this.box && this.#file === null;
     const merged = canMerge && merge(base.lines, this.box.value.split("\n"), theirs.lines);
     let next = found
-      ? "Your value does not include that change. Saving it replaces that change."
-      : "Save creates it again.";
+      ? "Your value does not include that change. Saving will overwrite the change."
+      : "Saving will recreate the key.";
     if (merged) {
       [this.box.value, this.newline] = [merged.join("\n"), theirs.newline];
       next = "That change is now merged into your text. Check it, and save again.";

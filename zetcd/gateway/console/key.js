@@ -142,6 +142,6 @@ export async function keyView(key, revision, signal) {
     h("p.soft", summary(key, entry, revision)),
     editor ? editor.element : entry && (await valueView(key, entry.value)),
     h("h3", revision ? `History up to revision ${number(revision)}` : "History"),
-    history.changes.length ? historyView(key, history, !revision) : h("p.soft", `It has no history.${gone}`),
+    history.changes.length ? historyView(key, history, !revision) : h("p.soft", `This key has no history.${gone}`),
   ];
 }

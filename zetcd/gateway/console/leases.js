@@ -43,7 +43,7 @@ async function listView(start, signal) {
     duration(ttl),
     left[place],
   ]);
-  const which = session.permissions ? "lease of a key that you may read" : "lease";
+  const which = session.permissions ? "lease on any key that you may read" : "lease";
   const none = h("p.empty", next || start ? `This page has no ${which}.` : `There is no ${which}.`);
   return [
     rows.length ? table("Leases", ["Lease", "First key", "Keys", "Granted for", "Time left"], 2, rows) : none,
@@ -58,7 +58,7 @@ async function listView(start, signal) {
 async function leaseView(id, signal) {
   const { leases: [lease] = [] } = await read("zetcd/leasepage", { start: id, limit: 1, keys: KEYS_MAX }, signal);
   const title = h("h2.key", leaseName(id));
-  const hidden = session.permissions ? ", or you may read none of its keys" : "";
+  const hidden = session.permissions ? ", or you are not allowed to read any of its keys" : "";
   if (lease?.id !== id) return [title, h("p.empty", `This lease does not exist${hidden}.`)];
   const { keys = [], count = 0, is_partial: isPartial } = lease;
   const hasMore = isPartial || keys.length < count;
@@ -73,7 +73,7 @@ async function leaseView(id, signal) {
     hasMore && h("p", "To list all: ", command(`zetcdctl lease timetolive --keys ${argument(id)}`)),
     // Do not suggest revoking the lease to a restricted user, who might not be able to see all of its keys.
     !session.permissions &&
-      h("p", "To revoke it, which deletes its keys for good: ", command(`zetcdctl lease revoke ${argument(id)}`)),
+      h("p", "To revoke it and permanently delete its keys: ", command(`zetcdctl lease revoke ${argument(id)}`)),
   ];
 }
 

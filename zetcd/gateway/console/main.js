@@ -39,7 +39,7 @@ function switchTheme() {
 
 function mode() {
   if (session.mode !== "edit") {
-    return h("span.soft", { title: 'The setting console is "read".' }, "Read only");
+    return h("span.soft", { title: 'The console setting is "read".' }, "Read only");
   }
   const label = session.isEditing ? "Changes allowed" : "Read only";
   return button(label, () => setEditing(!session.isEditing));
@@ -85,7 +85,7 @@ function route() {
 
 listen("session", drawHeader);
 listen("local", (isLocal) => {
-  const text = "No leader has confirmed this read. It shows this member's copy, which may be old.";
+  const text = "This read was not confirmed by a leader. You are seeing this member's local data, which may be stale.";
   patch(localCopy, isLocal && h("p.banner.warn", text));
 });
 addEventListener("keydown", (event) => {

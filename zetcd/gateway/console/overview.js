@@ -188,7 +188,7 @@ function archiveView(overview) {
   const idOf = ({ archive, name }) => archive.id || archive.window_start || name;
   const archiving = reports.filter((each) => each.archive);
   const archives = [...new Set(archiving.map(idOf))].map((id) => archiving.filter((each) => idOf(each) === id));
-  const none = `No archive is kept beside ${listed(reports.map((each) => each.name))}.`;
+  const none = `No archive is being written for ${listed(reports.map((each) => each.name))}.`;
   const hint = h("p.soft", none, " See ", command("zetcd manual backups"));
   return section("Archive", archives.length ? archives.map(oneArchive) : hint);
 }
@@ -209,7 +209,7 @@ function eventsView({ events: all }, view) {
 function bodyView(overview, view) {
   const members = overview.verdict.members.length > 0 && membersView(overview, view);
   if (overview.needs_user) {
-    const hint = h("p.empty", "Only signed-in users see processes, charts and events. ", button("Sign in", signIn));
+    const hint = h("p.empty", "Only signed-in users can see processes, charts and events. ", button("Sign in", signIn));
     return h("div.columns", h("div", members, hint));
   }
   return h(
@@ -222,13 +222,13 @@ function bodyView(overview, view) {
 function pageView(view) {
   const { overview, failure, isIdle } = view;
   if (!failure && !isIdle) return overview && [verdictView(overview.verdict), h("div", bodyView(overview, view))];
-  const old = overview ? `What you see below is from ${clock(overview.time)}.` : "";
-  let top = headline("warn", "Paused.", `This tab has had no input for 30 minutes. ${old}`);
+  const old = overview ? `The data below was last updated at ${clock(overview.time)}.` : "";
+  let top = headline("warn", "Paused.", `This tab has been inactive for 30 minutes. ${old}`);
   if (failure) {
-    const advice = h("p", "Open the console of another member, or run ", command("zetcdctl status"));
+    const advice = h("p", "Open the console on another member, or run ", command("zetcdctl status"));
     top =
       failure.code === 14
-        ? headline("warn", "No answer from this member.", `Not known whether writes work. ${old}`, advice)
+        ? headline("warn", "This member is not responding.", `Write availability is unknown. ${old}`, advice)
         : headline("warn", "The overview could not be read.", `${failure.message}. ${old}`, advice);
   }
   return [top, overview && h("div.stale", bodyView(overview, view))];

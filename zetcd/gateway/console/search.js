@@ -67,12 +67,12 @@ export function searchView(place, signal) {
       fill(state, progress(searched, page.keys_left, `Searched ${counted(searched, "key")} so far`));
     } while (start && list.children.length < wanted);
     if (!start) return endText(place, list.children.length, searched);
-    if (list.children.length >= NAMES_MAX) return h("p.soft", "There are more matches. Try a longer text.");
+    if (list.children.length >= NAMES_MAX) return h("p.soft", "There are more matches. Try a more specific search.");
     return button("Show more", () => end.load(search), "link");
   }
   signal.addEventListener("abort", () => end.stop());
   end.load(search);
   const what = find ? ["Keys that contain ", h("code", nameOf(find))] : "All keys";
   const leave = h("a", { href: link({ find: "", deleted: 0 }) }, "End the search");
-  return [h("div.row.between.searched", h("p", what, withDeleted && ", even deleted ones"), leave), list, end.element];
+  return [h("div.row.between.searched", h("p", what, withDeleted && ", including deleted"), leave), list, end.element];
 }

@@ -92,7 +92,7 @@ function signInForm(close) {
   return form(
     "form.stack",
     submit,
-    before && h("p", "Your sign-in has expired. What you typed is still there."),
+    before && h("p", "Your sign-in has expired. Your input has been preserved."),
     field("User", name),
     field("Password", password),
     problem,
@@ -105,9 +105,9 @@ function signInForm(close) {
 }
 
 function signInProblem({ message }) {
-  if (message.includes("invalid user ID or password")) return "The user or the password is wrong.";
-  if (message.includes("no leader")) return "Signing in needs a leader, and this member knows none.";
-  return `Not signed in: ${message}`;
+  if (message.includes("invalid user ID or password")) return "Incorrect user name or password.";
+  if (message.includes("no leader")) return "Cannot sign in because this member currently has no leader.";
+  return `Sign-in failed: ${message}`;
 }
 
 /**
@@ -152,7 +152,7 @@ function denial() {
 }
 
 function signInHint(again) {
-  const hint = h("p.empty", "This cluster has users. ", button("Sign in", signIn));
+  const hint = h("p.empty", "This cluster requires authentication. ", button("Sign in", signIn));
   listen("signed-in", () => hint.isConnected && again());
   return hint;
 }

@@ -86,7 +86,7 @@ function sizesView({ total, count, children }, place) {
       h("span.old", `${size(total.history_bytes)} in ${counted(total.old_revisions, "old revision")}`),
     ),
     table("Sizes", HEADINGS, 2, rows),
-    h("p.small.soft", "Bytes of keys and values. The store also holds an index and unused parts of pages."),
+    h("p.small.soft", "Sizes include only keys and values. The store also contains an index and unused page space."),
   ];
 }
 
@@ -115,7 +115,7 @@ export function sizesPage(left) {
     fill(age, "as of ", time(Math.floor(Date.now() / 1000)));
     fill(path, crumbs(place));
     fill(more, tools(place));
-    fill(body.element, h("progress", { "aria-label": "Progress" }), h("p.small.soft", "Adding up the sizes…"));
+    fill(body.element, h("progress", { "aria-label": "Progress" }), h("p.small.soft", "Calculating sizes…"));
     // The focused link was removed, so move the focus.
     if (!focused.isConnected) path.lastChild.focus();
     const report = (total, keysLeft) => {

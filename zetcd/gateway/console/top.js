@@ -36,7 +36,7 @@ function topView({ seconds, members, missing, total, users, addresses, prefixes,
   return [
     h(
       "p.soft",
-      `The last ${seconds} s at ${listed(members) || "no member"}.`,
+      `Activity in the last ${seconds} s on ${listed(members) || "no member"}.`,
       total.is_estimated && " ~ marks rows that are estimated from a sample. Small ones may be missing.",
     ),
     missing.map(({ text }) => h("p.banner.warn", text)),
@@ -47,7 +47,7 @@ function topView({ seconds, members, missing, total, users, addresses, prefixes,
 }
 
 export function topPage(left) {
-  const body = h("div.stack.top", h("p.empty", "Asking the members…"));
+  const body = h("div.stack.top", h("p.empty", "Querying the members…"));
   let timer;
   let isPolling = false;
 
@@ -59,14 +59,14 @@ export function topPage(left) {
     const isSelected = !getSelection().isCollapsed && body.contains(getSelection().anchorNode);
     if (isPolling || document.hidden || isSelected) return;
     if (session.user && Date.now() > session.lastInput + IDLE_MS) {
-      return patch(body, h("p.empty", "Paused while nobody uses this tab."));
+      return patch(body, h("p.empty", "Paused while this tab is inactive."));
     }
     isPolling = true;
     try {
       patch(body, topView(JSON.parse((await call("zetcd/top", {}, { signal: left })).top)));
     } catch (error) {
       if (error.needsUser || error.isDenied) clearTimeout(timer);
-      patch(body, error.isDenied ? h("p.empty", "This page is for users with the role root.") : explain(error, poll));
+      patch(body, error.isDenied ? h("p.empty", "This page requires the root role.") : explain(error, poll));
     }
     isPolling = false;
   }

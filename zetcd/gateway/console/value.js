@@ -106,7 +106,7 @@ export async function valueView(key, value) {
       element,
       h("div.row.between", h("div.choices", [...forms.keys()].map(choice)), downloadButton(value)),
       h("pre.value", { tabindex: 0, role: "region", "aria-label": "Value" }, forms.get(chosen)(bytesMax)),
-      value.length > bytesMax && h("p.soft", `The first ${size(bytesMax)} are shown. Download has all.`),
+      value.length > bytesMax && h("p.soft", `Showing the first ${size(bytesMax)}. Download to see the rest.`),
       value.startsWith(ENCRYPTED) && h("p.soft", "The Kubernetes API server has encrypted this value."),
     );
     return element;
@@ -118,7 +118,7 @@ export async function valueView(key, value) {
 export async function changeView(key, before, after) {
   const values = [before, after];
   if (values.some((each) => each?.length > SHOWN_BYTES_MAX)) {
-    return h("p.soft", `Values of more than ${size(SHOWN_BYTES_MAX)} are not compared.`);
+    return h("p.soft", `Values larger than ${size(SHOWN_BYTES_MAX)} cannot be compared.`);
   }
   if (!before && !after) return h("p.soft", "The value is empty.");
   const sides = await Promise.all(values.map((each) => (each ? formsOf(key, each) : null)));

@@ -12,7 +12,7 @@ const PAGES = new Map([
   ["zetcdctl du", ["sizes", "Sizes"]],
   ["zetcdctl top", ["top", "Top"]],
 ]);
-const SILENT = { status: "unknown", summary: "This member gives no verdict. This page may be out of date." };
+const SILENT = { status: "unknown", summary: "Cannot get this member's health. This page may be out of date." };
 // The most recent verdict, cached so that the next page can show it immediately.
 let last = null;
 

@@ -131,7 +131,7 @@ class Watch {
     return h("div.row.between", h("p", text), button(label, action));
   }
 
-  #pause(text = "Paused. Nothing is missed: it resumes where it stopped.", ...more) {
+  #pause(text = "Paused. The watch will resume where it left off, without missing changes.", ...more) {
     this.stop(
       this.#say(text, "Resume", () => this.start()),
       more,
@@ -170,7 +170,7 @@ class Watch {
     this.next = fragment ? last : last + 1;
     if (!this.#isFlood(changes)) return;
     this.next = last + 1;
-    const cut = fragment ? ` Revision ${number(last)} has more changes, which are left out.` : "";
+    const cut = fragment ? ` Revision ${number(last)} has more changes that are not shown.` : "";
     const text = `Paused after ${counted(this.#recent.changes.length, "change")} in a few seconds.${cut} Choose a longer prefix, or resume.`;
     this.#pause(text, busiest(this.#recent.changes, this.prefix));
   }
@@ -216,7 +216,7 @@ export function watchPage(left) {
     const hadFocus = element.contains(document.activeElement);
     watch?.stop();
     watch = Object.keys(parameters).length ? new Watch(parameters) : null;
-    const hint = h("p.empty", "Changes appear here as they happen, the newest on top. Expand one to see what changed.");
+    const hint = h("p.empty", "Changes appear here as they happen, newest first. Expand one to see what changed.");
     fill(
       element,
       h("h1", "Watch"),
