@@ -257,7 +257,7 @@ def test_wal_alone_must_not_restart(cluster: MemoryCluster) -> None:
     leader = cluster.start()
     leader.kill(WAL)
     leader.start(WAL)
-    with pytest.raises(AssertionError, match="wal restarted without raft"):
+    with pytest.raises(AssertionError, match="wal and raft actors must restart together"):
         cluster.settle()
     leader.kill()
 

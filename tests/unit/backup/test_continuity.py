@@ -93,11 +93,11 @@ def test_a_restore_does_not_choose_a_history_that_began_empty_after_another(tmp_
     restore = ("restore", "--from", place, "--data-dir", tmp_path / "new")
     refusal = run(*restore).stderr
     assert "empty store" in refusal
-    assert LATER in next(each for each in refusal.splitlines() if "changed last" in each)
+    assert LATER in next(each for each in refusal.splitlines() if "most recently updated" in each)
     assert not (tmp_path / "new").exists()
 
     restore += ("--cluster", LATER, "--above-archive")
-    assert "needs --bump-revision" in run(*restore).stderr
+    assert "requires --bump-revision" in run(*restore).stderr
     done = run(*restore, "--bump-revision", 20, "--mark-compacted")
     assert (done.exit_code, "is unknown" in done.stderr) == (0, False)
     (checkpoint,) = (tmp_path / "new").rglob("*.checkpoint")
@@ -158,7 +158,7 @@ def test_an_old_copy_of_a_disk_is_noticed_although_it_was_behind(tmp_path: Path)
     with closing(member(tmp_path / "one", b"a", 5, 0xA)) as one:
         archive(one, stored)
     with closing(member(tmp_path / "copy", b"a", 2, 0xA)) as copy:
-        with pytest.raises(NotYet, match=r"up to 6\b.* 3"):
+        with pytest.raises(NotYet, match=r"up to index 6\b.* 3"):
             archive(copy, stored)
         assert (
             run(
@@ -189,7 +189,7 @@ def test_the_archiver_follows_a_new_log_or_history(tmp_path: Path, change: str) 
             directory.rename(tmp_path / "old") if change == "moved" else shutil.rmtree(directory)
             with capture_logs() as logs:
                 running.turn(is_last=False)
-            assert "no log of a member" in logs[-1]["error"]
+            assert "no member log found" in logs[-1]["error"]
             log = member(directory, b"b", 4, 0xB)
         running.turn(is_last=False)
     log.close()
@@ -211,7 +211,7 @@ def test_a_read_only_data_directory_ends_the_archiver(
     config, store = config_of(tmp_path / "member"), DirectoryStore(tmp_path)
     with (
         closing(Following(lambda: opened_archiver(config, store, 0.0))) as running,
-        pytest.raises(DataDirMismatch, match="mount the data directory read-write"),
+        pytest.raises(DataDirMismatch, match="Mount the data directory read-write"),
     ):
         running.turn(is_last=False)
 
@@ -252,7 +252,7 @@ def test_nothing_is_written_into_a_bare_mount_point(tmp_path: Path) -> None:
         link.unlink()
         link.symlink_to(bare)
         for use in (lambda: store.put("c1/b", [b"1"]), lambda: store.listed("c1/")):
-            with pytest.raises(OSError, match="mount its disk again"):
+            with pytest.raises(OSError, match="remount the original disk"):
                 use()
         link.unlink()
         link.symlink_to(disk)
@@ -268,7 +268,7 @@ def test_a_stray_history_is_not_taken_for_the_newest_state(tmp_path: Path) -> No
         real.add_entries(1)
         archive(real, stored, 30)
     done = run("get", tmp_path / "archive", "--cluster", "c1")
-    assert (done.exit_code, "name one with --cluster" in done.stderr) == (1, True)
+    assert (done.exit_code, "select one with --cluster" in done.stderr) == (1, True)
 
 
 def test_an_extra_copy_does_not_release_the_log_of_the_real_archive(

@@ -108,7 +108,9 @@ def test_the_most_that_can_be_pruned_leaves_times_and_proofs(
     (found,) = listed(stored).restorable
     for moment in (found.first_time, found.last_time, "now"):
         done = run("get", tmp_path / "archive", "--to-time", moment)
-        assert (done.exit_code, " is revision " in done.stderr) == (0, True), done.output
+        assert (done.exit_code, " corresponds to revision " in done.stderr) == (0, True), (
+            done.output
+        )
     live = Live(history.revision, lambda at: hash_of(history.backend, at).response(2), 0)
     assert prove(stored, live, tmp_path, ignored).revision == history.revision
 

@@ -46,7 +46,7 @@ def test_a_time_at_which_the_member_was_behind_gets_a_note(tmp_path: Path, histo
     notes = {each: find(stored, Target(wall_ms=each * 1000)).note for each in (9, 28, 36, 54)}
     assert (notes[9], notes[54]) == ("", "")
     assert mentions(notes[28], "18 s", "missing")
-    assert notes[36].startswith("changes of up to 26 s")
+    assert notes[36].startswith("changes made up to 26 s")
 
 
 def test_a_time_is_found_among_many_segments(tmp_path: Path, history: History) -> None:
@@ -67,7 +67,7 @@ def test_a_mark_has_no_later_change_that_makes_no_revision(tmp_path: Path, histo
     target = Target(mark.revision, index=mark.index)
     assert not is_archived(stored, mark, 0)
     assert "NOT in the archive" in run("list", tmp_path / "archive").output
-    with pytest.raises(NotArchived, match="not archived yet"):
+    with pytest.raises(NotArchived, match="not been archived yet"):
         find(stored, target)
     history.execute(LeaseGrantRequest(ttl=60, id=5))
     archive(history, stored)
@@ -81,9 +81,9 @@ def test_a_mark_has_no_later_change_that_makes_no_revision(tmp_path: Path, histo
 def test_a_mark_that_is_not_archived_is_reported(tmp_path: Path, history: History) -> None:
     archive(history, archive_of(tmp_path / "archive"))
     noted = run("mark", tmp_path / "archive", "one", "--to-revision", "99")
-    assert (noted.exit_code, "only once it is archived" in noted.stderr) == (0, True)
+    assert (noted.exit_code, "until its revision has been archived" in noted.stderr) == (0, True)
     waited = run("mark", tmp_path / "archive", "two", "--to-revision", "99", "--wait", "0")
-    assert (waited.exit_code, "not archived after 0" in waited.stderr) == (1, True)
+    assert (waited.exit_code, "not archived within 0" in waited.stderr) == (1, True)
 
 
 @pytest.mark.parametrize("is_clean", [True, False], ids=["clean stop", "crash"])

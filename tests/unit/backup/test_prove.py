@@ -97,7 +97,7 @@ def test_an_archive_that_is_behind_a_compaction_is_waited_for(
     assert proof.revision == history.revision
     history.add_entries(5)
     compact(history, history.revision)
-    with pytest.raises(NotArchived, match="compacted its history beyond revision"):
+    with pytest.raises(NotArchived, match="compacted its history past that revision"):
         prove(
             stored, Live(1, lambda at: live(history, at)), tmp_path, ignored, pause=lambda _: None
         )
@@ -114,7 +114,7 @@ def test_an_archive_that_lacks_one_write_fails(
     history.execute(PutRequest(b"late"))
     cluster = Live(history.revision, lambda at: live(history, at), patience=3)
     with pytest.raises(
-        NotArchived, match=f"ends at revision {history.revision - 1}, and the cluster"
+        NotArchived, match=f"ends at revision {history.revision - 1}, but the cluster"
     ):
         prove(stored, cluster, tmp_path, ignored, pause=lambda _: None)
     proof = prove(stored, cluster, tmp_path, ignored, pause=lambda _: write(history, stored))

@@ -111,9 +111,11 @@ def test_a_time_has_what_was_seen_by_then(tmp_path: Path, history: History) -> N
         with closing(at(stored, tmp_path / str(second), target)) as replay:
             assert replay.state.current_revision == revisions[expected]
     assert mentions(
-        find(stored, Target(wall_ms=99 * SECOND)).note, "last change", "1970-01-01T00:00:21Z"
+        find(stored, Target(wall_ms=99 * SECOND)).note, "most recent change", "1970-01-01T00:00:21Z"
     )
-    with pytest.raises(NotArchived, match="begins at 1970-01-01T00:00:10Z, after 1970-01-01T00"):
+    with pytest.raises(
+        NotArchived, match=r"1970-01-01T00\S+ is too early: .* begins at 1970-01-01T00:00:10Z"
+    ):
         find(stored, Target(wall_ms=9 * SECOND))
 
 
@@ -133,7 +135,7 @@ def test_what_is_not_there_is_told(tmp_path: Path, history: History) -> None:
     history.add_entries(5)
     archive(history, stored)
     with pytest.raises(
-        NotArchived, match=f"ends at revision {history.revision}, before revision 999"
+        NotArchived, match=f"revision 999 is not available, .* ends at revision {history.revision} "
     ):
         at(stored, tmp_path / "x", Target(revision=999))
 
@@ -143,7 +145,7 @@ def test_a_revision_that_a_forced_cluster_skipped_is_told(tmp_path: Path, histor
     for request in (PutRequest(b"a"), RevisionBumpRequest(1000), PutRequest(b"b")):
         history.execute(request)
     archive(history, stored)
-    with pytest.raises(NotArchived, match=r"skipped revision 500.*--to-revision 2\b"):
+    with pytest.raises(NotArchived, match=r"revision 500 was skipped.*--to-revision 2\b"):
         at(stored, tmp_path / "x", Target(revision=500))
     with closing(at(stored, tmp_path / "y", Target(revision=1003))) as replay:
         assert replay.state.current_revision == 1003
@@ -177,7 +179,7 @@ def test_another_history_is_refused(tmp_path: Path, history: History) -> None:
     other = History(tmp_path / "other", seed=8)
     for entries in (3, 30):
         other.add_entries(entries)
-        with pytest.raises(ArchiveMismatch, match="another history of cluster 00000000000000c1"):
+        with pytest.raises(ArchiveMismatch, match="different history for cluster 00000000000000c1"):
             archive(other, stored)
     other.close()
 

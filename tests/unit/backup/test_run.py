@@ -129,7 +129,7 @@ def test_a_change_is_archived_in_time(tmp_path: Path) -> None:
 def test_a_stop_that_leaves_changes_behind_is_a_failure(tmp_path: Path) -> None:
     History(tmp_path / "member").close()
     config, store = config_of(tmp_path / "member"), DirectoryStore(tmp_path / "gone")
-    with pytest.raises(OSError, match="last changes"):
+    with pytest.raises(OSError, match="most recent changes"):
         Following(lambda: opened_archiver(config, store, 0.0)).turn(is_last=True)
 
 

@@ -78,10 +78,10 @@ def test_another_history_and_a_missing_key_are_refused(
     with pytest.raises(ArchiveMismatch, match="--recipient KEY"):
         archive(history, opened(tmp_path))
     other = History(tmp_path / "other", seed=8)
-    with pytest.raises(OSError, match=r"up to 11\b.* 1\b"):
+    with pytest.raises(OSError, match=r"up to index 11\b.* 1\b"):
         archive(other, writing)
     other.add_entries(20)
-    with pytest.raises(ArchiveMismatch, match="another history"):
+    with pytest.raises(ArchiveMismatch, match="different history"):
         archive(other, writing)
     other.close()
 
@@ -100,7 +100,7 @@ def test_members_that_archive_together_compare_digests(tmp_path: Path, key: str)
         for each, value in zip(members, (b"1", b"2"), strict=True):
             each.execute(PutRequest(b"k", value))
         one.step(2.0, 2000)
-        with pytest.raises(ArchiveMismatch, match="another history"):
+        with pytest.raises(ArchiveMismatch, match="different history"):
             two.step(2.0, 2000)
     for each in members:
         each.close()
@@ -132,6 +132,9 @@ def test_the_commands_make_and_take_keys(tmp_path: Path) -> None:
     assert "Restored revision 2 " in restored.output
     run("key", tmp_path / "other")
     other = run("get", place, "secret", "--identity", tmp_path / "other")
-    assert (other.exit_code, "do not open a file" in other.output) == (ExitCode.DATA_DIR, True)
+    assert (other.exit_code, "cannot decrypt an archive file" in other.output) == (
+        ExitCode.DATA_DIR,
+        True,
+    )
     config_is_no_key = run("get", place, "secret", "--identity", config)
     assert "AGE-SECRET-KEY-1" in config_is_no_key.output

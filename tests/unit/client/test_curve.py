@@ -54,8 +54,12 @@ def test_a_client_with_the_right_keys(files: Path) -> None:
     [
         ("bob", "node1", r'bob\.key \(key\): add "curve-public .{40} NAME" to its native-client-'),
         ("", "node1", r"known key.*\(key\)"),
-        ("alice", "node2", r"has none of the keys in .*node2\.pub \(cacert\)"),
-        ("", "", r"is encrypted: name a file with the members' public keys \(cacert\)"),
+        ("alice", "node2", r"does not match any key in .*node2\.pub \(cacert\)"),
+        (
+            "",
+            "",
+            r"requires encryption: specify a file containing the members' public keys \(cacert\)",
+        ),
     ],
 )
 def test_clients_that_cannot_connect_are_told_why_at_once(
@@ -79,7 +83,7 @@ def test_an_asyncio_client_is_told_too(files: Path) -> None:
 
 def test_keys_at_a_port_that_speaks_clear_text(files: Path) -> None:
     with ScriptedServer() as member, Client(member.endpoint, options=options(files)) as client:
-        with pytest.raises(NotConnected, match=r"unencrypted, and keys were given \(cacert\)"):
+        with pytest.raises(NotConnected, match=r"unencrypted, but keys were specified \(cacert\)"):
             client.put(b"k", b"v")
         assert "is unencrypted" in misdirected([member.endpoint], has_keys=True)
 
@@ -101,7 +105,7 @@ def test_keys_are_not_blamed_at_a_proxy_whose_member_is_down(files: Path) -> Non
 
 def test_no_keys_at_an_encrypted_port_are_noticed_before_connecting(files: Path) -> None:
     with server(files) as member, ScriptedServer() as other:
-        assert "it is encrypted" in misdirected([member.endpoint])
+        assert "requires encryption" in misdirected([member.endpoint])
         assert misdirected([member.endpoint, other.endpoint]) == ""
 
 
@@ -131,7 +135,7 @@ def test_files_are_read_for_each_connection(files: Path) -> None:
         server(files, "node2") as member,
         Client(member.endpoint, options=options(files)) as client,
     ):
-        with pytest.raises(NotConnected, match=r"none of the keys in .*node1\.pub"):
+        with pytest.raises(NotConnected, match=r"does not match any key in .*node1\.pub"):
             client.put(b"k", b"v")
         (files / "node2.pub").replace(files / "node1.pub")
         client.put(b"k", b"v")
@@ -153,16 +157,25 @@ def test_files_that_cannot_be_used_are_named_with_their_option(files: Path) -> N
     empty = files / "empty"
     empty.touch()
     for given, told in (
-        (CurveOptions(key_file=secret), "key needs cacert too"),
-        (CurveOptions(server_keys_file=public, public_key_file=public), "cert needs key too"),
-        (CurveOptions(server_keys_file=public, key_file=public), r"key .*alice\.pub: holds only"),
-        (CurveOptions(server_keys_file=secret), r"cacert .*alice\.key: line 2 holds a secret key"),
-        (CurveOptions(server_keys_file=str(empty)), "empty: holds no key; add the members' .pub"),
+        (CurveOptions(key_file=secret), "key requires cacert"),
+        (CurveOptions(server_keys_file=public, public_key_file=public), "cert requires key"),
+        (
+            CurveOptions(server_keys_file=public, key_file=public),
+            r"key .*alice\.pub: contains only",
+        ),
+        (
+            CurveOptions(server_keys_file=secret),
+            r"cacert .*alice\.key: line 2 contains a secret key",
+        ),
+        (
+            CurveOptions(server_keys_file=str(empty)),
+            "empty: contains no keys; add the contents of the members' .pub",
+        ),
         (
             CurveOptions(
                 server_keys_file=public, key_file=secret, public_key_file=str(files / "bob.pub")
             ),
-            r"cert .*bob\.pub: does not belong to key .*alice\.key",
+            r"cert .*bob\.pub: does not match key .*alice\.key",
         ),
     ):
         with pytest.raises(InvalidArgument, match=told):

@@ -56,7 +56,7 @@ def test_ports_of_a_member() -> None:
         assert advice("http", HOST, native).endswith(f"use tcp://{HOST}:{native}")
         assert advice("tcp", HOST, native) == ""
         assert advice("tcp", HOST, etcd).endswith(f"use http://{HOST}:{etcd}")
-        assert "other members" in advice("tcp", HOST, peers)
+        assert "peer port" in advice("tcp", HOST, peers)
         urls = [f"tcp://{HOST}:{port}" for port in (etcd, peers)]
         assert all(url in misdirected(urls) for url in urls)
         # No problem is reported if at least one endpoint is correct.
@@ -70,7 +70,7 @@ def test_a_port_that_serves_grpc_again_is_not_called_a_wrong_port():
 
     with stream(both) as balancer, stream(web) as metrics:
         assert advice("http", HOST, balancer) == ""
-        assert "no gRPC" in advice("http", HOST, metrics)
+        assert "not gRPC" in advice("http", HOST, metrics)
 
 
 def test_a_port_with_tls(tmp_path: Path) -> None:

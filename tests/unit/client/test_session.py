@@ -171,14 +171,14 @@ def test_a_request_that_an_older_member_does_not_know_says_so() -> None:
     dialogue = ready()
     call = dialogue.call(PutTTLRequest(b"k", b"v", 9))
     dialogue.refuse(dialogue.sent()[0].request_id, UnknownMessage("message 6"))
-    with pytest.raises(NotCapable, match="member that was asked"):
+    with pytest.raises(NotCapable, match="version that does not support this request"):
         call.unwrap()
 
 
 def test_a_write_rate_is_not_sent_to_a_member_that_would_ignore_it() -> None:
     dialogue = ready()
     call = dialogue.call(LimitSetRequest(Limit("al", write_rate=9)))
-    with pytest.raises(NotCapable, match="does not know write-rate"):
+    with pytest.raises(NotCapable, match="does not support write-rate"):
         call.unwrap()
     assert FrameType.REQ not in dialogue.sent_kinds()
 
@@ -505,5 +505,5 @@ def test_a_first_endpoint_that_never_answers_is_named_at_the_deadline() -> None:
     dialogue = Dialogue(endpoints=("tcp://a:1",))
     call = dialogue.call(PUT, timeout=0.5)
     dialogue.wait(0.5)
-    with pytest.raises(NotConnected, match="tcp://a:1: no answer yet"):
+    with pytest.raises(NotConnected, match="tcp://a:1: no response yet"):
         call.unwrap()

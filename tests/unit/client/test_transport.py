@@ -131,7 +131,7 @@ def test_a_name_that_does_not_exist_is_named() -> None:
     names = EndpointNames(NameLookups(NameServer().resolve))
     assert names.begin(ENDPOINT) == ""
     assert looked_up(names) == ""
-    assert names.error == "cannot find db.test: db.test: not known"
+    assert names.error == "cannot resolve db.test: db.test: not known"
 
 
 @pytest.mark.parametrize("endpoint", ["tcp://10.0.0.1:1", "tcp://[fe80::1%lo]:1", "ipc:///run/x"])

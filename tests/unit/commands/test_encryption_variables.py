@@ -29,7 +29,7 @@ def test_config_check_warns_of_an_ignored_key_file(tmp_path):
     arguments = ["config", "check", str(tmp_path / "config.toml")]
     result = CliRunner().invoke(main, arguments, env={"ZETCD_ENCRYPTION_KEY_FILE": "keys"})
     assert result.exit_code == ExitCode.OK
-    assert "its disks are unencrypted" in result.stderr
+    assert "the data on disk is not encrypted" in result.stderr
 
 
 @pytest.mark.parametrize("command", [["supervise"], ["config", "check"]])

@@ -63,7 +63,8 @@ def test_files_of_an_earlier_run_are_kept(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("nodes", "port", "mend"), [(3, 5000, "use --nodes 2"), (2, 6000, "use the --base-port of")]
+    ("nodes", "port", "mend"),
+    [(3, 5000, "use --nodes 2"), (2, 6000, "use the original --base-port")],
 )
 def test_another_cluster_in_the_directory_is_refused(
     tmp_path: Path, nodes: int, port: int, mend: str
@@ -154,7 +155,7 @@ def test_a_killed_node_is_shown_and_may_be_started_again_by_hand(cluster: LocalP
     assert status is not None
     os.kill(status.pid, signal.SIGKILL)
     file = cluster.directory / "node1" / "config.toml"
-    hint = f"node1 exited with -9; start it again: zetcd supervise {file}"
+    hint = f"node1 exited with code -9; to restart it, run: zetcd supervise {file}"
     wait_until(lambda: hint in cluster.log(), "the command is shown")
     wait_until(lambda: "node1: down" in cluster.log(), "it is shown as down")
     with cluster.log_file.open("ab") as log:
@@ -220,7 +221,7 @@ def test_the_demo_shows_the_state_and_commands_that_work_and_no_log(cluster: Loc
     assert f"logs {cluster.directory}/node*/log" in shown
     assert "actor=" not in shown
     assert "actor=" in (cluster.directory / "node1" / "log").read_text()
-    commands = shown.partition("another terminal:\n")[2].partition("Ctrl-C")[0].splitlines()
+    commands = shown.partition("another terminal:\n")[2].partition("Press Ctrl-C")[0].splitlines()
     script = "\n".join(each for each in commands if not each.endswith("watch key"))
     code, output = run_bounded(["bash", "-euc", script], ROOT, 2 * PATIENCE_SECONDS)
     assert code == 0, output

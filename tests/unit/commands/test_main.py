@@ -80,7 +80,7 @@ def test_config_check_of_a_good_file(tmp_path: Path) -> None:
     file = tmp_path / "good.toml"
     file.write_text('name = "a"\n')
     result = invoke("config", "check", str(file))
-    assert (result.exit_code, result.output) == (0, f"{file}: no problems\n")
+    assert (result.exit_code, result.output) == (0, f"{file}: no problems found\n")
     assert "election-timeout = 1000" in invoke("config", "check", "--show", str(file)).output
 
 
@@ -95,7 +95,10 @@ def test_settings_belong_into_the_file_if_there_is_one(tmp_path: Path) -> None:
     file.write_text('name = "a"\n')
     result = invoke("supervise", str(file), "--name", "b", "--data-dir", "c")
     assert result.exit_code == ExitCode.USAGE
-    assert f"--name and --data-dir: set it in {file} instead" in " ".join(result.output.split())
+    assert (
+        f"--name and --data-dir cannot be used with a configuration file; edit {file} instead"
+        in " ".join(result.output.split())
+    )
 
 
 @pytest.mark.parametrize("arguments", [["--nodes", "0"], ["--nodes", "10"], ["--base-port", "80"]])
@@ -106,7 +109,7 @@ def test_local_refuses_what_it_cannot_do(arguments: list[str]) -> None:
 def test_status_of_a_node_that_does_not_run(tmp_path: Path) -> None:
     result = invoke("status", "--data-dir", str(tmp_path / "data"))
     assert result.exit_code == ExitCode.FAILED
-    assert mentions(result.stderr, "default: not running", "no /")
+    assert mentions(result.stderr, "default: not running", " /", "does not exist")
 
 
 def test_status_as_json_of_a_local_cluster_that_does_not_run(tmp_path: Path) -> None:
@@ -132,7 +135,7 @@ def test_status_of_two_things_at_once(tmp_path: Path) -> None:
 def test_status_of_a_directory_without_a_cluster(tmp_path: Path) -> None:
     result = invoke("status", "--dir", str(tmp_path))
     assert result.exit_code == ExitCode.USAGE
-    assert "no node below" in result.output
+    assert "no nodes found in" in result.output
 
 
 def test_status_takes_a_configuration_file_as_check_does(tmp_path: Path) -> None:
@@ -141,7 +144,7 @@ def test_status_takes_a_configuration_file_as_check_does(tmp_path: Path) -> None
     assert invoke("status", str(file)).output == invoke("status", "--config", str(file)).output
     result = invoke("status", str(file), "--config", str(file))
     assert result.exit_code == ExitCode.USAGE
-    assert "use only one of" in result.output
+    assert "are mutually exclusive" in result.output
 
 
 def test_every_command_shows_its_help() -> None:
@@ -186,8 +189,8 @@ def test_a_log_file_that_cannot_be_opened_is_named(tmp_path: Path, command: str)
     [
         ("# etcd\n\nname: one\n", "zetcd etcd --config-file"),
         ('{"name": "one"}', "zetcd etcd --config-file"),
-        ("ETCD_NAME=one\n", "variables of etcd"),
-        ("# note: TOML\nname = one\n", "strings need quotes"),
+        ("ETCD_NAME=one\n", "etcd environment variables"),
+        ("# note: TOML\nname = one\n", "strings must be quoted"),
     ],
 )
 def test_a_configuration_of_etcd_is_recognized(tmp_path: Path, text: str, advice: str) -> None:

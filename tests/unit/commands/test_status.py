@@ -94,12 +94,12 @@ def test_an_answer_that_is_no_status_is_said_to_be_one(
 ) -> None:
     reply = ask(supervisor(b'{"error": "unknown command"}'))
     assert reply.status is None
-    assert reply.reason.startswith("unexpected answer: ")
+    assert reply.reason.startswith("unexpected response: ")
 
 
 def test_a_node_that_never_ran_here(tmp_path: Path) -> None:
     reply = ask(Config(name="a", runtime_dir=str(tmp_path)))
-    assert reply == NodeReply("a", None, f"not running: there is no {tmp_path}/control")
+    assert reply == NodeReply("a", None, f"not running: {tmp_path}/control does not exist")
 
 
 def test_a_node_that_was_killed(tmp_path: Path) -> None:
@@ -119,7 +119,7 @@ def test_configurations_of_a_local_cluster_come_in_the_order_of_their_numbers(
 
 
 def test_a_directory_without_nodes(tmp_path: Path) -> None:
-    with pytest.raises(FileNotFoundError, match=f"no node below {tmp_path}"):
+    with pytest.raises(FileNotFoundError, match=f"no nodes found in {tmp_path}"):
         local_configs(tmp_path)
 
 

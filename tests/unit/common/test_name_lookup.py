@@ -114,7 +114,7 @@ def test_an_answer_after_the_end_is_nobodys(server: NameServer) -> None:
 
 def test_localhost_has_the_address_at_which_members_listen() -> None:
     assert look_up("localhost")[0] == "127.0.0.1"
-    with pytest.raises(OSError, match="not a host name"):
+    with pytest.raises(OSError, match="invalid host name"):
         look_up("a" * 64 + ".example")
 
 

@@ -30,8 +30,11 @@ def test_options_of_web_tokens() -> None:
         ("jwt", "invalid auth options: sign-method"),
         (f"jwt,{KEYS}", "invalid auth options: sign-method"),
         (f"jwt,sign-method=none,{KEYS}", "invalid auth options: sign-method"),
-        (f"jwt,sign-method,{KEYS}", "invalid auth options: .* has no value"),
-        (f"jwt,sign-method=RS256,{KEYS},pub-key=/c", "invalid auth options: .* is given twice"),
+        (f"jwt,sign-method,{KEYS}", "invalid auth options: .* is missing a value"),
+        (
+            f"jwt,sign-method=RS256,{KEYS},pub-key=/c",
+            "invalid auth options: .* is specified more than once",
+        ),
         (f"jwt,sign-method=RS256,{KEYS},ttl=soon", "invalid auth options: ttl"),
         (f"jwt,sign-method=RS256,{KEYS},ttl=0", "invalid auth options: ttl"),
         ("jwt,sign-method=RS256", "missing key data"),

@@ -142,7 +142,7 @@ def test_no_snapshot_is_made_of_a_damaged_store(stage: Stage) -> None:
     with stage.backend.write() as transaction:
         transaction.table(Table.INDEX).delete(b"k7")
     stage.read(0, 0)
-    with pytest.raises(lmdb.CorruptedError, match="entries in the index"):
+    with pytest.raises(lmdb.CorruptedError, match="index entries"):
         stage.settle()
     assert not stage.parts
 
@@ -164,7 +164,7 @@ def test_what_nobody_reads_on_is_removed(stage: Stage) -> None:
     stage.settle()
     assert stage.names() == []
     stage.read(part.snapshot_id, len(part.blob))
-    assert "has been removed" in stage.parts[-1][1].failure
+    assert "is no longer available" in stage.parts[-1][1].failure
 
 
 def test_a_snapshot_is_its_readers_and_ends_with_it(stage: Stage) -> None:
@@ -184,7 +184,7 @@ def test_a_snapshot_is_its_readers_and_ends_with_it(stage: Stage) -> None:
 def test_there_are_only_so_many(stage: Stage) -> None:
     for _ in range(backups.BACKUPS_MAX + 1):
         stage.read(0, 0)
-    assert "are being saved" in stage.parts[-1][1].failure
+    assert "are already being saved" in stage.parts[-1][1].failure
 
 
 def test_a_disk_without_room_refuses_and_leaves_nothing(

@@ -47,8 +47,8 @@ def finding_after(minutes, key_of):
 @pytest.mark.parametrize(
     ("key_of", "what", "advises_compaction"),
     [
-        (lambda minute: b"secret/%d" % minute, "Live keys grow", False),
-        (lambda _: b"secret/one", "History grows", True),
+        (lambda minute: b"secret/%d" % minute, "Live data is growing", False),
+        (lambda _: b"secret/one", "History is growing", True),
     ],
 )
 def test_the_verdict_says_what_grows_and_when_the_store_is_full(key_of, what, advises_compaction):

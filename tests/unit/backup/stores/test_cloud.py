@@ -121,7 +121,7 @@ def test_wrong_credentials_are_told_in_the_words_of_the_store(
 
 @pytest.mark.parametrize("url", ["s3://bucket", "gs://bucket/prod", "az://container/prod"])
 def test_without_credentials_nobody_is_asked_for_some(url: str) -> None:
-    with pytest.raises(InvalidArgument, match="needs credentials in the environment: "):
+    with pytest.raises(InvalidArgument, match="requires credentials in environment variables: "):
         open_store(url, "--to")
 
 

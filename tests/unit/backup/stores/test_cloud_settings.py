@@ -121,7 +121,7 @@ def test_the_variables_of_containers_are_checked_before_any_request() -> None:
     check_credentials("s3", ecs, may_ask_metadata=True)
     with pytest.raises(InvalidArgument, match="--metadata-credentials"):
         check_credentials("s3", ecs, may_ask_metadata=False)
-    with pytest.raises(InvalidArgument, match="also needs AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"):
+    with pytest.raises(InvalidArgument, match="requires AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"):
         check_credentials("s3", {"AWS_CONTAINER_CREDENTIALS_FULL_URI": "x"}, may_ask_metadata=True)
 
 
@@ -136,7 +136,7 @@ def failure(url: str = "s3://bucket", **options: bool) -> str:
 @pytest.mark.usefixtures("metadata")
 def test_a_machine_without_a_role_is_told_so(monkeypatch, closed_port: str) -> None:
     monkeypatch.setenv("AWS_METADATA_ENDPOINT", f"http://{closed_port}")
-    assert "has a role or identity" in failure(may_ask_metadata=True)
+    assert "a role or identity is assigned" in failure(may_ask_metadata=True)
 
 
 @pytest.mark.usefixtures("server")
@@ -147,7 +147,7 @@ def test_a_private_authority_is_named_by_a_variable(monkeypatch, tmp_path: Path)
     context.load_cert_chain(issued.certificate, issued.key)
     with s3_server(tls=context) as secure:
         monkeypatch.setenv("AWS_ENDPOINT_URL", secure.url.replace("http", "https"))
-        assert "trusted authority" in failure()
+        assert "trusted CA" in failure()
         monkeypatch.setenv("AWS_CA_BUNDLE", str(authority.file))
         assert open_store("s3://bucket", "--to").put("a", [b"1"])
     for wrong in (tmp_path / "missing", issued.key):
@@ -175,7 +175,7 @@ def test_a_time_out_is_taken_from_the_environment(server: S3Server, monkeypatch)
     monkeypatch.setenv("AWS_TIMEOUT", "50ms")
     # The server cannot respond while its lock is held.
     with server.lock:
-        assert "did not answer in time" in failure()
+        assert "did not respond in time" in failure()
 
 
 @pytest.mark.parametrize(
@@ -193,8 +193,8 @@ def test_an_endpoint_must_be_a_url(monkeypatch, endpoint: str) -> None:
     ("status", "code", "advice"),
     [
         (404, "NoSuchBucket", "the bucket does not exist"),
-        (403, "AccessDenied", "need permission to list, read, write and delete"),
-        (403, "InvalidAccessKeyId", "the credentials are wrong"),
+        (403, "AccessDenied", "must have list, read, write and delete permissions"),
+        (403, "InvalidAccessKeyId", "the credentials are invalid"),
         (400, "ExpiredToken", "the credentials have expired"),
         (507, "XMinioStorageFull", "the object store is full"),
         (501, "NotImplemented", "conditional writes"),
@@ -231,4 +231,4 @@ def test_a_store_that_loses_writes_is_refused(server: S3Server, kept: bytes | No
                 super().__setitem__(key, bytes(kept))
 
     server.objects = Lying()
-    assert "return or list" in failure()
+    assert "reading or listing" in failure()

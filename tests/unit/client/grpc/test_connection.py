@@ -161,7 +161,7 @@ def test_a_call_that_the_server_resets(reset: int, code: Code, is_untouched: boo
 def test_an_answer_that_is_not_grpcs() -> None:
     block = pack_status(404) + pack_field(b"content-type", b"text/plain")
     (ended,) = settled().receive(pack_frame(HEADERS, END_HEADERS, 1, block))
-    assert ended == Ended(1, GrpcStatus(Code.UNIMPLEMENTED, "no gRPC: HTTP status 404"))
+    assert ended == Ended(1, GrpcStatus(Code.UNIMPLEMENTED, "not a gRPC response: HTTP status 404"))
     (ended,) = settled().receive(pack_frame(HEADERS, END_HEADERS | END_STREAM, 1, pack_status(200)))
     assert isinstance(ended, Ended)
     assert ended.status.code is Code.UNIMPLEMENTED

@@ -138,8 +138,8 @@ def test_tls_with_certificates_on_both_sides(authority: Authority) -> None:
         with Client(options=ClientOptions(endpoints=url, tls=complete)) as client:
             assert client.put(b"k", bytes(300_000)).header.revision == 3
         for tls, reason in (
-            (TlsOptions(ca_file=str(authority.file)), "give --cert and --key"),
-            (TlsOptions(), "its certificate is refused"),
+            (TlsOptions(ca_file=str(authority.file)), "specify --cert and --key"),
+            (TlsOptions(), "the server's certificate failed verification"),
             (TlsOptions(ca_file=str(authority.file), server_name="other"), "not valid for 'other'"),
         ):
             options = ClientOptions(endpoints=url, tls=tls, timeout=30)
@@ -155,7 +155,7 @@ def test_a_client_is_told_to_renew_its_expired_certificate(authority: Authority)
     with (
         listening(EtcdLike(context_of(authority, wants_certificate=True))) as port,
         Client(f"https://{HOST}:{port}", options=ClientOptions(tls=tls, timeout=30)) as client,
-        pytest.raises(NotConnected, match="renew the client's certificate"),
+        pytest.raises(NotConnected, match="renew the client certificate"),
     ):
         client.put(b"k")
 

@@ -64,10 +64,10 @@ def test_an_archive_is_listed(archive: Path) -> None:
 
 
 def test_a_place_without_an_archive_is_told_so(tmp_path: Path) -> None:
-    assert "has no archive" in run("list", tmp_path).output
+    assert "does not contain an archive" in run("list", tmp_path).output
     done = run("restore", "--from", tmp_path, "--data-dir", tmp_path / "new")
     assert done.exit_code == ExitCode.FAILED
-    assert "zetcd backup run writes one" in done.output
+    assert "zetcd backup run to create one" in done.output
 
 
 @pytest.mark.parametrize(
@@ -91,9 +91,7 @@ def test_of_several_clusters_one_is_named(archive: Path) -> None:
     (archive / f"{7:016x}").mkdir()
     done = run("get", archive)
     assert done.exit_code == ExitCode.FAILED
-    assert (
-        f"name one of them with --cluster\n  {7:016x}  nothing can be restored yet\n" in done.output
-    )
+    assert f"select one with --cluster\n  {7:016x}  nothing can be restored yet\n" in done.output
     assert f"  {CLUSTER:016x}  revision 1 to " in done.output
     assert run("verify", archive, "--cluster", f"{CLUSTER:016X}").exit_code == 0
 
@@ -191,7 +189,7 @@ def test_the_unit_archives(archive: Path) -> None:
     done = CliRunner().invoke(main, [*(str(places.get(each, each)) for each in typed), "--once"])
     # The systemd unit requests base backups, which fail here because the member is not running.
     assert done.exit_code == ExitCode.FAILED
-    assert "not the base backup" in done.output
+    assert "the base backup was not written" in done.output
 
 
 def test_an_archive_without_bases_gets_some_and_then_old_points_can_go(tmp_path: Path) -> None:
@@ -200,7 +198,7 @@ def test_an_archive_without_bases_gets_some_and_then_old_points_can_go(tmp_path:
         history.add_entries(5)
         base_archive(history, stored, second)
     place = tmp_path / "archive"
-    assert "zetcd backup now writes one" in run("prune", place, "--keep", "1h").output
+    assert "run 'zetcd backup now'" in run("prune", place, "--keep", "1h").output
     for second in (20, 30):
         done = run("now", place, "--to-time", f"1970-01-01T00:00:{second}Z")
         assert (done.exit_code, "Base backup written: revision" in done.output) == (0, True), (
@@ -216,8 +214,8 @@ def test_an_archive_without_bases_gets_some_and_then_old_points_can_go(tmp_path:
 @pytest.mark.parametrize(
     ("options", "told"),
     [
-        ((), "either its CONFIG_FILE or --data-dir"),
-        (("--data-dir", "x", "--keep-daily", "3"), "need --keep"),
+        ((), "either CONFIG_FILE or --data-dir"),
+        (("--data-dir", "x", "--keep-daily", "3"), "require --keep"),
         (("--data-dir", "x", "--base-every", "daily"), "--base-every"),
         (("--data-dir", "x", "--prove-every", "1d", "--recipient", "age1"), "--identity FILE"),
     ],
@@ -228,9 +226,9 @@ def test_run_checks_its_options(tmp_path: Path, options: tuple[str, ...], told: 
 
 
 def test_a_point_gets_a_name(archive: Path) -> None:
-    assert "before is revision 5" in run("mark", archive, "before", "--to-revision", "5").output
+    assert "before marks revision 5" in run("mark", archive, "before", "--to-revision", "5").output
     again = run("mark", archive, "before", "--to-revision", "6")
-    assert (again.exit_code, "choose another name" in again.output) == (ExitCode.USAGE, True)
+    assert (again.exit_code, "choose a different name" in again.output) == (ExitCode.USAGE, True)
     assert "mark before: revision 5, 20" in run("list", archive).output
     at_name, at_revision = (
         run("get", archive, *each).output
@@ -238,7 +236,7 @@ def test_a_point_gets_a_name(archive: Path) -> None:
     )
     assert at_name == at_revision
     missing = run("get", archive, "--to-mark", "after")
-    assert (missing.exit_code, "no mark after" in missing.output) == (ExitCode.FAILED, True)
+    assert (missing.exit_code, "no mark named after" in missing.output) == (ExitCode.FAILED, True)
 
 
 def test_a_restore_names_its_exact_point_for_the_other_members(
@@ -253,6 +251,9 @@ def test_a_restore_names_its_exact_point_for_the_other_members(
 
     point = f"--cluster {CLUSTER:016x}-{0:016} --to-entry"
     assert f"{point} 11\n" in restore("a").output
-    assert "lacks entry 12; it has: 0 to 11" in restore("b", "--to-entry=12").output
-    assert "cannot be used together" in restore("b", "--to-entry=5", "--to-mark=a").output
+    assert (
+        "entry 12 is not in the archive; available entries: 0 to 11"
+        in restore("b", "--to-entry=12").output
+    )
+    assert "--to-entry cannot be used with" in restore("b", "--to-entry=5", "--to-mark=a").output
     assert f"{point} 5\n" in restore("b", *point.split(), "5").output

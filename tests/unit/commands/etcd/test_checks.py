@@ -26,7 +26,7 @@ def settings_of(*arguments: str) -> Settings:
     ("arguments", "why"),
     [
         (["--logger=capnslog"], 'unknown logger option "capnslog"'),
-        (["--log-level=trace"], 'unrecognized level: "trace"; write one of debug, info'),
+        (["--log-level=trace"], 'unrecognized level: "trace"; expected one of debug, info'),
         (
             ["--listen-metrics-urls=https://127.0.0.1:1"],
             "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url",

@@ -65,7 +65,7 @@ def test_what_etcd_takes_beyond_plain_yaml() -> None:
         "peer-cert-file": "p.pem",
     }
     (warning,) = settings.warnings
-    assert mentions(warning, "first document", "etcd.yml")
+    assert mentions(warning, "first YAML document", "etcd.yml")
 
 
 def test_what_etcd_looks_for_on_the_command_line_only_is_ignored() -> None:
@@ -100,7 +100,7 @@ def test_unknown_keys_are_warned_of() -> None:
         ("name: a\n\tdata-dir: b", "yaml: line 2: "),
         ("name: \x07", "error converting YAML to JSON: yaml: .*"),
         ("snapshot-count: 1.5", "cannot unmarshal number .*snapshot-count of type uint"),
-        ("- name", "one map of settings"),
+        ("- name", "a single map of settings"),
         (
             "grpc-keepalive-timeout: 20s",
             "cannot unmarshal string .*keepalive-timeout of type time.D",

@@ -33,9 +33,9 @@ def test_it_acts_again_after_a_start_without_it(tmp_path: Path) -> None:
 def test_without_data_there_is_nothing_to_go_on_from(tmp_path: Path) -> None:
     config = config_from_table({"name": "a", "data-dir": str(tmp_path / "none")})
     forget(config)
-    with pytest.raises(InvalidArgument, match="there is none in"):
+    with pytest.raises(InvalidArgument, match="none was found in"):
         force_new_cluster(config)
     (tmp_path / "none" / "member" / "snap").mkdir(parents=True)
     (tmp_path / "none" / "member" / "snap" / "db").touch()
-    with pytest.raises(DataDirMismatch, match="data of an etcd"):
+    with pytest.raises(DataDirMismatch, match="contains etcd data"):
         force_new_cluster(config)

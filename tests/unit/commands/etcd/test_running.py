@@ -78,7 +78,7 @@ def test_a_bad_flag_shows_the_usage_on_standard_error() -> None:
             {},
             "warn",
             "failed to verify flags",
-            "give each its own port",
+            "use a different port for each URL",
         ),
         (
             ["--name=a"],
@@ -104,7 +104,7 @@ def test_what_cannot_be_used_is_logged_as_etcd_does(
 
 
 def test_etcds_other_programs_are_not_there_and_others_do() -> None:
-    for name, instead in (("gateway", "any TCP proxy"), ("grpc-proxy", "etcd's own")):
+    for name, instead in (("gateway", "use any TCP proxy"), ("grpc-proxy", "use etcd's own")):
         done = run(name, "start")
         assert done.returncode == 1
         assert done.stderr.startswith(f"zetcd etcd {name} is not implemented; {instead}")

@@ -152,26 +152,46 @@ def test_values_that_etcd_takes_are_taken(argument: str, key: str, value: object
 @pytest.mark.parametrize(
     ("argument", "key", "value", "warning"),
     [
-        ("--max-request-bytes=2147483648", "max_request_bytes", 32 << 20, "; 33554432 is used"),
-        ("--max-request-bytes=0", "max_request_bytes", 1_572_864, "=0 would refuse everything; "),
-        ("--max-txn-ops=0", "max_txn_ops", 128, "=0 would refuse everything; 128 is used"),
-        ("--self-signed-cert-validity=0", "self_signed_cert_validity", 1, "; 1 is used"),
+        (
+            "--max-request-bytes=2147483648",
+            "max_request_bytes",
+            32 << 20,
+            "; using 33554432 instead",
+        ),
+        (
+            "--max-request-bytes=0",
+            "max_request_bytes",
+            1_572_864,
+            "=0 would cause all requests to be rejected; ",
+        ),
+        (
+            "--max-txn-ops=0",
+            "max_txn_ops",
+            128,
+            "=0 would cause all requests to be rejected; using 128 instead",
+        ),
+        ("--self-signed-cert-validity=0", "self_signed_cert_validity", 1, "; using 1 instead"),
         (
             "--quota-backend-bytes=9999999999999999",
             "quota_backend_bytes",
             1 << 46,
-            "=9999999999999999: ",
+            "=9999999999999999 is out of range",
         ),
-        ("--max-learners=1000", "max_learners", 64, "=1000: zetcd takes between 0 and 64; 64 is"),
+        (
+            "--max-learners=1000",
+            "max_learners",
+            64,
+            "=1000 is out of range (expected between 0 and 64); using 64 instead",
+        ),
         (
             "--watch-progress-notify-interval=1ms",
             "watch_progress_notify_interval",
             0.1,
-            "=1ms: zetcd takes between 100ms and 24h; 100ms is used",
+            "=1ms is out of range (expected between 100ms and 24h); using 100ms instead",
         ),
-        ("--metrics=all", "metrics", "basic", "=all is unknown; basic is used"),
-        ("--bcrypt-cost=3", "bcrypt_cost", 10, "=3 is outside bcrypt's range; 10 is used"),
-        ("--bcrypt-cost=32", "bcrypt_cost", 10, "=32 is outside bcrypt's range; 10 is used"),
+        ("--metrics=all", "metrics", "basic", "=all is not recognized; using basic instead"),
+        ("--bcrypt-cost=3", "bcrypt_cost", 10, "=3 is out of range; using 10 instead"),
+        ("--bcrypt-cost=32", "bcrypt_cost", 10, "=32 is out of range; using 10 instead"),
     ],
 )
 def test_the_nearest_usable_value_is_used_and_said(
@@ -249,7 +269,7 @@ def test_an_obsolete_cipher_suite_is_ignored_with_a_warning() -> None:
 
     (warning,) = said(f"{old},{usable}")
     assert old in warning
-    assert "the default ones are offered" in said(old)[-1]
+    assert "the defaults will be used" in said(old)[-1]
 
 
 def test_one_flag_reaches_every_setting_of_a_section() -> None:
@@ -268,13 +288,13 @@ def test_one_flag_reaches_every_setting_of_a_section() -> None:
 @pytest.mark.parametrize(
     ("assignment", "said"),
     [
-        ("gateway.streams-max", "is not section.key=value"),
-        ("data-dir=/d", "is not section.key=value"),
-        ("data-dir.x=1", "is not section.key=value"),
+        ("gateway.streams-max", "expected section.key=value"),
+        ("data-dir=/d", "expected section.key=value"),
+        ("data-dir.x=1", "expected section.key=value"),
         ("gateway.stream-max=1", 'did you mean "gateway.streams-max"'),
         ("gateways.streams-max=1", "gateways"),
         ("gateway.streams-max=0", "must be between 1 and"),
-        ("gateway.streams-max=many", "must be a whole number"),
+        ("gateway.streams-max=many", "must be an integer"),
     ],
 )
 def test_a_wrong_setting_is_named(assignment: str, said: str) -> None:

@@ -33,7 +33,7 @@ def test_the_table_has_the_largest_children_then_the_others_and_the_total():
         "1.0 KiB   12 %      2  1.0 KiB              0      0 B  (2 others)",
         "8.0 KiB  100 %  1,203  4.0 KiB              9  4.0 KiB  (total)",
         "",
-        "To look into the largest:",
+        "For a breakdown of the largest prefix, run:",
         "    zetcdctl du jobs/",
     ]
 
@@ -50,7 +50,7 @@ def test_a_shell_reads_the_next_command_as_the_largest_prefix(prefix):
 
 def test_a_prefix_without_keys_is_said_to_be_empty():
     (line,) = lines_of(ChildSize(b"a/", True))
-    assert mentions(line, "No key", "a/")
+    assert mentions(line, "No readable key", "a/")
 
 
 def test_the_progress_is_the_share_of_the_live_keys():

@@ -220,9 +220,9 @@ def test_what_is_not_implemented_says_so(
         (["remove", "xyz", *NOBODY], "bad member ID arg"),
         (["update", "1"], "member peer urls not provided"),
         (["update", "--peer-urls=tcp://h:1"], "member ID is not provided"),
-        (["replace"], "needs one argument"),
-        (["replace", "n", "--peer-urls=h:2380"], "--peer-urls has 'h:2380'"),
-        (["replace", "n", "--peer-urls=https://h"], "--peer-urls has 'https://h'"),
+        (["replace"], "requires exactly one argument"),
+        (["replace", "n", "--peer-urls=h:2380"], "invalid URL 'h:2380' in --peer-urls"),
+        (["replace", "n", "--peer-urls=https://h"], "invalid URL 'https://h' in --peer-urls"),
         # This abbreviation keeps the meaning that it had before `replace` was added.
         (["re"], "member ID is not provided"),
         (["promote", "1ffffffffffffffff", *NOBODY], "bad member ID arg"),

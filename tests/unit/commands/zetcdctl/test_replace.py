@@ -15,7 +15,7 @@ WORKING = assess(view_of(described("b leader\nc\na down")), NOW)
 @pytest.mark.parametrize("field", ["cluster_id", "history"])
 def test_an_endpoint_of_another_cluster_is_named_and_no_lost_quorum(field):
     text = why_unusable(most_informed([replace(ALONE, **{field: "c2"}), WORKING]))
-    assert "no member with a quorum" not in text
+    assert "any member that has a quorum" not in text
     assert f"c2 (a): {ALONE.summary}" in text
     assert f"(b): {WORKING.summary}" in text
 

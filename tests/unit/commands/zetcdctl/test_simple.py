@@ -33,7 +33,7 @@ def added(old: str, new: str, client: str = "http://10.0.0.1:2379") -> MemberAdd
 def pasted_configuration(what: MemberAdded, path: Path) -> Config:
     """Save the configuration file section of the output to a file, and load it."""
     lines = list(added_lines(what))
-    path.write_text("\n".join(lines[lines.index("# For zetcd's configuration file:") :]))
+    path.write_text("\n".join(lines[lines.index("# Settings for the zetcd configuration file:") :]))
     return load_config(path)
 
 
@@ -80,7 +80,7 @@ def test_urls_of_the_native_kind_can_be_pasted_in_both_forms(tmp_path: Path) -> 
 
 def test_what_tls_needs_beside_it_is_named(tmp_path: Path) -> None:
     what = added("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.1:2379")
-    (note,) = [each for each in added_lines(what) if "It also needs" in each]
+    (note,) = [each for each in added_lines(what) if "from another member" in each]
     sections = re.findall(r"\[([\w-]+)\]", note)
     assert sections == ["peer-transport-security", "client-transport-security"]
     assert set(sections) <= {key_of(each) for each in SECTIONS}
@@ -108,4 +108,4 @@ def test_programs_get_all_variables_of_a_replacement_and_guesses_are_marked() ->
     new = added("http://a:2380", "http://b:2380")._replace(is_for_people=False)
     replacement = new._replace(is_replacement=True)
     assert pasted_environment(replacement) == pasted_environment(new)
-    assert all("are guessed" in "".join(added_lines(each)) for each in (new, replacement))
+    assert all("were guessed" in "".join(added_lines(each)) for each in (new, replacement))

@@ -222,26 +222,32 @@ def test_enabling_gives_root_the_role_that_it_lacks(capsys: pytest.CaptureFixtur
             "role revoke-permission r a b --from-key",
             "unexpected endkey argument with --from-key flag",
         ),
-        ("limit set", "limit set command requires user NAME or prefix KEY as its arguments"),
-        ("limit set key k", "limit set command requires user NAME or prefix KEY as its arguments"),
+        (
+            "limit set",
+            "limit set command requires either 'user NAME' or 'prefix KEY' as its arguments",
+        ),
+        (
+            "limit set key k",
+            "limit set command requires either 'user NAME' or 'prefix KEY' as its arguments",
+        ),
         (
             "limit set user u",
             (
-                "limit set command requires --requests, --watches, --leases, --keys, --bytes or --write-rate"
-                "; or --request-keys, --response-bytes or --connections"
+                "limit set command requires at least one of --requests, --watches, --leases, --keys, --bytes, "
+                "--write-rate, --request-keys, --response-bytes or --connections"
             ),
         ),
-        ("limit set user u --requests 0", "--requests is '0', must be a number of at least 1"),
-        ("limit set user u --leases 1KiB", "--leases is '1KiB', must be a number of at least 1"),
+        ("limit set user u --requests 0", "--requests must be a positive integer, got '0'"),
+        ("limit set user u --leases 1KiB", "--leases must be a positive integer, got '1KiB'"),
         (
             "limit set prefix p --bytes 5x",
-            "--bytes is '5x', must be a number of at least 1, as 500000 or 64MiB",
+            "--bytes must be a positive integer with an optional unit, such as 500000 or 64MiB, got '5x'",
         ),
         (
             "limit remove p",
-            "limit remove command requires user NAME or prefix KEY as its arguments",
+            "limit remove command requires either 'user NAME' or 'prefix KEY' as its arguments",
         ),
-        ("limit list all", "limit list command requires no arguments"),
+        ("limit list all", "limit list command does not accept any arguments"),
         ("auth enable now", "auth enable command does not accept any arguments"),
         ("auth disable now", "auth disable command does not accept any arguments"),
         ("auth status now", "auth status command does not accept any arguments"),

@@ -36,7 +36,7 @@ def etcd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.mark.parametrize("source", ["killed", "killed/member/snap/db"])
 def test_a_killed_etcd_is_refused(etcd: Path, source: str, capsys) -> None:
     assert run(["import", source, "--data-dir", "new"]) == ExitCode.DATA_DIR
-    assert f"has {KILLED_WRITES} more writes" in capsys.readouterr().err
+    assert f"contains {KILLED_WRITES} more writes" in capsys.readouterr().err
     assert not (etcd / "new").exists()
 
 
@@ -55,16 +55,16 @@ def test_the_advice_recovers_every_write(capsys) -> None:
 )
 def test_writes_are_left_out_only_on_request_and_with_a_warning(command: str, capsys) -> None:
     assert run([*command.split(), "--data-dir", "new"]) == 0
-    assert "Those writes are left out" in capsys.readouterr().err
+    assert "These writes will not be restored" in capsys.readouterr().err
 
 
 def test_a_wal_elsewhere_is_checked_or_missed(etcd: Path, capsys) -> None:
     (etcd / "killed/member/wal").rename(etcd / "disk")
     assert run(["import", "killed", "--data-dir", "a", "--etcd-wal-dir", "disk"]) == 7
     assert run(["import", "killed", "--data-dir", "a", "--etcd-wal-dir", "n1"]) != 0
-    assert "n1 has no WAL files" in capsys.readouterr().err
+    assert "n1 does not contain any etcd WAL files" in capsys.readouterr().err
     assert run(["import", "killed", "--data-dir", "a"]) == 0
-    assert "etcd's WAL is not in" in capsys.readouterr().err
+    assert "no etcd WAL was found in" in capsys.readouterr().err
 
 
 def advice(directory: Path, settings: dict[str, str]) -> str:
@@ -87,7 +87,7 @@ def test_the_printed_commands_make_one_cluster_from_kubeadms_flags(etcd: Path, c
 
 
 def test_no_command_is_printed_for_a_joiner_that_etcd_does_not_list(etcd: Path) -> None:
-    assert "Take it over" not in advice(etcd / "recovered", kubeadm_settings(2))
+    assert "To import the data" not in advice(etcd / "recovered", kubeadm_settings(2))
 
 
 @pytest.mark.usefixtures("etcd")
@@ -100,7 +100,7 @@ def test_an_import_of_a_part_of_the_cluster_is_warned_of(capsys) -> None:
 @pytest.mark.parametrize(
     ("command", "source", "advice"),
     [
-        ("import", "node0/data", "data directory of zetcd"),
+        ("import", "node0/data", "is a zetcd data directory"),
         ("import", "archive", "zetcd backup restore"),
         ("import", "node0/data/db/data.mdb", "zetcdutl export"),
         ("snapshot restore", "node0/data/member/snap/*.checkpoint", "zetcdutl export"),

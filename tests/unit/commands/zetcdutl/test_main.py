@@ -250,7 +250,7 @@ def test_a_directory_that_is_no_members(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     assert run([*command, "--data-dir", str(tmp_path / "none")]) == ExitCode.DATA_DIR
-    assert mentions(capsys.readouterr().err, "no log", f"{tmp_path}/none/wal")
+    assert mentions(capsys.readouterr().err, "no write-ahead log", f"{tmp_path}/none/wal")
 
 
 def test_a_wrong_command_line() -> None:
@@ -297,7 +297,7 @@ def test_what_is_printed_says_how_to_start(
     target = tmp_path / "default.zetcd"
     assert first.startswith(f"Restored {file} into {target}: member ")
     assert etcd.endswith(f": zetcd etcd --name default --data-dir {target}")
-    assert own.endswith(f'FILE has name = "default", data-dir = "{target}"')
+    assert own.endswith(f'FILE sets name = "default", data-dir = "{target}"')
 
 
 def test_a_default_that_would_not_be_started_from_is_refused(
@@ -306,7 +306,7 @@ def test_a_default_that_would_not_be_started_from_is_refused(
     monkeypatch.chdir(tmp_path)
     (tmp_path / "default.etcd" / "wal").mkdir(parents=True)
     assert run(["snapshot", "restore", str(file)]) == ExitCode.DATA_DIR
-    assert "default.etcd holds data" in capsys.readouterr().err
+    assert "default.etcd already contains data" in capsys.readouterr().err
     assert run(["snapshot", "restore", str(file), "--data-dir", "default.zetcd"]) == 0
 
 
@@ -379,5 +379,5 @@ def test_what_may_be_two_things_is_refused() -> None:
     group = click.Group("x", {each: click.Command(each) for each in ("status", "store")})
     with pytest.raises(click.UsageError, match=r'"s".*status or store'):
         as_click_wants(group, ["s"])
-    with pytest.raises(click.UsageError, match='"maybe" is neither true nor false'):
+    with pytest.raises(click.UsageError, match=r'"maybe" for \S+: expected true or false'):
         as_click_wants(root, ["snapshot", "restore", "f", "--skip-hash-check=maybe"])

@@ -58,7 +58,7 @@ def test_public_keys_are_joined_and_one_user_may_have_several(tmp_path: Path) ->
 
 def test_nothing_is_overwritten(tmp_path: Path) -> None:
     pair = made(tmp_path, "alice")
-    with pytest.raises(UnusableKeys, match=r"alice\.key: is there already; .*--dir"):
+    with pytest.raises(UnusableKeys, match=r"alice\.key: already exists; .*--dir"):
         write_keys(tmp_path, "alice")
     assert read_pair(str(tmp_path / "alice.key")) == pair
 
@@ -70,7 +70,7 @@ def test_a_directory_that_is_not_there(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", ["", " ", "..", "a/b", "a\nb", " alice"])
 def test_names_that_no_file_can_have(tmp_path: Path, name: str) -> None:
-    with pytest.raises(UnusableKeys, match="name of a file"):
+    with pytest.raises(UnusableKeys, match="not a valid file name"):
         write_keys(tmp_path, name)
     assert list(tmp_path.iterdir()) == []
 
@@ -78,14 +78,23 @@ def test_names_that_no_file_can_have(tmp_path: Path, name: str) -> None:
 @pytest.mark.parametrize(
     ("content", "reason"),
     [
-        (b"", "holds no key; name the file that ends in .key"),
-        (f"curve-public {KEY} alice".encode(), "holds only public keys; name the file that ends"),
-        (f"curve-secret {KEY} a\ncurve-secret {KEY} b".encode(), "holds 2 secret keys; leave one"),
-        (f"curve-secret {KEY[:-1]} a".encode(), 'line 1 is not "curve-public KEY NAME"'),
+        (b"", "contains no keys; specify the .key file"),
+        (f"curve-public {KEY} alice".encode(), "contains only public keys; specify the .key file"),
+        (
+            f"curve-secret {KEY} a\ncurve-secret {KEY} b".encode(),
+            "contains 2 secret keys; remove all but one",
+        ),
+        (
+            f"curve-secret {KEY[:-1]} a".encode(),
+            'line 1 is not of the form "curve-public KEY NAME"',
+        ),
         (f"\ncurve-secret {KEY[:-1]}~ a".encode(), "line 2 is not"),
         (f"curve-secret {'#' * 40} a".encode(), "line 1 is not"),
-        (b"-----BEGIN PRIVATE KEY-----\n", "of TLS, which https:// endpoints use"),
-        (b"\xff\x00\xfe", "not a text file"),
+        (
+            b"-----BEGIN PRIVATE KEY-----\n",
+            "TLS certificates or keys, which are meant for https:// endpoints",
+        ),
+        (b"\xff\x00\xfe", "not a valid plain-text key file"),
     ],
 )
 def test_files_that_hold_no_secret_key(tmp_path: Path, content: bytes, reason: str) -> None:
@@ -106,15 +115,15 @@ def test_a_secret_key_among_public_ones(tmp_path: Path) -> None:
 def test_a_key_that_two_users_claim(tmp_path: Path) -> None:
     file = tmp_path / "clients"
     file.write_text(f"curve-public {KEY} alice\ncurve-public {KEY} bob\n")
-    with pytest.raises(UnusableKeys, match=r"line 2 .*bob.*alice"):
+    with pytest.raises(UnusableKeys, match=r"bob.* line 2 .*alice"):
         read_public(str(file))
 
 
 def test_files_that_cannot_be_read(tmp_path: Path) -> None:
     for path, mend in (
-        (str(tmp_path / "none"), "correct the path, or put the file there"),
-        (str(tmp_path), "name a file in that directory"),
-        ("a\0b", "name another file"),
+        (str(tmp_path / "none"), "correct the path or create the file"),
+        (str(tmp_path), "specify a file rather than a directory"),
+        ("a\0b", "specify a different one"),
     ):
         with pytest.raises(UnusableKeys, match="cannot be read: ") as caught:
             read_pair(path)
@@ -127,9 +136,9 @@ def test_a_zeromq_without_encryption_is_named(
 ) -> None:
     _, public = write_keys(tmp_path, "alice")
     monkeypatch.setattr(zmq, "has", lambda capability: capability != "curve")
-    with pytest.raises(UnusableKeys, match="bob: needs encryption"):
+    with pytest.raises(UnusableKeys, match=r"bob: cannot be used .* without encryption"):
         write_keys(tmp_path, "bob")
-    with pytest.raises(UnusableKeys, match=r"alice\.pub: needs encryption"):
+    with pytest.raises(UnusableKeys, match=r"alice\.pub: cannot be used .* without encryption"):
         read_public(str(public))
 
 
@@ -140,4 +149,4 @@ def test_the_command_makes_keys(tmp_path: Path) -> None:
         str(tmp_path / name) for name in ("node1.key", "node1.pub", "alice.key", "alice.pub")
     ]
     again = subprocess.run(command, check=False, capture_output=True, text=True)
-    assert (again.returncode, "node1.key: is there already" in again.stderr) == (1, True)
+    assert (again.returncode, "node1.key: already exists" in again.stderr) == (1, True)

@@ -40,7 +40,7 @@ def test_what_is_encrypted_comes_back_with_its_key_and_at_its_place_only() -> No
     assert using(NEW, OLD).decrypt(sealed, b"here") == SECRET
     with pytest.raises(DamagedCiphertext):
         using(OLD).decrypt(sealed, b"there")
-    with pytest.raises(MissingEncryptionKey, match=f"key {OLD_ID:08x} is not in disk.keys"):
+    with pytest.raises(MissingEncryptionKey, match=f"key {OLD_ID:08x} is missing from disk.keys"):
         using(NEW).decrypt(sealed, b"here")
     with pytest.raises(MissingEncryptionKey, match="needed: set encryption-key-file"):
         NO_KEYS.decrypt(sealed, b"here")
@@ -106,13 +106,13 @@ def test_a_file_of_keys(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("content", "why"),
     [
-        (b"", "holds no key"),
-        (b"clear\n", "holds no key"),
-        (b"c2hvcnQ=\n", "line 1 is not a key of 32 bytes"),
-        (b"# x\nnot base64!\n", "line 2 is not a key"),
-        (2 * (base64.b64encode(OLD) + b"\n"), "line 2 repeats an earlier one"),
-        (b"\xff\xfe", "not a text file"),
-        (b"#" * 100_000, "not a text file"),
+        (b"", "contains no keys"),
+        (b"clear\n", "contains no keys"),
+        (b"c2hvcnQ=\n", "line 1 is not a base64-encoded 32-byte key"),
+        (b"# x\nnot base64!\n", "line 2 is not a base64-encoded 32-byte key"),
+        (2 * (base64.b64encode(OLD) + b"\n"), "line 2 is a duplicate of an earlier line"),
+        (b"\xff\xfe", "not a valid plain-text key file"),
+        (b"#" * 100_000, "not a valid plain-text key file"),
         (None, "cannot be read: No such file"),
     ],
 )

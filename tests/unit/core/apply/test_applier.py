@@ -239,9 +239,9 @@ def execute(request, needs: Requirement | None) -> Applier:
 @pytest.mark.parametrize(
     ("request_", "needs", "text"),
     [
-        (PUT, LATER, "entry 1 needs zetcd 7.1.0 or later"),
-        (UNKNOWN, LATER, "entry 1 needs zetcd 7.1.0 or later"),
-        (UNKNOWN, None, "entry 1 needs a later version for its request of type 9999"),
+        (PUT, LATER, "entry 1 requires zetcd 7.1.0 or later"),
+        (UNKNOWN, LATER, "entry 1 requires zetcd 7.1.0 or later"),
+        (UNKNOWN, None, "entry 1 requires a newer version that supports request type 9999"),
     ],
 )
 def test_the_member_stops_once_and_names_what_it_needs(request_, needs, text) -> None:

@@ -63,5 +63,5 @@ def test_reports_show_names_and_no_secrets() -> None:
             'limit of prefix /a/: prefix:"/a/" keys:7',
             "role ra: READ b'a' to b'c'",
             "authentication: on at revision 9",
-            "user al: roles ra, rb, password of revision 7",
+            "user al: roles ra, rb, password set at revision 7",
         ]

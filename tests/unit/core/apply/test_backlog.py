@@ -221,7 +221,7 @@ def test_more_keys_than_an_answer_can_carry_are_refused(machine):
     (answer,) = queries.ready(LEADER, 1.0).answers
     refused, renewed = _BODY.decode(answer.body)
     assert (refused.number, renewed.ttl) == (LimitReached.number, 60)
-    assert "the limit is 100" in refused.detail
+    assert "the limit of 100" in refused.detail
 
 
 def test_one_foreign_key_among_many_forbids_a_keep_alive():

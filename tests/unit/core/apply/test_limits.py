@@ -157,7 +157,7 @@ def test_leases_of_a_user(machine: Machine) -> None:
         PutTTLRequest(b"l", b"", 9, id=6),
         callers=(AL,),
     )
-    assert mentions(refusal(more), "2 of 2 leases", "user al")
+    assert mentions(refusal(more), "user al", "2 of 2 leases")
     refusal(another)
     assert isinstance(again, PutTTLResponse)
     [others] = machine.ask(LeaseGrantRequest(9, 4), callers=(Caller("root", 99),))

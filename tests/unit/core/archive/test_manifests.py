@@ -62,5 +62,5 @@ def test_records_are_found_and_damage_is_named() -> None:
     assert periods_among([PERIODS[1].name, "keys/other"]) == {PERIODS[1].name: 11}
     content = encode_record(Manifest(3, 0, 7, OLD))
     assert decode_record(content, Manifest, "x").state_ms == 7
-    with pytest.raises(CorruptArchive, match="x does not decode"):
+    with pytest.raises(CorruptArchive, match="cannot decode x"):
         decode_record(content[:-5], Manifest, "x")

@@ -14,11 +14,11 @@ from zetcd.messages.limits import Limit
 @pytest.mark.parametrize(
     ("limit", "error", "words"),
     [
-        (Limit(keys=1), InvalidArgument, "either for a user or for a prefix"),
-        (Limit("al", b"/a/", watches=1), InvalidArgument, "either for a user or for a prefix"),
+        (Limit(keys=1), InvalidArgument, "either a user or a prefix"),
+        (Limit("al", b"/a/", watches=1), InvalidArgument, "either a user or a prefix"),
         (Limit("nobody", watches=1), UserNotFound, ""),
         (Limit("al", write_rate=-1), InvalidArgument, "write_rate is -1, must be in 0.."),
-        (Limit(prefix=b"/a/", leases=1), InvalidArgument, "leases is 1, must be given for a user"),
+        (Limit(prefix=b"/a/", leases=1), InvalidArgument, "leases is 1, must be set for a user"),
         (Limit(prefix=b"/a/", requests=-1), InvalidArgument, "requests is -1, must be in 0.."),
         (Limit(prefix=b"/a/", watches=2**63), InvalidArgument, "watches is 9223372036854775808"),
         (Limit(prefix=b"a" * 471, keys=1), InvalidArgument, "'471 bytes', must be at most 470"),

@@ -33,12 +33,12 @@ def test_a_flipped_bit_or_a_cut_is_found_in_its_block() -> None:
     for at in range(len(second)):
         flipped = second[:at] + bytes([second[at] ^ 4]) + second[at + 1 :]
         for damaged in (flipped, second[: max(at, 1)]):
-            with pytest.raises(CorruptCheckpoint, match="block 1 "):
+            with pytest.raises(CorruptCheckpoint, match=r"block 1\b"):
                 list(decode_blocks([first, damaged], 5, NO_KEYS))
 
 
 def test_an_encrypted_block_has_no_other_place_and_no_unencrypted_substitute() -> None:
     blocks = encoded(KEYS)
     for chunks, index in ((blocks[::-1], 5), (blocks, 6), (encoded(NO_KEYS), 5)):
-        with pytest.raises(CorruptCheckpoint, match="block 0 "):
+        with pytest.raises(CorruptCheckpoint, match=r"block 0\b"):
             list(decode_blocks(chunks, index, KEYS))

@@ -55,7 +55,7 @@ def test_a_file_of_another_cluster_is_noticed() -> None:
 
 
 def test_a_description_that_does_not_decode_is_damage() -> None:
-    with pytest.raises(CorruptCheckpoint, match="does not decode"):
+    with pytest.raises(CorruptCheckpoint, match="cannot decode"):
         decode_description(b"\xc1", NAME, CLUSTER_ID)
 
 
@@ -68,7 +68,7 @@ def test_the_trailer_says_how_long_the_file_is() -> None:
 def test_a_file_that_was_cut_or_grew_is_noticed() -> None:
     packed = encode_trailer(TRAILER)
     for size in (TRAILER.file_bytes - 1, TRAILER.file_bytes + 1):
-        with pytest.raises(CorruptCheckpoint, match="its trailer says"):
+        with pytest.raises(CorruptCheckpoint, match="its trailer specifies"):
             decode_trailer(packed, size)
     with pytest.raises(CorruptCheckpoint, match="does not end with"):
         decode_trailer(packed[1:], TRAILER.file_bytes)

@@ -129,7 +129,7 @@ def test_a_sender_that_never_answers_is_given_up() -> None:
         connected += ready.is_connecting
         now = fetch.wake_at()
     assert connected == 1 + OPTIONS.retries_max
-    assert ready.error == "the sender does not answer"
+    assert ready.error == "the sender is not responding"
     assert ready.requests == ()
 
 
@@ -162,7 +162,7 @@ def test_a_chunk_that_cannot_be_ends_it(impossible: SnapshotChunk) -> None:
     fetch = receiver()
     fetch.ready(50.0)
     fetch.step(impossible, 50.0)
-    assert "is invalid" in fetch.ready(50.0).error
+    assert "an invalid chunk" in fetch.ready(50.0).error
 
 
 def test_wrong_content_begins_anew_once_and_is_given_up_then() -> None:

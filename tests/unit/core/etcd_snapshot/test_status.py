@@ -53,7 +53,7 @@ def test_hash_kv_is_that_of_the_records_up_to_a_revision() -> None:
 
 def test_hash_kv_of_a_compacted_file() -> None:
     history = compacted(sample(), 20)
-    with pytest.raises(CorruptSnapshot, match="not finished"):
+    with pytest.raises(CorruptSnapshot, match="unfinished compaction"):
         hash_kv(reader_of(exported(history)))
     history.compact()
     reader = reader_of(exported(history))

@@ -72,7 +72,7 @@ def test_what_a_request_proposes(request_, given, proposal) -> None:
 
 
 def test_cancel_names_the_member_that_has_gone_back() -> None:
-    with pytest.raises(NotCapable, match="first upgrade node2;"):
+    with pytest.raises(NotCapable, match="upgrade node2 first;"):
         proposal_for(CANCEL, table(LOWERED, 4, 3, 4))
 
 

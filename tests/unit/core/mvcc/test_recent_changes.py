@@ -43,7 +43,7 @@ def test_a_lost_change_of_a_key_is_damage(history, asked):
     machine = Machine()
     machine.ask(PutRequest(b"b"), RangeRequest(b"a", b"z"), *history)
     undo(machine, Table.INDEX, b"k")
-    with pytest.raises(AssertionError, match="the index lacks a change"):
+    with pytest.raises(AssertionError, match="change is missing from the index"):
         machine.ask(asked)
 
 
@@ -77,7 +77,7 @@ def test_a_revocation_misses_no_key(keys):
     machine = Machine()
     machine.ask(LeaseGrantRequest(60, 7), *[PutRequest(b"%d" % n, b"", 7) for n in range(keys)])
     undo(machine, Table.LEASE_KEYS, pack_lease(7))
-    with pytest.raises(AssertionError, match="a lease lacks a key"):
+    with pytest.raises(AssertionError, match="missing from the lease's key list"):
         machine.ask(LeaseRevokeRequest(7))
 
 
@@ -86,7 +86,7 @@ def test_a_revocation_deletes_no_key_that_has_left_its_lease():
     machine.ask(LeaseGrantRequest(60, 7), PutRequest(b"k"))
     with machine.backend.write() as transaction:
         transaction.table(Table.LEASE_KEYS).add(pack_lease(7), b"k")
-    with pytest.raises(AssertionError, match="does not name it"):
+    with pytest.raises(AssertionError, match="not attached to that lease"):
         machine.ask(LeaseRevokeRequest(7))
 
 

@@ -144,7 +144,7 @@ def test_what_would_be_too_much_is_refused(
         (
             below(b"a", keys_max=2, keys=1, stored_bytes=4),
             has_keys,
-            "1 of 2 keys below a are in use, and this request needs 2 more",
+            "1 of 2 keys below a are in use, and this request requires 2 more",
         ),
         (
             below(b"a", bytes_max=8, keys=1, stored_bytes=4),

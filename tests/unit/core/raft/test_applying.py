@@ -82,7 +82,7 @@ def test_applied_must_have_been_handed_out() -> None:
     node.ready()
     node.applied(1)
     node.applied(1)
-    with pytest.raises(AssertionError, match="never handed out"):
+    with pytest.raises(AssertionError, match="beyond the last entry sent"):
         node.applied(3)
 
 

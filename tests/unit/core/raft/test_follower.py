@@ -88,7 +88,7 @@ def test_leader_is_heard() -> None:
 def test_two_leaders_in_a_term_are_a_defect() -> None:
     """It is safer to stop one member than to let two conflicting histories develop."""
     node = leader_of()
-    with pytest.raises(AssertionError, match="also leads"):
+    with pytest.raises(AssertionError, match="also claims to be the leader"):
         node.step(Heartbeat(2, 1, node.term, 0))
 
 

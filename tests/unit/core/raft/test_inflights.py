@@ -44,7 +44,7 @@ def test_indexes_must_ascend() -> None:
     """Each message must end at a higher index than the previous one."""
     inflights = window()
     inflights.add(3, 1)
-    with pytest.raises(AssertionError, match="ascend"):
+    with pytest.raises(AssertionError, match="strictly increasing"):
         inflights.add(3, 1)
 
 

@@ -148,7 +148,7 @@ def test_commit_moves_only_forward() -> None:
     assert log.commit_to(1)
     assert not log.commit_to(1)
     assert log.uncommitted_bytes == ENTRY_OVERHEAD_BYTES
-    with pytest.raises(AssertionError, match="not in the log"):
+    with pytest.raises(AssertionError, match="beyond the end of the log"):
         log.commit_to(3)
 
 

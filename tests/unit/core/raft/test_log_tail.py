@@ -13,7 +13,7 @@ def test_slice() -> None:
     tail = tail_of()
     assert [one.index for one in tail.slice(6, 8)] == [6, 7]
     assert tail.slice(9, 9) == []
-    with pytest.raises(AssertionError, match="held"):
+    with pytest.raises(AssertionError, match="not in memory"):
         tail.slice(4, 6)
 
 

@@ -72,7 +72,7 @@ def test_step_is_total(build: Callable[[RaftStart], RawNode], sender: int, delta
         message = every_message(node.term + delta, sender)[place]
         from_leader = isinstance(message, (Append, Heartbeat, InstallSnapshot))
         if node.is_leader and delta == 0 and from_leader:
-            with pytest.raises(AssertionError, match="also leads"):
+            with pytest.raises(AssertionError, match="also claims to be the leader"):
                 node.step(message)
             continue
         node.step(message)

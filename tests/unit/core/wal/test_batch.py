@@ -81,7 +81,7 @@ def test_the_scan_asks_for_the_bytes_it_misses() -> None:
 @pytest.mark.parametrize(
     ("cursor", "reason"),
     [
-        (START._replace(sequence=2), "batch 2 is missing, and batch 1"),
+        (START._replace(sequence=2), "batch 2 is missing; found batch 1"),
         (START._replace(chain=1), "does not continue the log"),
         (START._replace(offset=START.offset + 64), "belongs at offset 512"),
         (START._replace(offset=4096), "without a trailer"),
@@ -101,7 +101,7 @@ def test_an_absurd_length_is_bad(length: int) -> None:
     encoded = batch_bytes(absurd, SEED)
     scan = next_batch(encoded, START.offset, START, SEGMENT, SEED)
     assert scan.stop is Stop.BAD
-    assert f"claims {length} bytes" in scan.reason
+    assert f"invalid length of {length} bytes" in scan.reason
 
 
 def test_a_batch_of_another_segment_is_bad() -> None:

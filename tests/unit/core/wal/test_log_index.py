@@ -144,8 +144,8 @@ def test_an_overwrite_may_reach_below_the_first_segment_left() -> None:
     ("first_index", "hard_state", "reason"),
     [
         (1, HardState(1, 0, 4), "index 4 was committed"),
-        (2, HardState(1, 0, 1), "segments between are missing"),
-        (1, HardState(0, 0, 0), "raft was at term 0"),
+        (2, HardState(1, 0, 1), "segments in between are missing"),
+        (1, HardState(0, 0, 0), "hard state is only at term 0"),
     ],
 )
 def test_a_recovered_log_must_be_whole(

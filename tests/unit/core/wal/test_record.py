@@ -50,11 +50,11 @@ def test_several_records_follow_each_other() -> None:
 @pytest.mark.parametrize(
     ("damage", "reason"),
     [
-        (lambda b: b[:0], "lies outside"),
-        (lambda b: b[:12], "more than its batch has"),
+        (lambda b: b[:0], "is outside"),
+        (lambda b: b[:12], "past the end of its batch"),
         (lambda b: b"\x09" + b[1:], "type 9 is unknown"),
-        (lambda b: b"\x02" + b[1:], "does not decode"),
-        (lambda b: b[:4] + (1 << 31).to_bytes(4, "big") + b[8:], "more than its batch has"),
+        (lambda b: b"\x02" + b[1:], "cannot be decoded"),
+        (lambda b: b[:4] + (1 << 31).to_bytes(4, "big") + b[8:], "past the end of its batch"),
     ],
 )
 def test_malformed_records_are_refused(damage: Callable[[bytes], bytes], reason: str) -> None:
@@ -72,7 +72,7 @@ def test_malformed_records_are_refused(damage: Callable[[bytes], bytes], reason:
     ],
 )
 def test_entries_that_differ_from_their_head_are_refused(record: EntriesRecord) -> None:
-    with pytest.raises(WalCorruption, match="from index 5"):
+    with pytest.raises(WalCorruption, match="starting at index 5"):
         record.entries()
 
 

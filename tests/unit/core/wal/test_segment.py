@@ -61,10 +61,10 @@ def test_the_seed_depends_on_every_field() -> None:
 @pytest.mark.parametrize(
     ("at", "reason"),
     [
-        (0, "not the header of a zetcd log segment"),
+        (0, "does not start with a zetcd log segment header"),
         (8, "format version"),
-        (20, "fails its checksum"),
-        (85, "fails its checksum"),
+        (20, "has an invalid checksum"),
+        (85, "has an invalid checksum"),
         (300, "reserved part"),
     ],
 )
@@ -76,7 +76,7 @@ def test_a_damaged_header_is_refused(at: int, reason: str) -> None:
 
 
 def test_a_short_file_is_refused() -> None:
-    with pytest.raises(WalCorruption, match="fails its checksum"):
+    with pytest.raises(WalCorruption, match="has an invalid checksum"):
         decode_segment_header(HEADER.encode()[:50], HEADER.name)
 
 

@@ -51,7 +51,7 @@ def test_one_meta_page_is_enough_and_none_is_not() -> None:
         start = page * PAGE_BYTES
         damaged = WHOLE[:start] + bytes(PAGE_BYTES) + WHOLE[start + PAGE_BYTES :]
         assert everything(damaged) == EXPECTED
-    with pytest.raises(CorruptSnapshot, match="no meta page"):
+    with pytest.raises(CorruptSnapshot, match="no valid bbolt meta page"):
         reader_of(bytes(2 * PAGE_BYTES) + WHOLE[2 * PAGE_BYTES :])
 
 
@@ -90,5 +90,5 @@ def test_single_values_and_missing_buckets() -> None:
 def test_a_file_of_another_version_is_named_so() -> None:
     other = reader_of(WHOLE).meta._replace(version=3)
     file = encode_meta(0, other) + encode_meta(1, other) + WHOLE[2 * PAGE_BYTES :]
-    with pytest.raises(CorruptSnapshot, match=r"version mismatch.*format 3"):
+    with pytest.raises(CorruptSnapshot, match=r"version mismatch.*format version 3"):
         reader_of(file)

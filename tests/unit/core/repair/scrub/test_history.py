@@ -16,7 +16,7 @@ def test_a_flipped_bit_in_an_index_key():
         index.add(b"othes", index.get(b"other"))
         index.delete(b"other")
     missing, wrong = found_in(backend)
-    assert mentions(missing, "table index", "11.0", "no entry")
+    assert mentions(missing, "table index", "11.0", "no index entry")
     assert mentions(wrong, "table index", "11.0", "its record")
 
 
@@ -28,7 +28,7 @@ def test_a_key_at_the_wrong_lease():
         attached.add(pack_lease(8), b"k/0004")
     extra, missing = found_in(backend)
     assert mentions(extra, "table lease_keys", "lease 0000000000000008")
-    assert mentions(missing, "table lease_keys", "lease 7", "revision 6.0")
+    assert mentions(missing, "table lease_keys", "revision 6.0", "lease 7")
 
 
 def test_a_key_may_name_a_lease_that_is_gone_as_in_files_of_etcd():

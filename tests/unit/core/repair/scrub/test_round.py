@@ -29,7 +29,10 @@ def test_a_start_finds_that_a_lease_lacks_a_recent_key_of_a_large_store(size):
         check_newest(transaction)
     with machine.backend.write() as transaction:
         transaction.table(Table.LEASE_KEYS).discard(pack_lease(7), b"new")
-    with machine.backend.read() as transaction, pytest.raises(AssertionError, match="7 lacks"):
+    with (
+        machine.backend.read() as transaction,
+        pytest.raises(AssertionError, match="not attached to lease 7"),
+    ):
         check_newest(transaction)
 
 

@@ -44,7 +44,7 @@ def test_two_rows_that_have_changed_places(file):
         page[22:26] = page[24:26] + page[22:24]
 
     found = found_after(file, LEAF, b"k/0003\xff\xff", swap)
-    assert any(each.startswith("table index") and each.endswith("out of order") for each in found)
+    assert any(each.startswith("table index") and "rows are out of order" in each for each in found)
 
 
 @pytest.mark.parametrize("change", [-1, 1])
@@ -53,7 +53,7 @@ def test_a_key_in_a_branch_page_that_misleads_searches(file, change):
         page[page.rindex(b"k/0") + 4] += change
 
     found = found_after(file, BRANCH, b"k/0", shift)
-    assert any(each.endswith("has no entry") for each in found)
+    assert any(each.endswith("has no index entry") for each in found)
 
 
 def test_a_row_that_no_other_table_knows_of_has_vanished(file):

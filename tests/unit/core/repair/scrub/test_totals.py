@@ -19,7 +19,7 @@ def test_a_state_that_contradicts_itself_or_cannot_be_decoded():
         state.compact_revision = 99
         save_state(transaction, state)
     [finding] = found_in(backend)
-    assert mentions(finding, "table meta", "contradicts")
+    assert mentions(finding, "table meta", "is inconsistent")
     with backend.write() as transaction:
         transaction.table(Table.META).put(STATE_KEY, b"short")
     assert mentions(found_in(backend)[0], "table meta", "decoded")
