@@ -143,7 +143,7 @@ def test_durations(text: str, seconds: float) -> None:
 
 @pytest.mark.parametrize("text", ["", "5", "m", "-1s", "5 m", "1d", "1s2", "ms5"])
 def test_what_is_not_a_duration(text: str) -> None:
-    with pytest.raises(ValueError, match="is not a duration"):
+    with pytest.raises(ValueError, match="is not a valid duration"):
         parse_duration(text)
 
 
@@ -227,7 +227,7 @@ def test_all_problems_are_reported_at_once() -> None:
         (
             "client-cert-auth = true",
             "client-cert-auth",
-            "write it below [client-transport-security] or [peer-transport-security]",
+            "move it to the [client-transport-security] or [peer-transport-security] section",
         ),
     ],
 )
@@ -239,14 +239,18 @@ def test_an_unknown_key_is_an_error_with_a_suggestion(text: str, key: str, meant
 @pytest.mark.parametrize(
     ("text", "key", "why"),
     [
-        ("name = 5", "name", "a string in quotes"),
-        ("heartbeat-interval = '100'", "heartbeat-interval", "a whole number"),
-        ("heartbeat-interval = 100.5", "heartbeat-interval", "a whole number"),
-        ("heartbeat-interval = true", "heartbeat-interval", "a whole number"),
+        ("name = 5", "name", "a quoted string"),
+        ("heartbeat-interval = '100'", "heartbeat-interval", "an integer"),
+        ("heartbeat-interval = 100.5", "heartbeat-interval", "an integer"),
+        ("heartbeat-interval = true", "heartbeat-interval", "an integer"),
         ("pre-vote = 1", "pre-vote", "true or false"),
         ("log-outputs = [1]", "log-outputs", "a list of strings"),
-        ("compaction-sleep-interval = 10", "compaction-sleep-interval", "a string with a unit"),
-        ("compaction-sleep-interval = '10'", "compaction-sleep-interval", "not a duration"),
+        (
+            "compaction-sleep-interval = 10",
+            "compaction-sleep-interval",
+            "a duration string that includes a unit",
+        ),
+        ("compaction-sleep-interval = '10'", "compaction-sleep-interval", "not a valid duration"),
         ("raft = 5", "raft", "must be a table"),
     ],
 )
@@ -302,8 +306,8 @@ def test_limits_that_nobody_has_set_grow_with_the_request(size: int) -> None:
         ("tcp://127.0.0.1:99999", "with a port"),
         ("tcp://:2380", "scheme://host:port"),
         ("tcp://example.com:2380", "an IP address or localhost"),
-        ("tcp://127.0.0.1:2380/path", "end after the port"),
-        ("tcp://127.0.0.1:2380,tcp://127.0.0.1:2380", "given twice"),
+        ("tcp://127.0.0.1:2380/path", "only a scheme, host and port"),
+        ("tcp://127.0.0.1:2380,tcp://127.0.0.1:2380", "listed more than once"),
     ],
 )
 def test_listen_urls_are_checked(urls: str, why: str) -> None:
@@ -320,7 +324,7 @@ def test_every_interface_can_be_listened_on_and_is_not_worth_advertising() -> No
     config = parse_config('listen-peer-urls = "tcp://0.0.0.0:2380"')
     (warning,) = config_warnings(config)
     assert warning.key == "initial-advertise-peer-urls"
-    assert "every interface" in warning.why
+    assert "a wildcard address" in warning.why
     config = parse_config(
         """
         listen-peer-urls = "tcp://0.0.0.0:2380"
@@ -361,7 +365,7 @@ def test_a_log_that_is_slowed_down_for_a_test_is_warned_of(value: str) -> None:
 def test_large_requests_are_warned_of() -> None:
     assert list(config_warnings(parse_config("max-request-bytes = 10485760"))) == []
     (warning,) = config_warnings(parse_config("max-request-bytes = 10485761"))
-    assert "at most 10485760 is recommended" in warning.mend
+    assert "the recommended maximum is 10485760" in warning.mend
 
 
 @pytest.mark.parametrize(
@@ -396,7 +400,9 @@ def test_a_port_is_used_once_within_the_node(host: str) -> None:
     listen-native-client-urls = "tcp://{host}:2380"
     advertise-native-client-urls = "tcp://10.0.0.1:2380"
     """
-    assert "uses the port of listen-peer-urls" in problems_of(text)["listen-native-client-urls"]
+    assert (
+        "uses the same port as listen-peer-urls" in problems_of(text)["listen-native-client-urls"]
+    )
 
 
 @pytest.mark.parametrize(
@@ -434,20 +440,23 @@ def test_a_wrong_retention_is_named_with_its_mode() -> None:
 
 def test_the_name_must_be_a_member() -> None:
     found = problems_of(f'name = "other"\ninitial-cluster = "{THREE}"')
-    assert mentions(found["initial-cluster"], "no member", '"other"')
+    assert mentions(found["initial-cluster"], "does not include", '"other"')
 
 
 def test_the_advertised_urls_must_be_those_of_the_cluster() -> None:
     found = problems_of(f'name = "node1"\ninitial-cluster = "{THREE}"')
-    assert "differ from initial-advertise-peer-urls" in found["initial-cluster"]
+    assert "do not match initial-advertise-peer-urls" in found["initial-cluster"]
 
 
 @pytest.mark.parametrize(
     ("cluster", "why"),
     [
-        ("default", "is not name=url"),
-        ("default=tcp://127.0.0.1:2380,b=tcp://127.0.0.1:2380", '"default" has this URL too'),
-        ("default=tcp://127.0.0.1:2380,default=tcp://127.0.0.1:2380", "given twice"),
+        ("default", "expected name=url"),
+        (
+            "default=tcp://127.0.0.1:2380,b=tcp://127.0.0.1:2380",
+            'this URL is already used by "default"',
+        ),
+        ("default=tcp://127.0.0.1:2380,default=tcp://127.0.0.1:2380", "listed more than once"),
         ("default=tcp://127.0.0.1:2380,b=udp://127.0.0.1:2390", "must start with tcp://"),
     ],
 )
@@ -575,7 +584,7 @@ def test_http_listeners_may_be_left_out_and_must_be_served_by_somebody() -> None
     urls = 'listen-metrics-urls = ["http://127.0.0.1:2381"]'
     assert parse_config(urls).listen_metrics_urls == ("http://127.0.0.1:2381",)
     found = problems_of(f"{urls}\n[gateway]\netcd-processes = 0")
-    assert "there are none" in found["listen-metrics-urls"]
+    assert "gateway, which is disabled" in found["listen-metrics-urls"]
 
 
 @pytest.mark.parametrize(
@@ -628,7 +637,7 @@ PEER_SECTION = "[peer-transport-security]\n"
         (
             'initial-advertise-peer-urls = "https://127.0.0.1:2"\ninitial-cluster = "default=https://127.0.0.1:2"',
             "initial-advertise-peer-urls",
-            "listens for peers without TLS",
+            "none of this member's peer listeners do",
         ),
     ],
 )
@@ -648,7 +657,7 @@ def test_members_have_tls_if_a_url_or_a_setting_says_so() -> None:
 @pytest.mark.parametrize("host", ["0.0.0.0", "10.0.0.1", "[::]"])
 def test_native_clients_in_clear_off_this_machine_need_consent(host: str) -> None:
     text = f'listen-native-client-urls = "tcp://{host}:2382"\nadvertise-native-client-urls = "tcp://a:1"\n'
-    assert "unencrypted" in problems_of(text)["listen-native-client-urls"]
+    assert "without encryption" in problems_of(text)["listen-native-client-urls"]
     assert parse_config(text + "allow-clear-native-clients = true").allow_clear_native_clients
     assert parse_config(text + 'native-key-file = "node1.key"').native_key_file == "node1.key"
     # With no native listener, there is no unencrypted traffic.
@@ -657,7 +666,7 @@ def test_native_clients_in_clear_off_this_machine_need_consent(host: str) -> Non
 
 def test_keys_of_native_clients_need_one_of_the_member() -> None:
     text = 'native-client-keys-file = "clients.pub"\n'
-    assert "without a key" in problems_of(text)["native-client-keys-file"]
+    assert "unless this member has its own key" in problems_of(text)["native-client-keys-file"]
     assert parse_config(text + 'native-key-file = "node1.key"')
 
 

@@ -142,7 +142,7 @@ def test_a_defect_is_an_assertion_and_no_operating_error() -> None:
 
 
 def test_a_number_cannot_be_given_twice() -> None:
-    with pytest.raises(AssertionError, match="number 1 is used twice"):
+    with pytest.raises(AssertionError, match="number 1 is already registered"):
         type("Again", (ZetcdError,), {}, number=1)
 
 

@@ -169,7 +169,7 @@ def test_a_stopped_actor_is_killed_and_replaced(tmp_path: Path) -> None:
     os.kill(node.actor("watch-0").pid, signal.SIGSTOP)
     wait_until(restarted(node, "watch-0"), "watch is replaced")
     reason = next(e["reason"] for e in node.events() if e.get("killed") == "watch-0")
-    assert reason.startswith("was stopped by a signal")
+    assert reason.startswith("was suspended by a signal")
     node.signal(signal.SIGTERM)
     assert node.wait() == ExitCode.OK
 

@@ -263,7 +263,7 @@ def test_a_member_that_contradicts_the_leader_is_silent(stage, asked):
 
 @pytest.mark.parametrize(
     ("serves_from", "contradiction", "reason"),
-    [(9, "", b"it has applied 0 of 9 entries"), (0, "it has other entries", b"other entries")],
+    [(9, "", b"and has applied 0 of 9 entries"), (0, "it has other entries", b"other entries")],
 )
 def test_a_member_that_serves_no_data_is_alive_and_not_ready(serves_from, contradiction, reason):
     stage = EtcdStage()

@@ -183,4 +183,4 @@ def test_a_member_without_a_vote_refuses_the_alarm_list_of_endpoint_health(stage
     stage.step_node(LeaderInfo(7, NODE + 1, Role.FOLLOWER, is_recovering=True))
     request_id = stage.request(AlarmRequest())
     stage.turn()
-    assert "no vote" in stage.answer(request_id).detail
+    assert "cannot vote" in stage.answer(request_id).detail

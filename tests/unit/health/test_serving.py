@@ -70,7 +70,7 @@ def test_only_the_refusals_of_learners_and_standbys_are_final() -> None:
             {"contradiction": "it has other entries"},
             MemberState.FOREIGN,
             "member-contradicts",
-            "n2 serves no data: it has other entries.",
+            "n2 is not serving data: it has other entries.",
         ),
     ],
 )

@@ -36,7 +36,7 @@ def test_the_longest_fragment_without_a_header_is_refused() -> None:
     frame = pack_frame(FrameType.PING, 1)
     assert unpack_header(frame).type is not None
     for size in range(HEADER_BYTES):
-        with pytest.raises(ValueError, match=f"frame has {size} bytes"):
+        with pytest.raises(ValueError, match=f"frame is {size} bytes"):
             unpack_header(frame[:size])
 
 

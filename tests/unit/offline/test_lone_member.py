@@ -141,7 +141,7 @@ def refusal(files: MemberFiles, kind: type[Exception]) -> str:
 
 def test_nothing_to_go_on_from(tmp_path: Path) -> None:
     files = MemberFiles(tmp_path)
-    assert mentions(refusal(files, DataDirMismatch), "no log", f"{files.paths.wal_dir}")
+    assert mentions(refusal(files, DataDirMismatch), "no write-ahead log", f"{files.paths.wal_dir}")
     assert not list(files.paths.data_dir.iterdir())
 
 
@@ -157,7 +157,7 @@ def test_a_log_without_its_beginning_needs_a_checkpoint(tmp_path: Path) -> None:
     files = MemberFiles(tmp_path)
     files.write_log(log, commit=39, marks=[30], released=25, life=Life(1))
     said = refusal(files, NothingToRestore)
-    assert mentions(said, "missing", "a checkpoint at")
+    assert mentions(said, "missing", "A checkpoint at")
     assert str(files.paths.checkpoint_dir) in said
     files.write_checkpoint(log[:30])
     make_lone(files.paths)
@@ -167,12 +167,12 @@ def test_a_log_without_its_beginning_needs_a_checkpoint(tmp_path: Path) -> None:
 def test_a_damaged_log(tmp_path: Path) -> None:
     files = files_of(tmp_path, log_of(*MEMBERS))
     files.flip_bit(files.segments()[0], files.segments()[0].read_bytes().index(b"http://"))
-    assert "another member" in refusal(files, WalCorruption)
+    assert "a different surviving member" in refusal(files, WalCorruption)
 
 
 def test_a_member_that_was_removed_or_runs(tmp_path: Path) -> None:
     files = files_of(tmp_path / "removed", log_of(*MEMBERS[1:]))
-    assert "removed this member" in refusal(files, DataDirMismatch)
+    assert "this member was removed" in refusal(files, DataDirMismatch)
     files = files_of(tmp_path / "runs", log_of(*MEMBERS))
     with closing(DataDirectory.open(files.paths.data_dir)):
         assert mentions(refusal(files, DataDirMismatch), "in use", "pid")
@@ -183,10 +183,12 @@ def test_members_that_could_serve_are_not_removed(tmp_path: Path) -> None:
         url = f"http://127.0.0.1:{server.getsockname()[1]}"
         log = log_of(*MEMBERS[:2], Member(0xC3, "c", (url,)))
         files = files_of(tmp_path, log)
-        assert "other members still run" in refusal(files, ForceRefused), "also without a store"
+        assert "other members are still running" in refusal(files, ForceRefused), (
+            "also without a store"
+        )
         files.write_store(log)
         said = refusal(files, ForceRefused)
-        assert f"other members still run: c ({url})" in said
+        assert f"other members are still running and would be removed: c ({url})" in said
         assert "stop them and try again" in said, "they may run without their data"
     make_lone(files.paths)
 
@@ -201,4 +203,4 @@ def test_the_command_says_what_it_did(tmp_path: Path, capsys: pytest.CaptureFixt
         capsys.readouterr().out, "Member a1", "cluster c1", "b (b2), c (c3)", "zetcdctl member add"
     )
     assert run(command) == ExitCode.OK
-    assert "already; nothing was changed" in capsys.readouterr().out
+    assert "already the only member of its cluster; no changes were made" in capsys.readouterr().out

@@ -77,7 +77,7 @@ def test_a_forced_cluster_names_its_parent_and_where_it_left_it(tmp_path: Path) 
 
 def test_only_the_history_that_was_met_is_dismissed(tmp_path: Path) -> None:
     files = stopped(tmp_path, HistoryState(OWN, OLDER))
-    with pytest.raises(InvalidArgument, match="yields to the history 000000000000000a"):
+    with pytest.raises(InvalidArgument, match="blocked by a different history, 000000000000000a"):
         dismiss(files.paths, 0xB)
     assert stored(files) == HistoryState(OWN, OLDER)
     for _ in range(2):
@@ -87,4 +87,4 @@ def test_only_the_history_that_was_met_is_dismissed(tmp_path: Path) -> None:
 
 def test_the_command_wants_hex_digits(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["dismiss-history", "0x-1", "--data-dir", str(tmp_path)]) == ExitCode.USAGE
-    assert mentions(capsys.readouterr().err, "'0x-1'", "16 hex digits")
+    assert mentions(capsys.readouterr().err, "16 hexadecimal digits", "'0x-1'")

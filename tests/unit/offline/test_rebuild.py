@@ -58,8 +58,8 @@ def exported_revision(files: MemberFiles, *flags: str) -> int:
     ("case", "said"),
     [
         ("behind", ""),
-        ("gone", "there is no store in"),
-        ("doubtful", "was not closed, and the machine, the disk or its mount has changed"),
+        ("gone", "no store found in"),
+        ("doubtful", "was not closed cleanly, and the machine, disk or mount has changed"),
         ("damaged", "the file is damaged"),
     ],
 )
@@ -101,7 +101,7 @@ def test_a_whole_store_is_enough(
     else:
         files.flip_bit(files.segments()[0], 700)
     assert exported_revision(files) == revision_after(LOG, tmp_path / "expected")
-    assert "may lack the last writes" in capsys.readouterr().err
+    assert "may be missing the most recent writes" in capsys.readouterr().err
 
 
 def test_what_cannot_be_had_is_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -110,15 +110,15 @@ def test_what_cannot_be_had_is_named(tmp_path: Path, capsys: pytest.CaptureFixtu
     command = ["export", str(tmp_path / "out.db"), "--data-dir", str(files.paths.data_dir)]
     assert run(command) == ExitCode.CORRUPTION
     said = capsys.readouterr().err
-    assert mentions(said, "missing", "a checkpoint at")
-    assert f"in {files.paths.checkpoint_dir} (there is none)" in said
+    assert mentions(said, "missing", "A checkpoint at")
+    assert f"in {files.paths.checkpoint_dir} (none found)" in said
     damaged = files.write_checkpoint(LOG[:30])
     files.flip_bit(damaged, 5000)
     assert run(command) == ExitCode.CORRUPTION
     assert "(checkpoint 30 is damaged: " in capsys.readouterr().err
     files.flip_bit(files.segments()[0], 700)
     assert run(command) == ExitCode.CORRUPTION
-    assert mentions(capsys.readouterr().err, "another member", "backup")
+    assert mentions(capsys.readouterr().err, "a different surviving member", "backup")
     assert not list(tmp_path.glob("out.db*"))
 
 
@@ -133,7 +133,7 @@ def test_the_newest_of_store_checkpoint_and_new_log_is_exported(
     files.flip_bit(files.write_checkpoint(LOG), 5000)
     newest = max(logged, applied, 30)
     assert exported_revision(files) == revision_after(LOG[:newest], tmp_path / "expected")
-    assert "may lack the last writes" in capsys.readouterr().err
+    assert "may be missing the most recent writes" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("log", ["replaced", "new", "gone"])

@@ -91,13 +91,13 @@ def test_a_resource_that_is_created_again_skips_no_minor_version(run, cascade):
     served, old = run.model.served, Manifest(run.model.spec)
     gitops.create_again(run, Manifest(replace(old.spec, version="0.5.0")), cascade)
     run.model.tick(1)
-    assert "version 0.5.0 cannot run beside 0.3.0" in held(run)
+    assert "version 0.5.0 cannot run alongside 0.3.0" in held(run)
     for version in ("0.4.0", "0.5.0"):
         run.edit(version=version)
         run.settle()
     assert run.model.write() is served
     gitops.create_again(run, old, cascade)
-    assert "version 0.3.0 cannot run beside 0.5.0" in held(run)
+    assert "version 0.3.0 cannot run alongside 0.5.0" in held(run)
 
 
 @pytest.mark.parametrize("cascade", ["", "foreground", "orphan"])
@@ -121,7 +121,7 @@ def test_a_version_that_has_never_run_is_no_step_to_the_next_one(run):
     run.passes(60)
     run.edit(version="0.5.0", image="")
     run.passes(10)
-    assert "version 0.5.0 cannot run beside 0.3.0" in run.status["next"]
+    assert "version 0.5.0 cannot run alongside 0.3.0" in run.status["next"]
 
 
 def test_a_claim_whose_version_was_edited_by_hand_stops_nothing(run):
@@ -137,7 +137,7 @@ def test_an_order_for_volumes_skips_no_minor_version(run):
     gitops.restore_namespace(run, "data")
     run.edit(version="0.5.0")
     run.type_command(held(run).split(" To ")[1])
-    assert "version 0.5.0 cannot run beside 0.3.0" in held(run)
+    assert "version 0.5.0 cannot run alongside 0.3.0" in held(run)
     run.edit(version="0.4.0")
     run.settle()
     check_reached(run)
@@ -168,28 +168,28 @@ def test_volumes_that_the_operator_of_0_3_0_has_left_are_taken_only_on_request(r
     newest = restored(run, IMPORT)
     gitops.come_from_0_3_0(run)
     gitops.create_again(run, Manifest(run.model.spec), "foreground")
-    assert "main exist. To use" in held(run)
-    take(run, "use them")
+    assert "named main. To reuse" in held(run)
+    take(run, "reuse these volumes")
     assert run.model.served is newest
 
 
 def test_an_order_whose_age_cannot_be_told_is_skipped_and_that_is_said(run):
     gitops.come_from_0_3_0(run)
     gitops.apply_export(run, Manifest(replace(run.model.spec, restore=IMPORT)))
-    assert held(run).startswith("restore import is skipped")
+    assert held(run).startswith("restore import was skipped")
 
 
 def test_volumes_from_before_a_restore_are_taken_only_on_request(run):
     restored(run, MARK)
     faults.lose_volume(run, "main-1")
     gitops.create_again(run, Manifest(replace(SPEC, replicas=1)), "foreground")
-    assert "before a restore" in held(run)
+    assert "predate a restore" in held(run)
 
 
 def test_volumes_are_not_started_with_another_tls_mode(run):
     manifest = Manifest(replace(run.model.spec, tls=Tls("Disabled")))
     gitops.create_again(run, manifest, "foreground")
-    assert "member https://main-0.main-members.prod.svc:2380" in held(run)
+    assert "member at https://main-0.main-members.prod.svc:2380" in held(run)
 
 
 def test_a_new_resource_finishes_the_forcing_of_a_survivor():
@@ -207,7 +207,7 @@ def test_no_cluster_is_founded_beside_an_archive_unless_the_spec_names_its_clust
     first = run.model.name_in_archive(run.model.served)
     gitops.lose_namespace(run)
     assert mentions(held(run), "earlier cluster", f"{first} until")
-    take(run, "start empty")
+    take(run, "start with an empty cluster")
     assert run.model.spec.found_beside == (first,)
     gitops.lose_namespace(run)
     assert f"cluster: {run.model.name_in_archive(run.model.served)} until" in held(run)
@@ -221,7 +221,7 @@ def test_an_order_for_the_only_cluster_of_the_archive_runs_but_not_again_after_t
     newest = restored(run, order)
     gitops.lose_namespace(run)
     assert held(run).startswith(f"restore {order.id} may be an outdated request")
-    take(run, "restore the newest")
+    take(run, "restore the most recent")
     assert run.model.spec.restore.source.cluster == run.model.name_in_archive(newest)
 
 
@@ -240,7 +240,7 @@ def test_no_empty_cluster_takes_the_place_of_an_order_that_a_tool_has_put_back()
     for order in (IMPORT, replace(IMPORT, id="by-hand"), IMPORT):
         run.edit(restore=order)
         run.one_pass()
-    assert held(run).startswith("restore import is skipped")
+    assert held(run).startswith("restore import was skipped")
     assert restored(run, replace(IMPORT, id="again")).order == "again"
 
 
@@ -250,7 +250,7 @@ def test_no_empty_cluster_takes_the_place_of_an_order_whose_volumes_are_being_de
     run.settle()
     gitops.create_again(run, cascade="background")
     run.one_pass()
-    assert held(run).startswith("restore import is skipped")
+    assert held(run).startswith("restore import was skipped")
     run.edit(restore=None)
     run.settle()
     check_reached(run)
@@ -289,11 +289,11 @@ def test_restored_volumes_run_only_on_an_order_for_exactly_these_copies(run):
     gitops.restore_namespace(run, "data")
     assert mentions(held(run), "copies", "later writes")
     assert not run.model.pods
-    take(run, "use them")
+    take(run, "reuse these volumes")
     spec = run.model.spec
     gitops.restore_namespace(run, "data")
     run.model.spec = spec
-    assert "there are no volumes" in held(run)
+    assert mentions(held(run), "volume set", "was not found")
 
 
 def test_copies_do_not_take_the_place_of_lost_volumes(run):
@@ -303,7 +303,7 @@ def test_copies_do_not_take_the_place_of_lost_volumes(run):
     gitops.restore_claims(run, "data")
     assert actions_within(run, DAY) == []
     copies = run.status["recoveryChoices"][-1]
-    assert copies["way"] == "continue from the copies main-0-volume-1"
+    assert copies["way"] == "recover from the copied volumes main-0-volume-1"
     run.type_command(copies["command"])
     run.settle()
 
@@ -312,8 +312,8 @@ def test_copies_do_not_take_the_place_of_lost_volumes(run):
 def test_a_copy_of_the_namespace_is_refused_or_becomes_a_cluster_of_its_own(run, volumes):
     original = run.model.served
     gitops.copy_namespace(run, volumes)
-    assert "To use them" not in held(run)
+    assert "To reuse these volumes" not in held(run)
     assert not [each for each in run.model.pods.values() if not each.restore]
-    take(run, "restore the")
+    take(run, "restore ")
     assert run.model.served.cluster_id != original.cluster_id
     assert not run.model.served.members.keys() & original.members.keys()

@@ -78,5 +78,5 @@ def test_a_watch_on_a_dead_connection_ends(new_client, wait, monkeypatch):
     async def watch():
         return [each async for each in client.watch("Pod", "prod", "")]
 
-    with pytest.raises(KubeError, match="no answer"):
+    with pytest.raises(KubeError, match="no response"):
         wait(watch())

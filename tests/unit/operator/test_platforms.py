@@ -191,9 +191,9 @@ def test_provided_certificates_are_checked_and_never_written(apiserver, observed
         for name in "psc":
             apiserver.put({"kind": "Secret", "metadata": {"name": name}, "data": data})
 
-    assert "spec.tls.secrets.peer needs the Secret p " in observed(spec).refusal.text
+    assert "spec.tls.secrets.peer requires a Secret named p " in observed(spec).refusal.text
     provide(("main.prod.svc",))
-    assert observed(spec).refusal.text.endswith("for the name *.main-members.prod.svc")
+    assert observed(spec).refusal.text.endswith("valid for *.main-members.prod.svc")
     provide(NAMES.server_names(()))
     world = observed(spec)
     assert (world.refusal, world.orphans) == (None, ())
@@ -231,7 +231,7 @@ def test_what_an_earlier_resource_has_left_ends_with_the_new_one(
     for meanwhile in ({"deletionTimestamp": "2026-01-01T00:00:00Z"}, {"uid": "next"}):
         apiserver.put({"kind": "EtcdCluster", "metadata": resource | meanwhile})
         for action in (Adopt(world.orphans[0]), OwnClaim(CLAIM, True)):
-            with pytest.raises(KubeError, match="the resource is deleted"):
+            with pytest.raises(KubeError, match="the resource has been deleted"):
                 wait(hands.perform(action))
     apiserver.put({"kind": "EtcdCluster", "metadata": resource})
     for each in world.orphans:

@@ -133,7 +133,7 @@ def test_under_a_refused_spec_the_last_one_still_heals(run, change, why):
 def test_a_first_spec_that_is_refused_creates_nothing():
     run = Run(replace(SPEC, config=BAD_CONFIG))
     assert actions_until(run, "Stuck") == []
-    assert "refused: not TOML" in run.status["next"]
+    assert "rejected: not TOML" in run.status["next"]
 
 
 def test_services_and_budget_are_put_back(run):
@@ -259,7 +259,7 @@ def test_an_exit_that_needs_a_person_is_never_answered_with_a_refill(run, code):
     faults.fail(run, "main-1", code, "an encryption key is missing")
     assert actions_within(run, DAY) == []
     assert run.status["state"] == "Stuck"
-    assert run.status["next"] == f"main-1 exits with code {code}: an encryption key is missing"
+    assert run.status["next"] == f"main-1 exited with code {code}: an encryption key is missing"
 
 
 def test_a_former_volume_is_kept_for_its_time(run):
@@ -408,7 +408,7 @@ def test_a_failed_restore_names_fields_of_the_spec_and_not_flags(run):
     run.edit(restore=Restore("typo", at=Point(mark=BAD_MARK)))
     run.settle("Stuck")
     run.model.change("main-restore", error="name one with --cluster.")
-    assert "from.cluster. Write" in run.one_pass().status["next"]
+    assert "from.cluster. Either change" in run.one_pass().status["next"]
 
 
 def test_a_restore_waits_for_a_pod_that_may_still_run(run):
@@ -536,7 +536,7 @@ def test_an_only_member_that_is_down_is_more_than_degraded():
     faults.crash_loop(run, "main-0")
     run.passes(10)
     assert (run.status["state"], reason(run, "Available")) == ("NoLeader", "NoLeader")
-    assert run.status["next"].startswith("main-0 exits with code 6")
+    assert run.status["next"].startswith("main-0 exited with code 6")
 
 
 def test_a_full_volume_that_cannot_grow_is_reported_and_not_refilled(run):
@@ -588,8 +588,14 @@ def test_trouble_with_the_archive_is_reported_and_changes_nothing(run, archive, 
 @pytest.mark.parametrize(
     ("lag", "advice"),
     [
-        (0, "the archive has a gap: kubectl -n prod logs main-2 -c backup"),
-        (61, "the archive is behind: kubectl -n prod logs main-0 -c backup"),
+        (
+            0,
+            "there is a gap in the archive; for details, run: kubectl -n prod logs main-2 -c backup",
+        ),
+        (
+            61,
+            "archiving has fallen behind; for details, run: kubectl -n prod logs main-0 -c backup",
+        ),
     ],
 )
 def test_only_the_advice_on_a_gap_names_the_member_that_has_found_it(run, lag, advice):

@@ -260,9 +260,14 @@ def with_password(key: PrivateKey) -> bytes:
         ("HS256", b"", b"", "missing key data"),
         ("RS256", b"", public_pem(_RSA), "priv-key"),
         ("RS256", private_pem(_RSA), b"", "missing key data"),
-        ("RS256", private_pem(_KEYS["ES256"]), public_pem(_RSA), "another sign-method"),
-        ("RS256", private_pem(_RSA), public_pem(_KEYS["ES256"]), "another sign-method"),
-        ("ES384", private_pem(_KEYS["ES256"]), public_pem(_KEYS["ES256"]), "not for ES384"),
+        ("RS256", private_pem(_KEYS["ES256"]), public_pem(_RSA), "wrong type of key"),
+        ("RS256", private_pem(_RSA), public_pem(_KEYS["ES256"]), "wrong type of key"),
+        (
+            "ES384",
+            private_pem(_KEYS["ES256"]),
+            public_pem(_KEYS["ES256"]),
+            "cannot be used with ES384",
+        ),
         ("ES256", with_password(_KEYS["ES256"]), public_pem(_KEYS["ES256"]), "priv-key"),
         (
             "EdDSA",

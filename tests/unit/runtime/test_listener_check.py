@@ -12,7 +12,7 @@ from zetcd.runtime.listener_check import descriptor_problem, listener_problem
 def test_a_socket_that_does_not_listen_is_found():
     with socket.socket() as listener:
         listener.bind(("127.0.0.1", 0))
-        assert listener_problem(listener) == "its socket does not listen"
+        assert listener_problem(listener) == "its socket is not listening"
         listener.listen()
         assert not listener_problem(listener)
 
@@ -24,7 +24,7 @@ def test_a_unix_socket_without_its_file_is_found(tmp_path, monkeypatch):
         listener.listen()
         assert not listener_problem(listener)
         (tmp_path / "clients").unlink()
-        assert "is gone" in listener_problem(listener)
+        assert "is missing" in listener_problem(listener)
 
 
 def test_a_process_without_descriptors_is_found():
@@ -32,5 +32,5 @@ def test_a_process_without_descriptors_is_found():
         "import resource; from zetcd.runtime.listener_check import descriptor_problem\n"
         "resource.setrlimit(resource.RLIMIT_NOFILE, (0, 0)); print(descriptor_problem())"
     )
-    assert b"no file descriptor" in subprocess.check_output([sys.executable, "-c", program])
+    assert b"out of file descriptors" in subprocess.check_output([sys.executable, "-c", program])
     assert not descriptor_problem()

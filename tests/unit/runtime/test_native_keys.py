@@ -101,8 +101,8 @@ def test_keys_that_nobody_knows_are_refused_and_told_once(tmp_path: Path) -> Non
     reasons = reasons_in(logs)
     assert len(reasons) == len(set(reasons))
     assert {
-        "its key is not in native-client-keys-file",
-        "it expects another key of this member",
+        "the client's key is not listed in native-client-keys-file",
+        "the client has the wrong public key for this member",
     } <= {*reasons}
     told = {line["public_key"] for line in logs if "public_key" in line}
     assert told <= {each.public.decode() for each in strangers}

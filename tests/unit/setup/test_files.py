@@ -76,7 +76,7 @@ def test_a_second_run_keeps_keys_and_an_edited_configuration(init, host):
     host.config_file.write_text("max-txn-ops = 256\n" + host.config_file.read_text())
     before = files(host.directory)
     assert init().exit_code == 0
-    assert "is never overwritten" in init("--name", "other").output
+    assert "will not be overwritten" in init("--name", "other").output
     assert files(host.directory) == before
 
 
@@ -99,11 +99,11 @@ def test_init_resumes_after_an_interruption_at_each_file(init, tmp_path, monkeyp
 @pytest.mark.parametrize(
     ("arguments", "cause"),
     [
-        (("--name", "a,b"), "--name is 'a,b', must be"),
-        (("--address", "0.0.0.0"), "is not an address of this machine"),
+        (("--name", "a,b"), "invalid --name 'a,b': expected"),
+        (("--address", "0.0.0.0"), "does not belong to this machine"),
         (("--archive", "ftp://bucket"), "a URL such as"),
-        (("--archive", ""), "--archive is ''"),
-        (("--to-revision", "3"), "need --restore"),
+        (("--archive", ""), "invalid --archive value ''"),
+        (("--to-revision", "3"), "require --restore"),
         (("--restore", __file__), "is not a recovery file"),
     ],
 )
@@ -118,7 +118,7 @@ def test_files_of_another_installation_stay(init, tmp_path, name):
     file = tmp_path / "a" / name
     file.parent.mkdir(parents=True)
     file.write_text("mine")
-    assert "never overwritten" in init().output
+    assert "will not be overwritten" in init().output
     assert [each.read_text() for each in tmp_path.rglob("*") if each.is_file()] == ["mine"]
 
 
@@ -126,7 +126,7 @@ def test_a_taken_port_and_a_used_archive_are_refused(init, host, tmp_path):
     port = free_base_port(4)
     with socket.create_server(("127.0.0.1", port + 1)):
         assert f"listen on port {port + 1}" in init("--dir", tmp_path / "b", "--port", port).output
-    assert "archive of another cluster" in init("--dir", tmp_path / "b").output
+    assert "another cluster's archive" in init("--dir", tmp_path / "b").output
     host.data_dir.rename(tmp_path / "lost")
     assert "has lost its data" in init().output
 

@@ -19,4 +19,4 @@ def test_an_etcd_that_has_kept_its_advertised_port_at_another_address_is_named()
         port, former = hidden.getsockname()[1], kept.getsockname()[1]
         assert list(bypasses(port, os.getuid(), ())) == []
         [problem] = bypasses(port, os.getuid(), (former,))
-    assert f"etcd also listens on 127.0.0.1, port {former}," in problem
+    assert f"etcd is also listening on 127.0.0.1 port {former}," in problem

@@ -35,7 +35,7 @@ def test_only_a_refused_hold_is_left_to_another_command(outcome, is_second):
     ("state", "reason"),
     [
         (SourceState(9), "the fence is not in place"),
-        (SourceState(10, (1,)), "moved from revision 9 to 10"),
+        (SourceState(10, (1,)), "revision changed from 9 to 10"),
         (SourceState(9, (1,), ("NOSPACE",)), "NOSPACE"),
     ],
 )

@@ -23,5 +23,5 @@ def test_a_source_that_does_not_answer_in_time_gets_more_of_it():
         fence = Fence(source, abandoned)
         fence.patience = 0.01
         for seconds in (0.01, 0.02, 0.04):
-            with pytest.raises(SourceError, match=f"no answer within {seconds} s"):
+            with pytest.raises(SourceError, match=f"no response within {seconds} s"):
                 settle_once(fence, MemberSocket(Config()), abandoned)

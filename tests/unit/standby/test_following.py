@@ -66,7 +66,7 @@ def test_fragments_are_joined_and_a_revision_is_released_when_the_next_begins():
 def test_a_revision_that_is_too_large_stops_following_unless_the_snapshot_had_it():
     joiner, large = Joiner(2, 1000), bytes(600)
     assert joiner.join([put(2, b"a", large), put(2, b"b", large)], is_fragment=False) == []
-    with pytest.raises(Obstructed, match="revision 3 has more than 1,000 bytes"):
+    with pytest.raises(Obstructed, match="revision 3 is larger than 1,000 bytes"):
         joiner.join([put(3, b"a", large), put(3, b"b", large)], is_fragment=True)
 
 
@@ -95,7 +95,7 @@ def test_a_gap_stops_following_until_the_member_changes():
     assert fails(core, "watch", lambda: receive(core, 7)) is Obstacle.DIVERGED
     core.member_answered(status(5), 1)
     assert core.is_stopped
-    assert core.report(1).detail == "revision 7 follows 5"
+    assert core.report(1).detail == "received revision 7 directly after revision 5"
     core.member_answered(status(8), 2)
     assert not core.is_stopped
 
@@ -122,8 +122,12 @@ def test_a_source_that_went_back_is_noticed():
     ("origin", "record", "text"),
     [
         (Origin(0x2E7, frozenset()), {}, "is the standby itself"),
-        (Origin(0xBAD, SOURCE.member_ids), {}, "it is cluster bad, not e7cd"),
-        (SOURCE, {"peer": 0, "source_members": (13,)}, "none of the snapshot's members"),
+        (Origin(0xBAD, SOURCE.member_ids), {}, "connected to cluster bad, but expected e7cd"),
+        (
+            SOURCE,
+            {"peer": 0, "source_members": (13,)},
+            "none of the members listed in the snapshot",
+        ),
     ],
 )
 def test_another_cluster_is_not_followed(origin, record, text):

@@ -38,4 +38,4 @@ def test_the_member_must_admit_the_clients_of_etcd(
     tls = TlsOptions(ca_file=str(authority.file), **(own if has_certificate else {}))
     entrances = Entrances(Config(client_transport_security=security), SourceOptions((URL,), tls))
     problems = list(entrances.check_certificates(parse_web_address(URL)))
-    assert ["would refuse the clients" in each for each in problems] == [True] * is_refused
+    assert ["would also reject clients" in each for each in problems] == [True] * is_refused

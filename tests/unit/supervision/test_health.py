@@ -28,7 +28,7 @@ def test_a_silent_raft_makes_the_verdict_unknown():
     assert node.verdict(0, NOW).status is Status.UNKNOWN
     node.viewed(VIEW, ActorStates(), {}, 10)
     assert node.verdict(11, NOW).status is Status.HEALTHY
-    assert "silent for 9 s" in node.verdict(19, NOW).summary
+    assert "unresponsive for 9 s" in node.verdict(19, NOW).summary
 
 
 def test_alarms_and_certificates_come_from_the_actors_states():

@@ -104,7 +104,7 @@ def test_a_child_that_dies_is_no_answer(joining: Config, stop: tuple[int, int]) 
     def ask(_config: Config) -> Found:
         os._exit(3)
 
-    with pytest.raises(CannotJoin, match="has died"):
+    with pytest.raises(CannotJoin, match="exited unexpectedly"):
         identified(joining, stop[0], ask)
 
 
@@ -153,7 +153,7 @@ def test_a_founder_whose_url_leads_elsewhere_is_refused(
         f'data-dir = "{tmp_path}/data"\ninitial-cluster = "default=http://localhost:2380"\n'
         'initial-advertise-peer-urls = ["http://10.0.0.7:2380"]\n'
     )
-    with pytest.raises(ConfigError, match="is another address than initial-advertise-peer-urls"):
+    with pytest.raises(ConfigError, match="does not match initial-advertise-peer-urls"):
         identified(config, stop[0], refuse_to_ask)
 
 

@@ -132,7 +132,7 @@ def test_the_fifth_death_within_the_window_stops_the_member(node: Node) -> None:
         assert node.exit(APPLY, 1).stop is None
         assert node.wait(0.5).start == (APPLY,)
         node.report(APPLY)
-    reason = "apply-0 ended with 1: death 5 of apply-0 within 30 s"
+    reason = "apply-0 exited with code 1 (failure 5 for apply-0 within 30 s)"
     assert node.exit(APPLY, 1) == Actions(gone=(APPLY,), stop=Stop(ExitCode.GIVE_UP, reason))
 
 
@@ -189,14 +189,14 @@ def test_an_actor_that_has_ceased_to_work_is_killed(node):
     node.kernel[APPLY] = lambda now: Activity(b"S", cpu_seconds=min(now, ceases))
     assert node.wait(25.0, silent=(APPLY,)) == Actions()
     assert node.wait(0.5, silent=(APPLY,)).kill == (APPLY,)
-    assert mentions(node.policy.kill_reason(APPLY), "silent", "5.5 s")
+    assert mentions(node.policy.kill_reason(APPLY), "unresponsive", "5.5 s")
 
 
 def test_an_endless_loop_is_killed(node):
     node.kernel[GATEWAY] = lambda now: Activity(b"R", cpu_seconds=now)
     assert node.wait(CONFIG.busy_seconds_max, silent=(GATEWAY,)) == Actions()
     assert node.wait(5.0, silent=(GATEWAY,)).kill == (GATEWAY,)
-    assert "processor time without a report" in node.policy.kill_reason(GATEWAY)
+    assert "CPU time without reporting" in node.policy.kill_reason(GATEWAY)
 
 
 @pytest.mark.parametrize("actor", [APPLY, WAL])
@@ -284,7 +284,7 @@ def test_no_restart_at_all_when_none_is_allowed() -> None:
     [ExitCode.CORRUPTION, ExitCode.DISK, ExitCode.DATA_DIR, ExitCode.CONFIG, ExitCode.PORT_IN_USE],
 )
 def test_some_exit_codes_stop_the_member_at_once(node: Node, code: ExitCode) -> None:
-    reason = f"wal-0 ended with {code.name} ({int(code)})"
+    reason = f"wal-0 exited with {code.name} ({int(code)})"
     assert node.exit(WAL, code) == Actions(gone=(WAL,), stop=Stop(code, reason))
     assert node.wait(100) == Actions()
 
@@ -316,7 +316,7 @@ def test_a_stopped_wal_is_not_taken_for_one_that_waits_for_its_disk(node: Node) 
     assert node.policy.suspects(node.now) == (WAL,)
     assert node.wait(0.5, silent=(WAL,)).kill == (RAFT, WAL)
     assert mentions(node.policy.kill_reason(WAL), "signal", "5.5 s")
-    assert node.policy.kill_reason(RAFT) == "restarts together with wal-0"
+    assert node.policy.kill_reason(RAFT) == "restarting together with wal-0"
     assert node.policy.suspects(node.now) == ()
 
 

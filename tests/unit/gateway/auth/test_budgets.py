@@ -162,7 +162,7 @@ def test_calls_streams_and_json_share_the_connections_of_a_user():
     first = stage.connect(get.encode())
     stage.finish()
     assert stage.heard[first].startswith(b"HTTP/1.1 200")
-    peer, full = stage.peer(), "1 of 1 connections of user al"
+    peer, full = stage.peer(), "1 of 1 connections for user al"
     calls = [
         stage.begin(peer, "KV/Put", pb.PutRequest(key=b"a"), token=token),
         stage.begin(peer, "Lease/LeaseKeepAlive", pb.LeaseKeepAliveRequest(ID=7), token=token),

@@ -171,7 +171,7 @@ def test_puts_wait_until_written_bytes_are_paid_for(stage: Stage, write: Message
     second = stage.request(PutRequest(b"/a/1"))
     stage.turn(REFUSAL_SECONDS)
     left = started + 2 - stage.now
-    assert mentions(stage.error(second).detail, "1000 written bytes", "/a/", f"{left:.2f} s")
+    assert mentions(stage.error(second).detail, "1000 bytes written", "/a/", f"{left:.2f} s")
     stage.now += left + 0.01
     assert refusal(stage, PutRequest(b"/a/1")) is None
 
@@ -199,7 +199,7 @@ def test_a_user_has_a_write_rate() -> None:
     assert refusal(stage, PutRequest(b"a")) is None
     second = stage.request(PutRequest(b"a"))
     stage.turn(REFUSAL_SECONDS)
-    assert mentions(stage.error(second).detail, "9 written bytes", "user al")
+    assert mentions(stage.error(second).detail, "9 bytes written", "user al")
 
 
 @pytest.mark.parametrize(
@@ -368,7 +368,7 @@ def test_watches(stage: Stage) -> None:
     stage.confirm()
     [(stream_id, detail)] = refused_streams(stage)
     assert stream_id == 1004
-    assert "2 of 2 watches below /a/ are open" in detail
+    assert "2 of 2 watches below /a/ are already open" in detail
     watch(stage, 1005, b"/a/4", BOB)
     stage.confirm()
     assert refused_streams(stage, BOB)

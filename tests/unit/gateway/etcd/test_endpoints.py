@@ -209,7 +209,7 @@ def test_only_get(path: str, method: str) -> None:
             Member(has_leader=False, missing=("b", "c")),
             None,
             503,
-            b"[-]linearizable_read failed: etcdserver: no leader (waits for b, c)\n\n",
+            b"[-]linearizable_read failed: etcdserver: no leader (waiting for b, c)\n\n",
         ),
         (
             "/readyz?verbose",
@@ -247,7 +247,7 @@ def test_only_get(path: str, method: str) -> None:
             Member(is_recovering=True),
             None,
             503,
-            b"[-]non_learner failed: this member has a new log, and has no vote until a leader admits it\n\n",
+            b"[-]non_learner failed: this member has a new log and cannot vote until a leader admits it\n\n",
         ),
         (
             "/health",

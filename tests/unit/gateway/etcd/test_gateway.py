@@ -172,7 +172,7 @@ def test_a_gateway_has_a_limit_on_all_its_watches():
     streams = [stage.begin(peer, "Watch/Watch", CREATE, is_last=False) for _ in range(3)]
     assert len(created(stage)) == 2
     (refused,) = stage.messages(peer, streams[2], pb.WatchResponse)
-    assert mentions(refused.cancel_reason, "2 watches", "gateway")
+    assert mentions(refused.cancel_reason, "gateway", "2 open watches")
     stage.gateway.transport.lost(peer.number)
     stage.begin(stage.peer(), "Watch/Watch", CREATE, is_last=False)
     assert len(created(stage)) == 1
@@ -184,10 +184,14 @@ def test_a_gateway_has_a_limit_on_all_its_watches():
         (
             "kv/txn",
             '{"compare":[%s{}]}' % ("{}," * 200_000),
-            "400003 objects, lists and commas, at most 250000",
+            "400003 objects, lists and commas, but at most 250000",
         ),
         ("kv/txn", '{"compare":[%s{}]}' % ("{}," * 2_000), TooManyOps.text),
-        ("cluster/member/add", '{"peerURLs":[%s""]}' % ('"",' * 2_000), "2001 items, at most 1024"),
+        (
+            "cluster/member/add",
+            '{"peerURLs":[%s""]}' % ('"",' * 2_000),
+            "2001 items, but at most 1024",
+        ),
     ],
     ids=["values", "operations", "items"],
 )

@@ -103,7 +103,7 @@ def test_a_transaction_beyond_the_size_of_a_whole_response_is_refused_and_a_rang
     stage = filled(read_memory_bytes_max=65_536, write_response_bytes_max=65_536)
     code, text = stage.call("KV/Txn", READ, pb.TxnResponse)
     assert code == Code.RESOURCE_EXHAUSTED
-    assert "at most 65536" in text
+    assert "built in memory is 65536" in text
     assert "write-response-bytes-max" in text
     by_age = pb.RangeRequest(**ALL, sort_order=2, sort_target=pb.RangeRequest.CREATE)
     response = stage.call("KV/Range", by_age, pb.RangeResponse)

@@ -417,7 +417,7 @@ def test_a_client_that_never_reads_loses_its_session_and_is_told_when_it_reads()
     stage.turn(1.0)
     [(_, body)] = stage.received()
     assert isinstance(body, GoAway)
-    assert "not read" in body.reason
+    assert "not reading" in body.reason
 
 
 def test_a_stopping_member_answers_what_it_took_and_takes_nothing_new() -> None:

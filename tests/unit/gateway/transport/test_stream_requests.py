@@ -85,7 +85,7 @@ def test_a_large_answer_is_paced() -> None:
 @pytest.mark.parametrize("options", [(), ("-H", "transfer-encoding: chunked")])
 def test_a_call_of_the_json_gateway_is_served(options: tuple[str, ...]) -> None:
     status, _, body = ask(*options, "-d", '{"key": "?"}', "/v3/kv/put")
-    assert (status, json.loads(body)["message"]) == (400, "key: is '?', must be base64")
+    assert (status, json.loads(body)["message"]) == (400, "key: expected base64, got '?'")
 
 
 def test_what_is_not_there_is_said_as_usual() -> None:

@@ -29,17 +29,17 @@ def events_of(*steps):
         ([(1, f"{THREE} down"), (2, THREE)], []),
         (
             [(1, f"{THREE} down"), (4, f"{THREE} down"), (8, f"{THREE} down"), (9, THREE)],
-            [(1, "c does not answer."), (9, "c answers again.")],
+            [(1, "c stopped responding."), (9, "c is responding again.")],
         ),
         (
             [(1, f"{THREE} alarm=NOSPACE"), (2, THREE)],
-            [(1, "The alarm NOSPACE is on."), (2, "The alarm NOSPACE is off.")],
+            [(1, "The NOSPACE alarm is on."), (2, "The NOSPACE alarm is off.")],
         ),
         (
             [(1, f"{THREE}\nd learner unstarted"), (9, f"{THREE}\nd"), (10, THREE)],
             [(1, "a4 was added as a learner."), (9, "d was promoted."), (10, "d was removed.")],
         ),
-        ([(1, f"{THREE} restarts=1"), (2, THREE)], [(1, "The process apply-0 of c restarted.")]),
+        ([(1, f"{THREE} restarts=1"), (2, THREE)], [(1, "The apply-0 process on c restarted.")]),
     ],
 )
 def test_events(steps, expected):
@@ -75,7 +75,11 @@ def test_a_replay_is_no_peak_of_writes_and_a_restart_no_negative_rate():
         (Process("apply-0", "ready"), Total(2.4, 1), ""),
         (Process("apply-0", "ready"), Total(0.1, 10), ""),
         (Process("apply-0", "waiting"), Total(), "apply-0 is not ready."),
-        (Process("watch-0", "ready", cpu_percent=97), Total(9, 10), "watch-0 is busy: it uses 97"),
+        (
+            Process("watch-0", "ready", cpu_percent=97),
+            Total(9, 10),
+            "watch-0 is busy: it is using 97",
+        ),
     ],
 )
 def test_which_process_is_slow(process, total, problem):
@@ -102,15 +106,15 @@ def test_the_text_has_processes_archive_charts_and_events_without_control_charac
     )
     assert overview_text(overview).partition("a: No process is slow.\n")[2].splitlines() == [
         "  PROCESS    STATE  RESTARTS  CPU    MEMORY   MEASURE",
-        "  gateway-0  ready  0         0.0 %  0.0 MiB  1 request waits",
+        "  gateway-0  ready  0         0.0 %  0.0 MiB  1 request queued",
         "  archive  lag 3s  restorable from 2030-01-01T00:00:00Z  gaps 0  never proved  prune FAILS",
         "",
-        "At a, since 2030-01-01T00:00:00Z:",
+        "Activity on a since 2030-01-01T00:00:00Z:",
         "Writes      █  now 1.0/s    highest 1.0/s",
         "Reads      ▁█  now 8.0/s    highest 8.0/s",
         "Disk sync  -",
         "Store      ▁▁  now 0.0 MiB  highest 0.0 MiB",
         "",
-        "Events, as a saw them:",
+        "Events observed by a:",
         "2030-01-01T00:00:00Z  \\x1b[2J",
     ]

@@ -50,7 +50,7 @@ def top(flows, *limits):
 def test_the_limit_is_for_what_concerns_the_fewest_others(shared, place, requests, hits_others):
     advice = top(fifty(**shared)).advice
     assert advice.command == f"zetcdctl limit set {place} --requests {requests} --write-rate 10KiB"
-    assert ("may be refused too" in advice.text) is hits_others
+    assert ("may also be rejected" in advice.text) is hits_others
 
 
 def test_without_a_user_and_a_prefix_the_address_is_named():
@@ -61,12 +61,15 @@ def test_without_a_user_and_a_prefix_the_address_is_named():
 def test_no_limit_is_advised_for_calls_that_limits_do_not_count():
     members = [MemberTraffic("node0", (GatewayTraffic(60, tuple(fifty(user=""))),))]
     advice = top_of(members, (), has_users=True).advice
-    assert ("10.0.0.7, with log-ins" in advice.text, advice.command) == (True, "")
+    assert ("10.0.0.7 and consists of logins" in advice.text, advice.command) == (True, "")
 
 
 def test_nobody_is_cut_if_nobody_stands_out():
     advice = top([Flow(f"u{n}", "a", b"", Usage(6_000 + n)) for n in range(5)]).advice
-    assert (advice.text, advice.command) == ("No client stands out.", "")
+    assert (advice.text, advice.command) == (
+        "No single client stands out as a source of high load.",
+        "",
+    )
     assert top([Flow("root", "a", b"", Usage(3))]).advice == advice
 
 
@@ -146,9 +149,9 @@ def test_the_text_names_what_is_missing_marks_estimates_and_keeps_names_text():
     lines = top_text(top_of(members, ())).splitlines()
     assert all(each.isprintable() for each in lines)
     assert any(each.split()[:2] == ["\\x07\\xff/", "~60,000"] for each in lines)
-    assert [each.partition(",")[0] for each in lines if "not counted" in each] == [
-        "gateway-0 of one did not answer",
-        "two did not answer",
-        "three runs a release before 0.4.0",
+    assert [each.partition(",")[0] for each in lines if "not included" in each] == [
+        "gateway-0 on one did not respond",
+        "two did not respond",
+        "three is running a release older than 0.4.0",
     ]
     assert lines[-1].startswith("    zetcdctl limit set ")

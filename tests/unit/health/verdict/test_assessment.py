@@ -93,7 +93,7 @@ def test_writes_are_not_said_to_work_while_the_leader_executes_a_long_entry():
         own = replace(view.own, condition=replace(view.own.condition, long_entry_seconds=seconds))
         verdict = assess(replace(view, own=own), NOW)
         assert (verdict.writes, [each.code for each in verdict.findings]) == (writes, codes)
-    assert verdict.summary.startswith("Writes wait.")
+    assert verdict.summary.startswith("Writes are blocked while")
 
 
 def without_store(report):
@@ -156,7 +156,7 @@ def test_no_snapshot_is_promised_from_an_earlier_leader():
         return msgspec.structs.replace(report, version="0.3.0")
 
     finding = verdict_with(earlier, without_store, earlier).findings[0]
-    assert "does not send" in finding.text
+    assert "will not send" in finding.text
     assert '"Damage during an upgrade"' in finding.steps[0].text
 
 
@@ -221,7 +221,7 @@ def test_a_member_that_knows_no_members_does_not_judge():
 def test_a_verdict_survives_json():
     verdict = assess(view_of(described("a leader expires=1\nb\nc down")), NOW)
     assert from_json(msgspec.json.encode(verdict).decode()) == verdict
-    with pytest.raises(BadFrame, match="verdict cannot be read"):
+    with pytest.raises(BadFrame, match="cannot decode the member's verdict"):
         from_json("{}")
 
 

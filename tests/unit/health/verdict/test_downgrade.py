@@ -17,10 +17,16 @@ READY = DowngradeProgress(9, "")
     [
         (MemberReport(2, "b", "0.4.0", downgrade=READY), "are ready"),
         (MemberReport(2, "b", "0.3.1"), "are ready"),
-        (None, "b does not answer"),
-        (MemberReport(2, "b", "0.4.0"), "b has not begun"),
-        (MemberReport(2, "b", "0.4.0", downgrade=DowngradeProgress(5, "")), "b has not begun"),
-        (MemberReport(2, "b", "0.4.0", downgrade=DowngradeProgress(9, "it")), "b waits for it"),
+        (None, "b is not responding"),
+        (MemberReport(2, "b", "0.4.0"), "b has not started preparing"),
+        (
+            MemberReport(2, "b", "0.4.0", downgrade=DowngradeProgress(5, "")),
+            "b has not started preparing",
+        ),
+        (
+            MemberReport(2, "b", "0.4.0", downgrade=DowngradeProgress(9, "it")),
+            "b is waiting for it",
+        ),
     ],
 )
 def test_the_finding_says_what_is_missing(other: MemberReport | None, text: str) -> None:

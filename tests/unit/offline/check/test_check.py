@@ -75,7 +75,7 @@ def test_a_log_whose_repair_is_not_done_does_not_pass(files: MemberFiles) -> Non
     files.replace_log(())
     log = part_of(check_member(files.paths), "log")
     assert log.verdict is CheckResult.SKIPPED
-    assert "from a leader" in log.summary
+    assert "not yet caught up with a leader" in log.summary
 
 
 def test_a_store_that_was_cut_is_not_defragmented(files: MemberFiles) -> None:
@@ -122,7 +122,7 @@ def test_a_changed_value_is_named(files: MemberFiles) -> None:
     (difference,) = part.differences
     assert mentions(difference, "revision 5.0", "store has put", "'a' version 2")
     assert "8 bytes" in difference
-    assert mentions(difference, "log says put", "'a' version 2")
+    assert mentions(difference, "log has put", "'a' version 2")
     assert "tampered" not in difference
 
 
@@ -137,7 +137,7 @@ def test_a_lost_record_an_invented_one_and_a_lease_are_found(files: MemberFiles)
     assert (
         part_of(report, "table rev").differences[0].startswith("revision 10.0: store has nothing")
     )
-    assert "log says nothing" in part_of(report, "table lease").differences[0]
+    assert "log has nothing" in part_of(report, "table lease").differences[0]
 
 
 def test_a_changed_user_is_named_and_no_secret_is(tmp_path: Path) -> None:
@@ -164,7 +164,7 @@ def test_what_version_0_1_0_did_not_store_is_no_damage(tmp_path: Path) -> None:
 def test_a_wrong_count_of_keys_is_named(files: MemberFiles) -> None:
     files.put_into_store(Table.COUNT, FIRST, BLOCK.pack(1_000, 1, 1))
     part = part_of(check_member(files.paths), "table count")
-    assert part.summary == "1 of 1 counts are wrong"
+    assert part.summary == "1 of 1 key counts are incorrect"
     assert mentions(part.differences[0], "block 1", "1000 keys")
 
 
@@ -175,7 +175,9 @@ def test_a_flipped_bit_in_the_index_is_found_without_the_log(files: MemberFiles)
         segment.unlink()
     report = check_member(files.paths)
     assert report.verdict is CheckResult.CORRUPT
-    assert mentions(part_of(report, "scrub").differences[0], "table index", "24.0", "no entry")
+    assert mentions(
+        part_of(report, "scrub").differences[0], "table index", "24.0", "no index entry"
+    )
 
 
 def test_only_the_first_differences_are_spelled_out(files: MemberFiles) -> None:
@@ -218,7 +220,7 @@ def ahead(tmp_path: Path) -> MemberFiles:
 def test_a_store_ahead_of_the_log_is_compared_as_far_as_the_log_goes(tmp_path: Path) -> None:
     report = check_member(ahead(tmp_path).paths)
     assert report.verdict is CheckResult.OK, report
-    assert "ahead of the log" in part_of(report, "store").summary
+    assert "ahead of the local log" in part_of(report, "store").summary
     assert [part.name for part in report.parts] == ["log", "store", "hash", "table rev", "replay"]
 
 
@@ -248,7 +250,7 @@ def test_an_entry_applied_with_another_term_than_was_committed(tmp_path: Path) -
     files.write_store(other)
     report = check_member(files.paths)
     assert report.verdict is CheckResult.CORRUPT
-    assert f"applied index {LAST} with term 2" in part_of(report, "comparison").summary
+    assert f"applied entry {LAST} with term 2" in part_of(report, "comparison").summary
 
 
 @pytest.mark.parametrize("segment", [0, 1])
@@ -370,7 +372,7 @@ def test_a_member_that_runs_is_refused(files: MemberFiles, directory: str) -> No
 
 
 def test_a_directory_without_a_log_cannot_be_checked(tmp_path: Path) -> None:
-    with pytest.raises(DataDirMismatch, match="no log"):
+    with pytest.raises(DataDirMismatch, match="no write-ahead log"):
         check_member(MemberFiles(tmp_path).paths)
 
 
@@ -393,4 +395,4 @@ def test_the_command_prints_json_and_its_own_code_for_corruption(files: MemberFi
 def test_the_command_says_why_it_cannot_check(tmp_path: Path) -> None:
     done = CliRunner().invoke(main, ["check", "--data-dir", str(tmp_path)])
     assert done.exit_code == ExitCode.DATA_DIR
-    assert mentions(done.stderr, "cannot check", "no log")
+    assert mentions(done.stderr, "cannot run the check", "no write-ahead log")

@@ -26,7 +26,7 @@ def test_the_log_waits_from_the_moment_on_that_somebody_archives(tmp_path: Path)
 
 def test_one_process_archives_a_log(tmp_path: Path) -> None:
     hold = ArchiveHold(tmp_path)
-    with pytest.raises(DataDirMismatch, match="another process archives the log"):
+    with pytest.raises(DataDirMismatch, match="another process is already archiving the log"):
         ArchiveHold(tmp_path)
     hold.close()
     ArchiveHold(tmp_path).close()

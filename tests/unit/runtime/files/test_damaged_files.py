@@ -45,7 +45,7 @@ def test_a_lost_last_batch_is_damage_but_not_in_a_copy() -> None:
     log.close()
     content = disk.content_of(last_segment(disk))
     disk.replace_content(last_segment(disk), content[: content.rindex(b"zWB1")])
-    with pytest.raises(WalCorruption, match="has been durable up to"):
+    with pytest.raises(WalCorruption, match="was previously synced up to"):
         open_log(disk, "/wal", OPTIONS)
     assert open_log(disk, "/wal", replace(OPTIONS, place=lambda: 8)).last_index == 7
 

@@ -28,7 +28,9 @@ def test_files_of_an_etcd_are_refused(tmp_path: Path, file: str) -> None:
     config = config_of(tmp_path)
     with pytest.raises(DataDirMismatch) as caught:
         refuse_data_of_etcd(config)
-    command = caught.value.detail.partition("with: ")[2].partition("   and start with data-dir ")
+    command = caught.value.detail.partition("run: ")[2].partition(
+        "   and then start with data-dir "
+    )
     assert shlex.split(command[0]) == [
         "zetcdutl", "import", str(tmp_path), "--data-dir", f"{tmp_path}/zetcd", "--name", "default",
         "--initial-cluster", "default=tcp://127.0.0.1:2380", "--initial-cluster-token", "etcd-cluster",
@@ -51,7 +53,7 @@ def test_the_log_of_an_etcd_is_refused_where_the_log_should_be(tmp_path: Path) -
     (tmp_path / "wal").mkdir()
     (tmp_path / "wal" / LOG).touch()
     config = config_of(tmp_path / "data", **{"wal-dir": str(tmp_path / "wal")})
-    with pytest.raises(DataDirMismatch, match=r"wal-dir .* of an etcd"):
+    with pytest.raises(DataDirMismatch, match=r"wal-dir .* contains an etcd log"):
         refuse_data_of_etcd(config)
 
 

@@ -65,7 +65,7 @@ def test_a_link_leads_to_the_directory(tmp_path: Path) -> None:
     link.symlink_to(disk)
     take_directory(link, "data-dir")
     disk.rmdir()
-    with pytest.raises(DataDirMismatch, match=f"a link to {disk}, .*; mount"):
+    with pytest.raises(DataDirMismatch, match=f"a symlink to {disk}, .*; mount"):
         take_directory(link, "data-dir")
 
 
@@ -108,7 +108,7 @@ def test_what_belongs_to_another_user_is_used_if_it_can_be_written_to() -> None:
         # In practice, this happens when the member has been run as root once.
         (path / "lock").touch(mode=0o600)
         refused = as_nobody(path)
-        assert f"user {NOBODY} cannot write to {path}/lock, which belongs to user 0" in refused
+        assert f"user {NOBODY} cannot write to {path}/lock, which is owned by user 0" in refused
         assert f"chown -R {NOBODY} {path}" in refused
         (path / "lock").unlink()
         path.chmod(0o755)

@@ -48,5 +48,5 @@ def test_a_damaged_file_is_read_from_its_copy_unless_that_is_damaged_too() -> No
     disk.open("/wal/history").pwrite(b"\xff", 20)
     assert read_history(disk, "/wal") == before != History()
     disk.open("/wal/history.copy").pwrite(b"\xff", 20)
-    with pytest.raises(WalCorruption, match="/wal/history fails its checksum"):
+    with pytest.raises(WalCorruption, match=r"/wal/history nor its copy .* invalid checksum"):
         open_log(disk, "/wal", OPTIONS)

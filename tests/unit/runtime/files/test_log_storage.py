@@ -184,7 +184,7 @@ def test_a_gap_is_refused_before_anything_is_written(disk: MemoryFileSystem) -> 
     storage = opened(disk)
     storage.append([appended(1, 3)])
     disk.calls.clear()
-    with pytest.raises(InvariantViolation, match="do not continue the log"):
+    with pytest.raises(InvariantViolation, match=r"cannot append .* to a log that ends at"):
         storage.append([appended(5, 5)])
     assert disk.calls == {}
 
@@ -356,7 +356,7 @@ def test_release_never_leaves_a_gap(disk: MemoryFileSystem) -> None:
 def test_release_beyond_the_checkpoint_is_refused(disk: MemoryFileSystem) -> None:
     storage = opened(disk)
     storage.append([appended(1, 9)])
-    with pytest.raises(AssertionError, match="only a checkpoint"):
+    with pytest.raises(AssertionError, match="only entries covered by a checkpoint"):
         storage.release(5)
 
 
@@ -440,7 +440,7 @@ def test_missing_first_segments_are_corruption(disk: MemoryFileSystem) -> None:
         storage.append([appended(index, index, data=bytes(300))])
     storage.close()
     disk.unlink(f"{DIRECTORY}/{segments(disk)[0]}")
-    with pytest.raises(WalCorruption, match="segments between are missing"):
+    with pytest.raises(WalCorruption, match="segments in between are missing"):
         opened(disk)
 
 
@@ -587,7 +587,7 @@ def test_a_segment_without_its_opening_batch_is_corruption(disk: MemoryFileSyste
     opened(disk).close()
     path = f"{DIRECTORY}/{segments(disk)[0]}"
     disk.replace_content(path, disk.content_of(path)[:600])
-    with pytest.raises(WalCorruption, match="opening batch"):
+    with pytest.raises(WalCorruption, match="first batch"):
         opened(disk)
 
 
@@ -731,5 +731,5 @@ def test_a_failed_write_of_zeros_is_a_failed_disk(disk: MemoryFileSystem) -> Non
     with pytest.raises(DiskFailed, match="pwrite"):
         storage.append([appended(1, 1)])
     disk.before_call = None
-    with pytest.raises(DiskFailed, match="failed before"):
+    with pytest.raises(DiskFailed, match="an earlier failure"):
         storage.append([appended(1, 1)])

@@ -106,5 +106,5 @@ def test_a_snapshot_replaces_the_log(disk: MemoryFileSystem, storage: LogStorage
 
 def test_without_a_log_there_is_nothing_to_read(disk: MemoryFileSystem) -> None:
     disk.make_directory("/empty")
-    with pytest.raises(DataDirMismatch, match=r"no log .*/empty"):
+    with pytest.raises(DataDirMismatch, match=r"no write-ahead log .*/empty"):
         LogTail(disk, "/empty", 1)

@@ -37,7 +37,7 @@ def test_refuses_a_directory_that_others_may_use(tmp_path: Path, mode: int) -> N
     path = tmp_path / "open"
     path.mkdir()
     path.chmod(mode)
-    with pytest.raises(DataDirMismatch, match=f"mode {mode:04o}.*type: chmod 700 {path}"):
+    with pytest.raises(DataDirMismatch, match=f"mode {mode:04o}.*run: chmod 700 {path}"):
         make_private_directory(path, "runtime-dir")
 
 
@@ -80,7 +80,9 @@ def test_sockets_are_elsewhere_if_a_disk_takes_none(
     wanted, spare = short_path / "run", short_path / "spare"
     monkeypatch.setattr(socket, "socket", NoSockets)
     assert socket_directory(wanted, spare) == spare
-    with pytest.raises(DataDirMismatch, match="sockets: Operation not supported"):
+    with pytest.raises(
+        DataDirMismatch, match=r"sockets in runtime-dir .*: Operation not supported"
+    ):
         socket_directory(wanted, None)
 
 
@@ -88,7 +90,7 @@ def test_a_directory_for_sockets_that_a_person_named_stays_as_it_is(short_path: 
     wanted = short_path / "run"
     wanted.mkdir()
     wanted.chmod(0o755)
-    with pytest.raises(DataDirMismatch, match="type: chmod 700"):
+    with pytest.raises(DataDirMismatch, match="run: chmod 700"):
         socket_directory(wanted, None)
 
 

@@ -50,7 +50,7 @@ def refusal(parts: Parts) -> str:
 
 
 def type_advice(text: str) -> None:
-    command = text.partition("type: ")[2].partition(". Nothing was changed")[0]
+    command = text.partition("run: ")[2].partition(". Nothing was changed")[0]
     subprocess.run(["sh", "-c", command], check=True)
 
 
@@ -105,7 +105,7 @@ def test_an_earlier_copy_is_refused(tmp_path: Path, name: str) -> None:
     stopped(parts.data_dir)
     exchange(parts, name, tmp_path / "copy")
     text = refusal(parts)
-    assert f"{parts.data_dir / name} is an earlier copy" in text
+    assert f"{parts.data_dir / name} is from an older copy" in text
     type_advice(text)
     start(parts)
 
@@ -116,7 +116,7 @@ def test_a_copy_made_while_the_member_ran_is_an_earlier_one(tmp_path: Path) -> N
     shutil.copytree(parts.data_dir, tmp_path / "copy")
     stamp_stop(parts)
     exchange(parts, "member", tmp_path / "copy")
-    assert "earlier copy" in refusal(parts)
+    assert "older copy" in refusal(parts)
 
 
 def test_what_etcdutl_restored_is_to_be_imported(tmp_path: Path) -> None:

@@ -56,7 +56,7 @@ def test_a_copy_that_cannot_be_mapped_is_an_error_of_the_system(tmp_path: Path) 
     """
     command = [sys.executable, "-c", textwrap.dedent(code)]
     done = subprocess.run(command, capture_output=True, text=True, check=True)
-    assert "no address space left" in done.stdout
+    assert "out of address space" in done.stdout
 
 
 def test_a_file_that_fills_the_map_is_opened_with_a_larger_one(tmp_path: Path) -> None:

@@ -72,7 +72,7 @@ def test_a_copy_does_not_hide_that_a_row_is_lost(store, tmp_path, has_checksums)
                 mapped[page + 12] -= 2
     store.next_has_checksums = has_checksums
     store.begin_defragmentation()
-    with pytest.raises(lmdb.CorruptedError, match=r"table lease: .*4 of 5"):
+    with pytest.raises(lmdb.CorruptedError, match=r"table lease: expected 5 rows but found 4"):
         finish(store)
 
 

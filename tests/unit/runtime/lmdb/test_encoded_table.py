@@ -55,7 +55,7 @@ def test_readers_see_values_and_the_file_has_none(directory: Path) -> None:
 def test_nobody_opens_it_without_the_key(directory: Path) -> None:
     with pytest.raises(MissingEncryptionKey, match="needed: set encryption-key-file"):
         LmdbBackend(directory, map_bytes=1 << 24)
-    with pytest.raises(MissingEncryptionKey, match="not in /disk"):
+    with pytest.raises(MissingEncryptionKey, match="missing from /disk"):
         LmdbBackend(directory, map_bytes=1 << 24, keys=using(b"x" * 32))
     # No encryption key is required if values are never read.
     LmdbBackend(directory, map_bytes=1 << 24, has_values=False).close()

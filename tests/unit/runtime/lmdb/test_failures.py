@@ -69,7 +69,7 @@ def test_the_file_and_the_mend_are_named(tmp_path: Path, number: int) -> None:
     assert failure is not None
     assert os.strerror(number) in failure.detail
     assert str(tmp_path / "data.mdb") in failure.detail
-    assert "then start the member again" in failure.detail
+    assert "then restart the member" in failure.detail
 
 
 def test_an_error_without_advice_is_shown_as_it_is() -> None:
@@ -106,7 +106,7 @@ def test_a_store_that_is_set_back_under_its_writer_is_damaged(tmp_path: Path) ->
             machine.ask(PutRequest(b"lost", b""))
         with file.open("r+b") as stored:
             stored.write(before)
-        with pytest.raises(lmdb.CorruptedError, match="but was at"):
+        with pytest.raises(lmdb.CorruptedError, match="but was previously at"):
             machine.ask(PutRequest(b"next", b""))
 
 

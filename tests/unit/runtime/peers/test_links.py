@@ -199,10 +199,10 @@ def test_a_stuck_peer_is_refused_and_does_not_block(network: Network) -> None:
         ([b""], "malformed"),
         ([header()[:-1]], "malformed"),
         ([header(), b""], "malformed"),
-        ([header(magic=0)], "version 1, this node 1"),
-        ([header(major=2)], "version 2, this node 1"),
+        ([header(magic=0)], "version 1, but this node uses version 1"),
+        ([header(major=2)], "version 2, but this node uses version 1"),
         ([header(cluster=0xC2)], "belongs to cluster 00000000000000c2"),
-        ([header(to=3)], "takes this node for 0000000000000003"),
+        ([header(to=3)], "addressed to member 0000000000000003"),
     ],
 )
 def test_a_frame_that_is_not_for_this_node_is_rejected_with_its_reason(

@@ -113,7 +113,7 @@ def test_members_that_do_not_know_the_node_are_believed_after_a_while() -> None:
 
 def test_nobody_answers() -> None:
     own, down = free_url(), free_url()
-    with pytest.raises(CannotJoin, match=f"the given URLs: none of {down} has answered"):
+    with pytest.raises(CannotJoin, match=f"the given URLs: no response from {down} within"):
         ask_who_i_am(Joining.of("b", {"a": (down,), "b": (own,)}), (own,), patience_seconds=0.5)
 
 
@@ -123,19 +123,19 @@ def test_a_node_waits_longer_for_a_member_that_hears_it_but_cannot_resolve_its_n
     named = own.replace("127.0.0.1", "localhost")
     with PlayedMember(1, lambda _query: None) as member, pytest.raises(CannotJoin) as raised:
         ask_who_i_am(Joining("b", (named,), (member.url,)), (own,), patience_seconds=1)
-    assert mentions(str(raised.value), "9 s", f"{member.url} can be reached", named)
+    assert mentions(str(raised.value), "9 s", f"connected to {member.url}", named)
 
 
 def test_a_name_that_does_not_exist_is_named() -> None:
     joining = Joining.of("b", {"a": ("tcp://a..b:2380",), "b": (free_url(),)})
     with pytest.raises(
-        CannotJoin, match=r"has answered within 0\.5 s; a\.\.b: it is not a host name"
+        CannotJoin, match=r"no response from .* within 0\.5 s; a\.\.b: invalid host name"
     ):
         ask_who_i_am(joining, joining.peer_urls, patience_seconds=0.5)
 
 
 def test_nobody_to_ask() -> None:
-    with pytest.raises(CannotJoin, match="names no other member"):
+    with pytest.raises(CannotJoin, match="does not list any other members"):
         ask_who_i_am(Joining.of("b", {"b": ("tcp://127.0.0.1:1",)}), (), patience_seconds=0.1)
 
 

@@ -89,7 +89,7 @@ def test_a_member_with_tls_is_never_spoken_to_in_clear(
 ) -> None:
     url = f"https://127.0.0.1:{port_of(listener)}"
     PeerRoutes().connect(push, (url,))
-    with pytest.raises(ValueError, match="no peer-transport-security"):
+    with pytest.raises(ValueError, match="peer-transport-security is not configured"):
         PeerRoutes().connect_anywhere(push, url, Channel.SNAPSHOT)
     # Make one real connection. If it is the only one accepted, the earlier attempts did not connect.
     PeerRoutes().connect(push, (f"tcp://127.0.0.1:{port_of(listener)}",))

@@ -39,9 +39,9 @@ def test_addresses_are_understood() -> None:
     [
         ((b"GET / HTTP/1.1\r\n",), "not SOCKS5"),
         ((bytes((4, 1)),), "not SOCKS5"),
-        ((bytes((5, 1, 2)),), "authenticated"),
-        ((GREETING, bytes((5, 2, 0, 1, 0))), "other than a connection"),
-        ((GREETING, bytes((5, 1, 0, 9, 0))), "kind 9"),
+        ((bytes((5, 1, 2)),), "requires authentication"),
+        ((GREETING, bytes((5, 2, 0, 1, 0))), "other than CONNECT"),
+        ((GREETING, bytes((5, 1, 0, 9, 0))), "address type 9"),
         ((GREETING, REQUEST + b"x"), "more data"),
     ],
 )

@@ -180,7 +180,7 @@ def test_files_that_cannot_be_used_are_a_problem_of_the_configuration(
     (problem,) = caught.value.problems
     assert problem.key == "client-transport-security.key-file"
     assert problem.value == f'"{other.key}"'
-    assert problem.why == f"does not belong to cert-file {server.certificate}"
+    assert problem.why == f"does not match cert-file {server.certificate}"
     with pytest.raises(ConfigError, match="No such file"):
         check_files(Config(), security_of(server, trusted_ca_file="/no/such"), "x")
 
@@ -199,7 +199,11 @@ EVERYBODY = Admission(True, (), (), frozenset())
         (EVERYBODY, CERTIFICATE, ""),
         (EVERYBODY, None, "no certificate"),
         (dataclasses.replace(EVERYBODY, is_certificate_needed=False), None, ""),
-        (dataclasses.replace(EVERYBODY, revoked=frozenset({0x11})), CERTIFICATE, "is revoked"),
+        (
+            dataclasses.replace(EVERYBODY, revoked=frozenset({0x11})),
+            CERTIFICATE,
+            "has been revoked",
+        ),
         (dataclasses.replace(EVERYBODY, revoked=frozenset({11})), CERTIFICATE, ""),
         (dataclasses.replace(EVERYBODY, allowed_cn=("alice",)), CERTIFICATE, ""),
         (dataclasses.replace(EVERYBODY, allowed_cn=("bob",)), CERTIFICATE, "common name"),

@@ -92,7 +92,7 @@ def test_both_authorities_of_one_name_are_tried_and_a_third_is_not_trusted(tmp_p
 def test_a_certificate_with_the_subject_of_its_authority_is_told_so(tmp_path):
     authority = Authority(tmp_path)
     client = authority.issue("client", subject="CN=authority")
-    assert "its authority's subject" in refusal(authority, client)
+    assert "the same subject as its CA" in refusal(authority, client)
 
 
 @pytest.mark.skipif(ssl.OPENSSL_VERSION_INFO < (3,), reason="keeps its own security level")

@@ -196,7 +196,7 @@ def test_a_member_of_another_authority_is_refused_and_both_say_why(tmp_path: Pat
 _REFUSALS = (
     "tls: failed to verify certificate",
     "tls: first record does not look like a TLS handshake",
-    "it may not accept this member's certificate",
+    "possibly because it rejected this member's certificate",
     "CERTIFICATE_VERIFY_FAILED",
 )
 

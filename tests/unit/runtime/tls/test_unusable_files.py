@@ -50,9 +50,9 @@ def test_a_file_that_is_not_what_it_should_be(tmp_path: Path, key: str) -> None:
     paths = files(tmp_path)
     use(paths)
     wrong = {
-        "rubbish": ("holds no ", "name the right file"),
+        "rubbish": ("does not contain a ", "specify the correct file"),
         "none": ("cannot be read: No such file or directory", "correct the path"),
-        "directory": ("cannot be read: Is a directory", "name a file in that directory"),
+        "directory": ("cannot be read: Is a directory", "specify a file rather than a directory"),
     }
     (tmp_path / "rubbish").write_text("rubbish")
     (tmp_path / "directory").mkdir()
@@ -66,7 +66,7 @@ def test_a_file_that_is_not_what_it_should_be(tmp_path: Path, key: str) -> None:
 
 def test_a_key_with_a_password_and_one_of_another_certificate(tmp_path: Path) -> None:
     paths = files(tmp_path)
-    with pytest.raises(UnusableFile, match=f"does not belong to cert-file {paths['cert-file']}"):
+    with pytest.raises(UnusableFile, match=f"does not match cert-file {paths['cert-file']}"):
         use({**paths, "key-file": paths["client-key-file"]})
     key = load_pem_private_key(paths["key-file"].read_bytes(), None)
     locked = tmp_path / "locked"

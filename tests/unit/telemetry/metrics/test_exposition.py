@@ -17,7 +17,7 @@ def lines_of(*samples: Figure) -> list[str]:
 
 def test_a_counter() -> None:
     assert lines_of(sample("etcd_mvcc_put_total", 7)) == [
-        "# HELP etcd_mvcc_put_total Keys put.",
+        "# HELP etcd_mvcc_put_total Total number of puts.",
         "# TYPE etcd_mvcc_put_total counter",
         "etcd_mvcc_put_total 7",
     ]
@@ -30,7 +30,7 @@ def test_series_of_one_name_follow_each_other() -> None:
         sample("etcd_network_peer_sent_bytes_total", 2, "a"),
     )
     assert lines[3:] == [
-        "# HELP etcd_network_peer_sent_bytes_total Bytes of raft's messages sent to a peer.",
+        "# HELP etcd_network_peer_sent_bytes_total Total bytes of Raft messages sent to each peer.",
         "# TYPE etcd_network_peer_sent_bytes_total counter",
         'etcd_network_peer_sent_bytes_total{To="a"} 2',
         'etcd_network_peer_sent_bytes_total{To="b"} 1',

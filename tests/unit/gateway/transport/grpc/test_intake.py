@@ -171,7 +171,7 @@ def test_the_last_limits_refuse_only_the_connection_that_has_filled_them() -> No
     half = message(bytes(8_000))[:4_000]
     for peer, stream in ((first, 1), (first, 3), (second, 1), (first, 5)):
         peer.send(headers(stream, header_block()), data(stream, half))
-    assert first.status(5) == (8, "too many unfinished messages")
+    assert first.status(5) == (8, "too many partially received messages")
     first.send(call(7), call(9))
     second.send(call(3))
     assert first.resets()[9] == ErrorCode.REFUSED_STREAM

@@ -364,7 +364,7 @@ def test_unfinished_messages_are_limited() -> None:
         # Even a complete message remains buffered until the client ends the stream.
         content = message(b"x" * 4000)[: 4005 - stream_id // 3]
         peer.send(headers(stream_id, header_block()), data(stream_id, content))
-    assert peer.status(5) == (8, "too many unfinished messages")
+    assert peer.status(5) == (8, "too many partially received messages")
     peer.send(data(1, b"", is_last=True), data(3, b"x", is_last=True))
     assert len(peer.events()) == 2
     assert peer.transport.assembling_bytes_total == 0
@@ -555,7 +555,7 @@ def test_a_block_without_end_ends_the_connection(size: int) -> None:
         peer.send(pack_frame(CONTINUATION, 0, 1, b"\x00" * size))
     goaway = peer.goaway()
     assert goaway is not None
-    assert goaway[1:] == (ErrorCode.ENHANCE_YOUR_CALM, "a header block too large")
+    assert goaway[1:] == (ErrorCode.ENHANCE_YOUR_CALM, "header block is too large")
 
 
 def long_headers(*fields: tuple[bytes, bytes]) -> list[bytes]:

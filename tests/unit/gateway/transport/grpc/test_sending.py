@@ -237,7 +237,7 @@ def test_the_connection_with_the_most_pays_when_all_is_full() -> None:
         assert greedy.transport.send(token, b"x" * 15_000) is Sent.TAKEN
     goaway = greedy.goaway()
     assert goaway is not None
-    assert goaway[2] == "too much waits to be read"
+    assert goaway[2] == "too much unread response data"
     assert greedy.transport.queued_bytes_total == 20_005
     assert modest.goaway() is None
 
@@ -269,7 +269,7 @@ def test_parts_make_one_message() -> None:
     assert peer.body(1) == message(b"x" * 300_000)
     (token,) = opened(peer, 3)
     transport.begin_message(token, 1)
-    with pytest.raises(AssertionError, match="more bytes"):
+    with pytest.raises(AssertionError, match="exceeds its declared length"):
         transport.send_part(token, b"xx")
 
 

@@ -10,6 +10,8 @@ from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.transport.http.json_messages import BadJson, read_json, to_json
 
+INT64 = f"an integer between {-(2**63)} and {2**63 - 1}"
+
 
 def test_out_names_are_those_of_the_file_and_big_numbers_are_text() -> None:
     message = pb.RangeResponse(
@@ -91,34 +93,34 @@ def test_in_messages_within_messages() -> None:
     ("text", "wrong"),
     [
         ("{", "invalid JSON"),
-        ("[]", "the message: is a list, must be an object"),
-        ("3", "the message: is 3"),
-        ("null", "the message: is null, must be an object"),
-        (" null x", "the message: is null"),
-        ("true", "the message: is true"),
+        ("[]", "the message: expected an object, got a list"),
+        ("3", "the message: expected an object, got 3"),
+        ("null", "the message: expected an object, got null"),
+        (" null x", "the message: expected an object, got null"),
+        ("true", "the message: expected an object, got true"),
         ("nope", "invalid JSON"),
-        ('{"key":"a b"}', "key: is 'a b', must be base64"),
-        ('{"key":"Z"}', "must be base64"),
-        ('{"key":"é"}', "must be base64"),
-        ('{"key":5}', "key: is 5, must be base64"),
-        ('{"limit":1.5}', "limit: is 1.5, must be a whole number"),
-        ('{"limit":"x"}', "limit: is 'x'"),
-        ('{"limit":true}', "limit: is true"),
-        ('{"limit":9223372036854775808}', "must be a whole number between"),
-        ('{"limit":1e999}', "limit: is 1E+999, must be a whole number"),
+        ('{"key":"a b"}', "key: expected base64, got 'a b'"),
+        ('{"key":"Z"}', "expected base64"),
+        ('{"key":"é"}', "expected base64"),
+        ('{"key":5}', "key: expected base64, got 5"),
+        ('{"limit":1.5}', f"limit: expected {INT64}, got 1.5"),
+        ('{"limit":"x"}', f"limit: expected {INT64}, got 'x'"),
+        ('{"limit":true}', f"limit: expected {INT64}, got true"),
+        ('{"limit":9223372036854775808}', "expected an integer between"),
+        ('{"limit":1e999}', f"limit: expected {INT64}, got 1E+999"),
         ('{"limit":' + "9" * 5000 + "}", "invalid JSON"),
-        ('{"limit":1e999999999999}', "must be a whole number"),
-        ('{"limit":1e-999999999999}', "must be a whole number"),
+        ('{"limit":1e999999999999}', "expected an integer"),
+        ('{"limit":1e-999999999999}', "expected an integer"),
         ('{"limit":1e9999999999999999999}', "is out of range"),
-        ('{"limit":"1e9999999999999999999"}', "must be a whole number"),
-        ('{"limit":9.3e18}', "must be a whole number"),
-        ('{"limit":"05"}', "limit: is '05'"),
-        ('{"limit":" 5"}', "limit: is ' 5'"),
-        ('{"limit":NaN}', "NaN is no JSON"),
-        ('{"limit":1,"limit":2}', "given twice"),
-        ('{"range_end":"AA==","rangeEnd":"AA=="}', "only one of this field and range_end"),
-        ('{"serializable":"true"}', "must be true or false"),
-        ('{"sort_order":2147483648}', "must be a whole number"),
+        ('{"limit":"1e9999999999999999999"}', "expected an integer"),
+        ('{"limit":9.3e18}', "expected an integer"),
+        ('{"limit":"05"}', f"limit: expected {INT64}, got '05'"),
+        ('{"limit":" 5"}', f"limit: expected {INT64}, got ' 5'"),
+        ('{"limit":NaN}', "NaN is not a valid JSON value"),
+        ('{"limit":1,"limit":2}', "duplicate key"),
+        ('{"range_end":"AA==","rangeEnd":"AA=="}', "cannot be set together with range_end"),
+        ('{"serializable":"true"}', "expected true or false"),
+        ('{"sort_order":2147483648}', "expected an integer"),
         ("\ufeff{}", "invalid JSON"),
         ("[" * 100_000, "nested too deep"),
         ('{"x":' * 100_000, "nested too deep"),
@@ -134,8 +136,8 @@ def test_in_says_what_is_wrong(text: str, wrong: str) -> None:
     ("text", "wrong"),
     [
         (b'{"name":"\xff"}', "invalid UTF-8"),
-        (b'{"name":"\\ud800"}', "name: is"),
-        (b'{"name":7}', "name: is 7, must be a text"),
+        (b'{"name":"\\ud800"}', "name: expected a text"),
+        (b'{"name":7}', "name: expected a text, got 7"),
     ],
 )
 def test_in_texts_are_unicode(text: bytes, wrong: str) -> None:
@@ -145,13 +147,15 @@ def test_in_texts_are_unicode(text: bytes, wrong: str) -> None:
 
 def test_in_wrong_places_are_named() -> None:
     text = b'{"success":[{},{"request_put":{"key":"?"}}]}'
-    with pytest.raises(BadJson, match=r"^success\[1\]\.request_put\.key: is '\?', must be base64$"):
+    with pytest.raises(
+        BadJson, match=r"^success\[1\]\.request_put\.key: expected base64, got '\?'$"
+    ):
         read_json(text, pb.TxnRequest)
-    with pytest.raises(BadJson, match=r"^success\[0\]: .*null.*object$"):
+    with pytest.raises(BadJson, match=r"^success\[0\]: .*object.*null$"):
         read_json(b'{"success":[null]}', pb.TxnRequest)
-    with pytest.raises(BadJson, match=r"^success: is 1, must be a list$"):
+    with pytest.raises(BadJson, match=r"^success: expected a list, got 1$"):
         read_json(b'{"success":1}', pb.TxnRequest)
-    with pytest.raises(BadJson, match=r"only one.*request_range"):
+    with pytest.raises(BadJson, match=r"cannot be set together.*request_range"):
         read_json(b'{"success":[{"request_range":{},"request_put":{}}]}', pb.TxnRequest)
 
 

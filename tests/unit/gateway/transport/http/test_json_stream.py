@@ -27,7 +27,7 @@ def test_objects_may_touch_each_other() -> None:
 
 @pytest.mark.parametrize("text", [b"[]", b"1", b"{} x", b'"{}"', b"}"])
 def test_anything_else_is_refused(text: bytes) -> None:
-    with pytest.raises(BadJson, match="an object must begin here"):
+    with pytest.raises(BadJson, match="expected the start of an object"):
         JsonSplitter(100).feed(text)
 
 
@@ -41,5 +41,5 @@ def test_what_has_no_end_is_refused() -> None:
 def test_what_is_too_large_is_refused() -> None:
     splitter = JsonSplitter(10)
     assert splitter.feed(b'{"a":1234}') == [b'{"a":1234}']
-    with pytest.raises(BadJson, match="more than 10 bytes"):
+    with pytest.raises(BadJson, match="larger than 10 bytes"):
         splitter.feed(b'{"a":123456')

@@ -65,7 +65,7 @@ def test_a_proxy_s_form_of_the_target() -> None:
         (request_of("PUT", "/v3/kv/put", "{}"), 501, b"Method Not Allowed"),
         (request_of("POST", "/v3/kv/nothing", "{}"), 404, b'"code":5,"message":"Not Found"'),
         (request_of("POST", "/v3/kv/put", "{"), 400, b'"code":3,"message":"invalid JSON'),
-        (request_of("POST", "/v3/kv/put", '{"key":"?"}'), 400, b"key: is '?', must be base64"),
+        (request_of("POST", "/v3/kv/put", '{"key":"?"}'), 400, b"key: expected base64, got '?'"),
         (request_of("GET", "/nowhere"), 404, b"404 page not found\n"),
         (request_of("GET", "/debug/pprof/"), 404, b"404 page not found\n"),
         (request_of("GET", "/debug/vars"), 404, b"404 page not found\n"),
@@ -322,7 +322,14 @@ def test_a_stream_in_one_body() -> None:
 
 @pytest.mark.parametrize(
     ("text", "wrong"),
-    [("[]", b"must begin here"), ('{"ID":"x"}', b"ID: is 'x'"), ("{" * 99, None)],
+    [
+        ("[]", b"expected the start of an object"),
+        (
+            '{"ID":"x"}',
+            b"ID: expected an integer between %d and %d, got 'x'" % (-(2**63), 2**63 - 1),
+        ),
+        ("{" * 99, None),
+    ],
 )
 def test_a_stream_that_goes_wrong(text: str, wrong: bytes | None) -> None:
     browser = Browser()
