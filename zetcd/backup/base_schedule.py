@@ -38,7 +38,10 @@ _KEY_PAUSE_SECONDS_MIN: Final = 5.0
 _KEY_PAUSE_SECONDS_MAX: Final = 6 * 3600.0
 #: A failure is reported if a running member does not start the requested checkpoint within this time.
 _CHECKPOINT_SECONDS_MAX: Final = 60.0
-NO_CHECKPOINT: Final = "the member has not started a checkpoint: it must be running version 0.3.0 or later and have free disk space"
+NO_CHECKPOINT: Final = (
+    "the member has not started a checkpoint: it must be running "
+    "version 0.3.0 or later and have free disk space"
+)
 #: The delay before retrying a failed upload.
 _PAUSE_SECONDS: Final = 60.0
 

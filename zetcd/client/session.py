@@ -98,7 +98,10 @@ _PING: Final = int(FrameType.PING)
 _PONG: Final = int(FrameType.PONG)
 _GOAWAY: Final = int(FrameType.GOAWAY)
 
-_NOT_FENCED: Final = "the request was not sent, because the cluster has not yet fenced an earlier write that received no response"
+_NOT_FENCED: Final = (
+    "the request was not sent, because the cluster has not yet "
+    "fenced an earlier write that received no response"
+)
 _FAR: Final = float("inf")
 #: How often idle watches request a progress notification.
 _PROGRESS_SECONDS: Final = 4.0

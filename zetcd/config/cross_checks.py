@@ -300,10 +300,11 @@ def _check_retention(config: Config) -> Iterator[Problem]:
         parse_retention(mode, text)
     except ValueError:
         is_revision = mode == REVISION
+        wanted = "a number of revisions" if is_revision else "hours or a duration"
         yield Problem(
             "auto-compaction-retention",
             shown(text),
-            f"""must be {"a number of revisions" if is_revision else "hours or a duration"} when auto-compaction-mode is "{mode}\"""",
+            f'must be {wanted} when auto-compaction-mode is "{mode}"',
             'write "1000"'
             if is_revision
             else 'use a duration such as "1h30m", or a number of hours such as "5"',

@@ -31,7 +31,10 @@ _VARIABLE: Final = re.compile(r"^(?:export )?ETCD_\w+=", re.MULTILINE)
 SOCKET_PATH_BYTES_MAX: Final = 80
 #: Maps the name of each TOML table to its attribute in `Config`.
 _SECTION_NAMES: Final = {key_of(attribute): attribute for attribute in SECTIONS}
-_ABOVE_SECTIONS: Final = "move it above the first [section] header, because any key below a header belongs to that section"
+_ABOVE_SECTIONS: Final = (
+    "move it above the first [section] header, because any key "
+    "below a header belongs to that section"
+)
 #: Glob pattern for log segment files. It does not match etcd's segments, whose names have a different length.
 _SEGMENTS: Final = "????????-????????????????.wal"
 #: Name of the runtime directory inside the data directory.

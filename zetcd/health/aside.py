@@ -1,12 +1,12 @@
 """Decides whether a member should step aside, that is, send its clients to the other members.
 
 The decision does not depend on the cause of a member's problem. The rule picks an index that the cluster has reached
-and measures how long this member takes to apply it. Heavy load and large entries also cause delays, so normally only
-the following counts:
+and measures how long this member takes to apply it. Heavy load and large entries also cause delays, so only the
+following kinds of delay count:
 
-* Time during which the apply actor is idle and making no progress (because it is blocked or is not receiving entries),
-  or the member is waiting for its disk (even if it is making some progress).
-While the member is catching up after startup or a stall, every kind of delay counts.
+* The apply actor is idle and making no progress, because it is blocked or is not receiving entries.
+* The member is waiting for its disk, even if it is making some progress.
+* The member is delayed for any reason while it is catching up after startup or a stall.
 
 A nearly full backlog is treated as a stall even before it causes a delay, so that in-flight calls can still succeed.
 

@@ -69,17 +69,17 @@ Wants=network-online.target
 After=network-online.target
 
 [Service]
-# It must run before the snapshot is taken and restored.
+# The replicator must be running before the snapshot is taken and restored.
 Type=notify
 User=zetcd
 Group=zetcd
-# ZETCD_STANDBY_FROM and the credentials for the source.
+# This file sets ZETCD_STANDBY_FROM and the credentials for the source cluster.
 EnvironmentFile={variables}
 ExecStart={command}
 
 Restart=on-failure
 RestartSec=1
-# A person must look first: usage (2), configuration (3).
+# Do not restart after errors that require manual intervention: usage (2) and configuration (3).
 RestartPreventExitStatus=2 3
 
 NoNewPrivileges=yes
@@ -106,7 +106,7 @@ Restart=on-failure
 RestartSec=5
 # These errors require manual action: usage (2), configuration (3), corruption (4), data directory (7).
 RestartPreventExitStatus=2 3 4 7
-# Run at a lower priority than the member.
+# Run at a lower CPU priority than the member.
 Nice=10
 
 NoNewPrivileges=yes

@@ -32,7 +32,10 @@ from zetcd.supervision.status_query import ask
 
 #: The longest it can take for a source failure to show up in the health verdict.
 _NOTICE_SECONDS: Final = 8.0
-_DOES_NOT_STOP: Final = "The other cluster will not be stopped, so make sure that clients use only one of the two clusters."
+_DOES_NOT_STOP: Final = (
+    "The other cluster will not be stopped, so make sure that "
+    "clients use only one of the two clusters."
+)
 
 
 def promote(config: Config, say: Say, *, loses_writes: bool, is_rehearsal: bool = False) -> None:
@@ -110,7 +113,8 @@ def _staleness(standby: Standby | None) -> str:
 def _losses(status: StandbyStatus, standby: Standby | None) -> str:
     return (
         f"This cluster is at revision {status.revision}. {_staleness(standby)}\n"
-        f"Any later writes to cluster {status.record.peer:x} will be lost, along with its latest lease and user changes.\n"
+        f"Any later writes to cluster {status.record.peer:x} will be lost, "
+        "along with its latest lease and user changes.\n"
         f"The revision will be increased by {FORCED_REVISIONS:,} and the history compacted, "
         "forcing all watchers to relist.\n"
         f"The {len(status.leases):,} existing leases will not be renewable, "

@@ -46,17 +46,21 @@ _CAUSES: Final = tuple(
     for pattern, advice in (
         (r"UnknownIssuer|BadSignature|CaUsedAsEndEntity",
          ("the server's certificate is not signed by a trusted CA: set ZETCD_BACKUP_CA_FILE to the path of the "
-"CA's PEM file")),
-        (r"NotValidForName", ("the server's certificate was issued for a different host name: use that name in the endpoint")),
-        (r"InvalidCertificate", ("the server's certificate is invalid or has expired: check the certificate and the system clock")),
+          "CA's PEM file")),
+        (r"NotValidForName",
+         "the server's certificate was issued for a different host name: use that name in the endpoint"),
+        (r"InvalidCertificate",
+         "the server's certificate is invalid or has expired: check the certificate and the system clock"),
         (r"InvalidMessage|InvalidContentType", "the server is not using TLS: check the endpoint's scheme and port"),
         (r"latest/api/token|latest/meta-data|computeMetadata|oauth2/token|token request|(EKS|Task) ?[Cc]red",
          "could not fetch credentials: check that a role or identity is assigned to this machine or pod"),
-        (r"ConnectionRefused", ("the connection was refused: check the endpoint and proxy settings, and make sure that the server "
-"is running")),
-        (r"dns error|failed to lookup", ("the server's host name could not be resolved: check the endpoint and the DNS settings")),
+        (r"ConnectionRefused",
+         "the connection was refused: check the endpoint and proxy settings, and make sure that the server is running"),
+        (r"dns error|failed to lookup",
+         "the server's host name could not be resolved: check the endpoint and the DNS settings"),
         (r"Unreachable", "there is no route to the server: check the network and proxy settings"),
-        (r"TimedOut|kind: Timeout", ("the server did not respond in time: check the endpoint, firewall and proxy settings")),
+        (r"TimedOut|kind: Timeout",
+         "the server did not respond in time: check the endpoint, firewall and proxy settings"),
         (NO_BUCKET.pattern, "the bucket does not exist: create it, or correct the URL"),
         (r"RequestTimeTooSkewed", "this machine's clock is wrong: correct the system time"),
         (r"ExpiredToken|TokenRefreshRequired", "the credentials have expired: renew them"),
@@ -68,8 +72,8 @@ _CAUSES: Final = tuple(
         (r"QuotaExceeded|StorageFull|status: 507", "the object store is full: free up space or increase its quota"),
         (_DENIED.pattern,
          "access is denied: the credentials must have list, read, write and delete permissions on this folder"),
-        (r"NotImplemented", ("the server does not support a required feature: archiving relies on conditional writes "
-"(If-None-Match)")),
+        (r"NotImplemented",
+         "the server does not support a required feature: archiving relies on conditional writes (If-None-Match)"),
     )
 )  # fmt: skip
 #: Patterns for redacting URLs, which may contain a signature in the query string or a password before the host name.

@@ -219,7 +219,8 @@ def _print_reverted(done: Reverted, *, is_written: bool) -> None:
     if is_written:
         click.echo(f"Keys restored: {done.written}")
     else:
-        click.echo(f"Keys to restore: {done.written}{'; --yes does it' if done.written else ''}")
+        hint = "; --yes is required to restore them" if done.written else ""
+        click.echo(f"Keys to restore: {done.written}{hint}")
     if done.changed:
         click.echo(
             f"Keys skipped because their values have changed: {done.changed}; use --overwrite to restore them"

@@ -410,7 +410,8 @@ def force_new_cluster(
         )
         return
     sys.stdout.write(
-        f"{member} is now the only member of cluster {made.cluster_id:x}. Removed: {', '.join(made.removed_names()) or 'nobody'}\n"
+        f"{member} is now the only member of cluster {made.cluster_id:x}. "
+        f"Removed: {', '.join(made.removed_names()) or 'nobody'}\n"
         "Start the member as usual, then add new members with: zetcdctl member add\n"
     )
     _say(

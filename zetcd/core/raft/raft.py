@@ -138,8 +138,7 @@ class Raft:
         # --- Raft state (Figure 2) ---------
         #: The latest term seen. It is persisted before any response that depends on it is sent.
         self.term: Term = start.hard_state.term
-        #: The candidate that this member voted for in the current term, or 0 if it has not voted. This is persisted
-        #: together with ``term``.
+        #: The candidate that this member voted for in the current term, or 0. Persisted together with ``term``.
         self.vote: NodeID = start.hard_state.vote
         self.role = Role.FOLLOWER
         #: The leader of the current term, or 0 if it is unknown.
@@ -159,19 +158,16 @@ class Raft:
         self.conf_index: Index = start.applied_index
         #: The leader rejects configuration changes until the entry at this index has been sent to the apply actor.
         self.pending_conf_index: Index = 0
-        #: Indexes of the configuration changes that are in the log but not yet in ``conf``, in ascending order. Used
-        #: only by the leader.
+        #: On the leader, the sorted indexes of configuration changes that are in the log but not yet in ``conf``.
         self.open_changes: list[Index] = []
 
         # --- clock ---
-        #: Ticks since this member last heard from the leader or granted a vote. On the leader, ticks since the last
-        #: quorum check or leadership transfer.
+        #: Ticks since the last leader contact or granted vote (on the leader, the last quorum check or transfer).
         self.election_elapsed: Ticks = options.initial_election_elapsed
         self.heartbeat_elapsed: Ticks = 0
         #: The election timeout, randomized on every role or term change to avoid repeated split votes (§5.2).
         self.election_timeout: Ticks = self._draw_election_timeout()
-        #: Extra ticks to wait after ``election_timeout``, so that a member with a more up-to-date log can campaign
-        #: first; see `election`.
+        #: Ticks added to ``election_timeout`` so that a more up-to-date member can campaign first; see `election`.
         self.deference: Ticks = 0
         #: The votes that this candidate has received. Its own vote is included once it is durable.
         self.votes: dict[NodeID, bool] = {}
@@ -190,8 +186,7 @@ class Raft:
         self._load_what_apply_lacks(start)
         self.read_only = ReadOnly(options.read_round_seed)
         self.fitness = Fitness()
-        #: Whether this node has clients waiting on every commit. This flag is sent to the leader in each heartbeat
-        #: response.
+        #: Whether this node has clients waiting on every commit. Sent to the leader in each heartbeat response.
         self.is_awaited = False
 
         # --- outboxes, emptied by RawNode.ready ---

@@ -38,18 +38,19 @@ _SEED: Final = (
     "zetcdutl snapshot restore --standby."
 )
 _LOG: Final = "See the log of zetcd standby run for details."
-#: Maps each obstacle to a description of its cause and the recommended next step.
+#: Maps each obstacle to a description of its cause and the recommended next step. The replicator also uses the
+#: descriptions as log event names.
 EXPLANATIONS: Final[dict[str, tuple[str, str]]] = {
     Obstacle.ABSENT: (
         "no replicator is running",
         "Start zetcd standby run alongside every member.",
     ),
     Obstacle.UNREACHABLE: (
-        "the source is not responding",
+        "the source does not answer",
         "Check the source, the network, and the URLs and certificates that the replicator is configured with.",
     ),
     Obstacle.DENIED: (
-        "the source is denying access to the replicator",
+        "the source refuses the replicator",
         (
             "Run the replicator as a user that has the root role on the source, using either --user and --password "
             "or --cert and --key."
@@ -68,11 +69,11 @@ EXPLANATIONS: Final[dict[str, tuple[str, str]]] = {
         f"Save a snapshot of the standby if it contains writes that the source has lost. {_SEED}",
     ),
     Obstacle.TOO_LARGE: (
-        "a revision on the source is too large to fit in a single log entry",
+        "a revision of the source is too large for one log entry",
         _SEED,
     ),
     Obstacle.REFUSED: (
-        "the standby is rejecting changes from the source",
+        "the standby does not accept the source's changes",
         "Resolve the other problems reported by zetcd status, and replication will resume.",
     ),
 }

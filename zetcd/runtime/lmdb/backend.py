@@ -73,8 +73,7 @@ class LmdbBackend:
 
         Args:
             directory: The directory that contains the LMDB file, or the file itself if ``is_file`` is set.
-            map_bytes: The maximum file size. It is reduced if address space is limited, and increased if the file is
-                already larger.
+            map_bytes: The maximum file size. Reduced if address space is limited, and increased to fit a larger file.
             readonly: Whether to open the tables read-only. The reader is still registered in LMDB's lock file.
             has_writer: If False, no lock file is used. If ``readonly`` is also set, no files are modified.
             is_file: Whether ``directory`` is the path of the LMDB file itself, which can have any name.
@@ -116,8 +115,7 @@ class LmdbBackend:
             raise self._not_opened(error, has_writer=has_writer) from error
         try:
             self._databases = self._open_tables(may_be_old=readonly and not has_writer)
-            # Keep the file open so that a gateway continues to work even if client connections exhaust its file
-            # descriptors.
+            # Keep the file open so that a gateway still works if client connections exhaust its file descriptors.
             self._descriptor = os.open(self._file, os.O_RDONLY | os.O_CLOEXEC)
         except (lmdb.NotFoundError, lmdb.ReadonlyError, FileNotFoundError) as error:
             self._environment.close()

@@ -161,15 +161,13 @@ class Connection:
 
         # Output waiting to be written to the socket.
         self.output: list[bytes] = []
-        #: PING acknowledgments waiting to be sent along with other output. `acks_since` is the time at which the oldest
-        #: one was queued.
+        #: PING acknowledgments waiting to be sent with other output, and the time when the oldest was queued.
         self.acks: list[bytes] = []
         self.acks_since = 0.0
         self.output_bytes = 0
         self.send_window = WINDOW_BYTES_DEFAULT
         self.stream_send_window = WINDOW_BYTES_DEFAULT
-        #: Maximum size of an outgoing DATA payload. This is the unit of fair scheduling, and it never exceeds the
-        #: peer's limit.
+        #: Maximum outgoing DATA payload size, which is the unit of fair scheduling. Never exceeds the peer's limit.
         self.payload_bytes_max = FRAME_PAYLOAD_BYTES_MAX
         self.ready: deque[Stream] = deque()
         self.queued_bytes = 0
