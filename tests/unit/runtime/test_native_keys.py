@@ -146,6 +146,18 @@ def test_a_file_that_is_read_while_it_is_rewritten_withdraws_only_the_removed_ke
         assert port.keys.take_withdrawn() == {alice.public}
 
 
+def test_a_rewrite_that_leaves_the_file_invalid_withdraws_no_key(tmp_path):
+    with opened(tmp_path) as port:
+        alice = port.allow("alice")
+        with port.clients_file.open("w") as file:
+            port.keys.follow_files()
+            file.write("not a key\n")
+        port.keys.follow_files()
+        port.keys.follow_files()
+        assert port.keys.take_withdrawn() == set()
+        assert port.keys.user_of(alice.public) == "alice"
+
+
 def test_a_key_that_is_withdrawn_after_the_handshake_opens_no_session(tmp_path: Path) -> None:
     with opened(tmp_path) as port:
         alice, bob = port.allow("alice"), port.allow("bob")
