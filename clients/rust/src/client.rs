@@ -223,7 +223,7 @@ impl Drop for Waiting {
 
 /// Converts a duration to seconds, rounding up so that nothing expires earlier than requested.
 pub(crate) fn whole_seconds(time: Duration) -> i64 {
-    let seconds = time.as_secs() + u64::from(time.subsec_nanos() > 0);
+    let seconds = time.as_secs().saturating_add(u64::from(time.subsec_nanos() > 0));
     i64::try_from(seconds).unwrap_or(i64::MAX)
 }
 
@@ -308,5 +308,16 @@ fn obey(session: &mut Session, command: Command, now: Instant) {
         Command::CloseWatch(watch) => session.close_watch(watch),
         Command::ChangeMember => session.change_member(now),
         Command::Close => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Duration, whole_seconds};
+
+    #[test]
+    fn seconds_round_up_without_overflow() {
+        assert_eq!(whole_seconds(Duration::from_millis(1_001)), 2);
+        assert_eq!(whole_seconds(Duration::MAX), i64::MAX);
     }
 }
