@@ -17,9 +17,9 @@ _HEAD: Final = """# Commands
 
 <!-- `python -m tools` writes this page from the commands' help. -->
 
-`zetcd` runs members and keeps backups.
+`zetcd` runs members and manages backups.
 `zetcdutl` works on snapshot files and on the files of a stopped member, as etcdutl does.
-Other pages have the client [`zetcdctl`](zetcdctl.md), the flags of [`zetcd etcd`](etcd-flags.md),
+Separate pages cover the [`zetcdctl`](zetcdctl.md) client, the flags of [`zetcd etcd`](etcd-flags.md),
 and the [exit codes](troubleshooting.md#exit-codes).
 """
 #: This command takes etcd's flags, which are documented on a separate page.
@@ -29,7 +29,7 @@ _WITHOUT_OPTIONS: Final = "zetcd etcd"
 def text() -> str:
     """Return the whole page."""
     found = [*_contexts(main, "zetcd"), *_contexts(root, "zetcdutl")]
-    overview = ["| Command | Does |", "| --- | --- |"]
+    overview = ["| Command | Description |", "| --- | --- |"]
     for each in found:
         path, summary = each.command_path, _help(each.command).partition("\n\n")[0]
         overview.append(f"| [`{path}`](#{path.replace(' ', '-')}) | {_cell(summary)} |")

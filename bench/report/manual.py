@@ -40,7 +40,7 @@ def blocks_of(session: Session) -> dict[str, str]:
         return _sweep_blocks(session)
     if session.curve:
         return _curve_blocks(session)
-    columns = ("Calls a second", *(NAMES[each] for each in _PROTOCOLS))
+    columns = ("Calls per second", *(NAMES[each] for each in _PROTOCOLS))
     return {"protocols": markdown(columns, _protocol_rows(session))}
 
 
@@ -68,7 +68,7 @@ def _sweep_rows(points: Sequence[SweepPoint]) -> Iterator[Row]:
 def _curve_blocks(session: Session) -> dict[str, str]:
     rows = {table.name: table.rows for table in curve_tables(session.curve)}
     labels = ("Cluster", "Calls")
-    latency = (*labels, "Calls a second", *for_both("Median", "99th percentile"))
+    latency = (*labels, "Calls per second", *for_both("Median", "99th percentile"))
     return {
         "latency": markdown(latency, rows.get("latency", ()), len(labels)),
         "throughput": markdown((*labels, *SYSTEMS), rows.get("rates", ()), len(labels)),

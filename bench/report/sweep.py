@@ -94,9 +94,9 @@ def setup_in_words(session: Session) -> str:
     setup = session.sweep_setup
     disks = "Only the members' syncs are delayed"
     if setup.file_system:
-        disks = f"Each member has {setup.file_system} on a block device of its own"
+        disks = f"Each member has {setup.file_system} on its own block device"
     return (
-        f"Three members hold {setup.keys:,} pod-like values and receive {setup.rate:,.0f} calls a second, "
+        f"Three members hold {setup.keys:,} pod-like values and receive {setup.rate:,.0f} calls per second, "
         f"each with a deadline of {DEADLINE_SECONDS:g} s. {disks}."
     )
 
@@ -109,11 +109,11 @@ def result_in_words(session: Session) -> str:
     sentences = []
     for case in filter(None, map(worst.get, ("ms", "stall"))):
         unit = "request" if session.sweep_setup.file_system else "sync"
-        fault = f"takes {case.amount:,} ms for each {unit}"
+        fault = f"takes {case.amount:,} ms per {unit}"
         if case.is_outage:
-            fault = f"does not answer for {case.seconds:g} s"
+            fault = f"stalls for {case.seconds:g} s"
         ours, theirs = (_fate(found[system, case]) for system in ("zetcd", "etcd"))
-        sentences.append(f"When the leader's disk {fault}, zetcd {ours}, and etcd {theirs}.")
+        sentences.append(f"When the leader's disk {fault}, zetcd has {ours} and etcd has {theirs}.")
     return "\n".join([setup_in_words(session), *sentences]) if sentences else ""
 
 
@@ -121,6 +121,6 @@ def _fate(point: SweepPoint) -> str:
     if failed := sum(point.calls.failed):
         # Omit the total for an outage. Requests sent after the outage can fail too, and they are not included in the
         # total.
-        total = "" if point.case.is_outage else f" of {point.calls.count:,}"
-        return f"fails {failed:,}{total} calls"
-    return f"fails no call (99th percentile: {number(point.calls.latency_ms['p99'])} ms)"
+        total = "" if point.case.is_outage else f" out of {point.calls.count:,}"
+        return f"{failed:,} failed calls{total}"
+    return f"no failed calls (p99 latency: {number(point.calls.latency_ms['p99'])} ms)"

@@ -189,6 +189,6 @@ def _note(route: Route, timestamp: Timestamp, later: Timestamp | None, wall_ms: 
     return (
         f"changes made up to {(wall_ms - exact_ms + 999) // 1000} s before the requested time may be missing, "
         f"because the archiver or its member was down or lagging between {time_text(exact_ms)} and "
-        f"{time_text(later.wall_ms)}. Use zetcd backup log to list the later revisions and --to-revision to "
-        "select one"
+        f"{time_text(later.wall_ms)}. Use zetcd backup log to list the later revisions, then select one "
+        "with --to-revision"
     )

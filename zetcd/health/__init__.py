@@ -24,7 +24,7 @@ Worked example
     >>> from zetcd.messages.health import ClusterView, MemberReport
     >>> members = tuple(Member(number, f"node{number}") for number in (1, 2, 3))
     >>> assess(ClusterView(7, MemberReport(1, "node1", "0.3.0"), members), now=0).summary
-    'Writes through node1 are stopped. It reaches 1 of 3 voting members; 2 are needed.'
+    'Writes through node1 are stopped. It can reach 1 of 3 voting members; 2 are needed.'
 
 Limits
     The verdict does not cover free disk space or the network between a client and a member's listener.

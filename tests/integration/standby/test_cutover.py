@@ -121,7 +121,7 @@ def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
 def the_check_lists_all(etcd, config, direct, fence, monkeypatch):
     (old,) = etcd.members
     said = cut_over(config, replace(etcd.options, password="wrong"))
-    assert "The source is denying access to the replicator" in said
+    assert "The source refuses the replicator" in said
     assert "root role" in said
 
     lax = config_with(config, trusted_ca_file="", client_cert_auth=False)

@@ -63,7 +63,7 @@ def test_a_case_has_a_row_if_both_systems_ran_it() -> None:
 def test_the_headline_has_the_leaders_slow_disk_and_its_stall() -> None:
     _, slow, stalled = blocks_of(session())["headline"].splitlines()
     assert ("100 ms" in slow, slow.count("2.00 ms")) == (True, 2)
-    assert "etcd fails 1 " in stalled
+    assert "etcd has 1 failed" in stalled
 
 
 def test_rates_are_medians_without_ranges_or_ratios() -> None:

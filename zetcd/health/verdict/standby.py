@@ -65,7 +65,7 @@ EXPLANATIONS: Final[dict[str, tuple[str, str]]] = {
         f"This can also happen if the source has been restored. {_SEED}",
     ),
     Obstacle.DIVERGED: (
-        "the source's history has diverged from the standby's, for example because of a restore",
+        "the source has another history than the standby, as after a restore",
         f"Save a snapshot of the standby if it contains writes that the source has lost. {_SEED}",
     ),
     Obstacle.TOO_LARGE: (

@@ -24,7 +24,7 @@ def trouble_of(cluster: Cluster, replica: Replica) -> Step | None:
         command = cluster.names.kubectl(f"annotate pod {name} zetcd.dev/replace=true")
         text = f"the node hosting {name} is unreachable. {when}To replace the member now, run: {command}"
         return step(
-            State.DEGRADED, text if cluster.leader else f"the node of {name} is unreachable"
+            State.DEGRADED, text if cluster.leader else f"the node hosting {name} is unreachable"
         )
     if pod.obstacle:
         # Ignore short delays, since a pod is briefly blocked while its volume is being provisioned.
