@@ -65,11 +65,11 @@ def session_frames() -> Iterator[Frame]:
     yield Frame("welcome", FrameType.WELCOME, 0, encode(welcome))
     error = errors.Compacted
     body = ErrorBody(error.number, error.code, error.text, error.retry, "revision 5")
-    yield Frame("request error", FrameType.ERR, 12, encode(body))
-    yield Frame("session error", FrameType.ERR, 0, encode(ErrorBody(101, 3, "x", 2)))
-    yield Frame("error from a future version", FrameType.ERR, 1, encode(ErrorBody(60_000, 99, "?", 77)))
-    yield Frame("goaway from the server", FrameType.GOAWAY, 0, encode(GoAway("stopping", 500)))
-    yield Frame("goaway from the client", FrameType.GOAWAY, 0, b"")
+    yield Frame("error of a request", FrameType.ERR, 12, encode(body))
+    yield Frame("error of the session", FrameType.ERR, 0, encode(ErrorBody(101, 3, "x", 2)))
+    yield Frame("error of the future", FrameType.ERR, 1, encode(ErrorBody(60_000, 99, "?", 77)))
+    yield Frame("goaway of the server", FrameType.GOAWAY, 0, encode(GoAway("stopping", 500)))
+    yield Frame("goaway of the client", FrameType.GOAWAY, 0, b"")
     yield Frame("cancel", FrameType.CANCEL, 12, b"")
     yield Frame("ping", FrameType.PING, UINT64_MAX, b"")
     yield Frame("pong", FrameType.PONG, UINT64_MAX, b"")
@@ -83,7 +83,7 @@ def variant_frames() -> Iterator[Frame]:
     pack = msgpack.packb
     variants: dict[str, bytes] = {
         "put without its trailing defaults": pack(put),
-        "put with unknown fields": pack([*put, 0, False, False, False, "new", [1]]),
+        "put with a field of the future": pack([*put, 0, False, False, False, "new", [1]]),
         "put with an integer longer than needed": b"\x93\xcc\x02\xc4\x01a\xc4\x011",
         "put with an array header longer than needed": b"\xdc\x00\x03\x02\xc4\x01a\xc4\x011",
         "put with lengths longer than needed": b"\x93\x02\xc5\x00\x01a\xc6\x00\x00\x00\x011",
@@ -110,7 +110,7 @@ def canonical_frames() -> Iterator[Frame]:
     deep = TxnResponse(HEADER, succeeded=True, responses=(RangeResponse(HEADER, (KV,)),))
     for _ in range(31):
         deep = TxnResponse(HEADER, succeeded=True, responses=(deep,))
-    yield Frame("response: transactions nested 32 deep", FrameType.RES, 5, encode(deep))
+    yield Frame("response: transactions of 32 levels", FrameType.RES, 5, encode(deep))
 
 
 def message_of(body: bytes) -> msgspec.Struct:
@@ -151,30 +151,30 @@ def unreadable_bodies() -> Iterator[tuple[str, str, bytes]]:
     pack, header = msgpack.packb, [7, 2]
     put, found = pack([65, header]), b"\x93\x40\x92\x07\x02"
     yield "no body", "PutResponse", b""
-    yield "a truncated body", "PutResponse", put[:-1]
-    yield "a trailing byte after the body", "PutResponse", put + b"\0"
-    yield "a map as the body", "PutResponse", pack({"header": header})
+    yield "a body that breaks off", "PutResponse", put[:-1]
+    yield "a byte behind the body", "PutResponse", put + b"\0"
+    yield "a map for a body", "PutResponse", pack({"header": header})
     yield "no tag", "PutResponse", pack([])
     yield "an unknown tag", "PutResponse", pack([60_000, header])
     yield "a required field is missing", "PutResponse", pack([65])
     yield "a required field of a nested message is missing", "PutResponse", pack([65, [7]])
     yield "nil for a required message", "PutResponse", pack([65, None])
-    yield "str instead of int", "PutResponse", pack([65, ["7", 2]])
-    yield "float instead of int", "PutResponse", pack([65, [7.0, 2]])
-    yield "a truncated unknown field", "PutResponse", pack([65, header, None, "new"])[:-1]
-    yield "invalid MessagePack in an unknown field", "PutResponse", b"\x94" + put[1:] + b"\xc0\xc1"
+    yield "str for int", "PutResponse", pack([65, ["7", 2]])
+    yield "a float for int", "PutResponse", pack([65, [7.0, 2]])
+    yield "an unknown field that breaks off", "PutResponse", pack([65, header, None, "new"])[:-1]
+    yield "an unknown field that is no MessagePack", "PutResponse", b"\x94" + put[1:] + b"\xc0\xc1"
     yield "a KeyValue without a key", "RangeResponse", pack([64, header, [[]]])
-    yield "str instead of bin", "RangeResponse", pack([64, header, [["a"]]])
-    yield "int instead of bool", "RangeResponse", pack([64, header, [], 1])
-    yield "nil instead of an array", "RangeResponse", pack([64, header, None])
+    yield "str for bin", "RangeResponse", pack([64, header, [["a"]]])
+    yield "int for bool", "RangeResponse", pack([64, header, [], 1])
+    yield "nil for an array", "RangeResponse", pack([64, header, None])
     yield "an array that claims 2^32 - 1 elements", "RangeResponse", found + b"\xdd\xff\xff\xff\xff"
     yield "a key that claims 4 GiB", "RangeResponse", found + b"\x91\x91\xc6\xff\xff\xff\xff"
     yield "a request among responses", "TxnResponse", pack([67, header, True, [[2, b"a"]]])
     event = [84, header, 1, 0, False, False, 0, "", False, [[0]]]
     yield "an event without its KeyValue", "WatchResponse", pack(event)
     yield "an error without its retry class", "ErrorBody", pack([122, 1, 3, "x"])
-    yield "bin instead of str", "ErrorBody", pack([122, 1, 3, b"x", 2])
-    yield "a string that is not UTF-8", "ErrorBody", b"\x95\x7a\x01\x03\xa1\xff\x02"
+    yield "bin for str", "ErrorBody", pack([122, 1, 3, b"x", 2])
+    yield "a text that is not UTF-8", "ErrorBody", b"\x95\x7a\x01\x03\xa1\xff\x02"
     yield "a welcome without its limits", "Welcome", pack([121, 0, [], 1, 1])
 
 
@@ -183,9 +183,9 @@ def unreadable() -> Iterator[dict[str, object]]:
     good = pack_frame(FrameType.RES, 1, msgpack.packb([65, [7, 2]]))
     headers = {
         "an empty frame": b"",
-        "a 15-byte header": good[:15],
-        "wrong magic byte": b"\x5b" + good[1:],
-        "wrong major version": b"\x5a\x02" + good[2:],
+        "a header of 15 bytes": good[:15],
+        "another magic": b"\x5b" + good[1:],
+        "another major version": b"\x5a\x02" + good[2:],
     }
     for name, frame in headers.items():
         yield {"name": name, "frame": frame.hex(), "message": "PutResponse"}
@@ -237,5 +237,5 @@ def text() -> str:
     frames = (*canonical_frames(), *variant_frames(), *reshaped_frames())
     refused = ",\n".join("  " + json.dumps(each) for each in unreadable())
     lines = ",\n".join("  " + json.dumps(positive(frame)) for frame in frames)
-    about = "Encoded frames and their decoded values. See protocol/README.md."
+    about = "Frames, and what they mean. See protocol/README.md."
     return f'{{\n "about": {json.dumps(about)},\n "vectors": [\n{lines}\n ],\n "unreadable": [\n{refused}\n ]\n}}\n'

@@ -68,7 +68,7 @@ def bad_frames() -> Iterator[Bad]:
     yield Bad("empty frame", (b"",), errors.BadFrame)
     for length in (1, 4, 15):
         yield Bad(f"only {length} bytes", (good[:length],), errors.BadFrame)
-    yield Bad("wrong magic byte", (b"\x5b" + good[1:],), errors.BadFrame)
+    yield Bad("another magic", (b"\x5b" + good[1:],), errors.BadFrame)
     yield Bad("an HTTP request", (b"GET / HTTP/1.1\r\nHost: example\r\n\r\n",), errors.BadFrame)
     for major in (0, 2, 255):
         frame = b"\x5a" + bytes([major]) + good[2:]
@@ -103,16 +103,16 @@ def bad_hellos() -> Iterator[Bad]:
         "empty": b"",
         "nil": pack(None),
         "a map": pack({1: 2}),
-        "wrong message type": encode(PutRequest(b"a")),
+        "another message": encode(PutRequest(b"a")),
         "trailing bytes": encode(ClientHello()) + b"\xc0",
         "truncated": encode(ClientHello())[:-1],
-        "minors is not an array": pack([120, 0]),
-        "a minor version is a string": pack([120, ["0"]]),
+        "minors are no array": pack([120, 0]),
+        "a minor is text": pack([120, ["0"]]),
         "features that are not UTF-8": b"\x93\x78\x91\x00\x91\xa2\xc3\x28",
         "client that is not UTF-8": b"\x94\x78\x91\x00\x90\xa2\xff\xfe",
         "client with a length of 4 GiB": b"\x94\x78\x91\x00\x90\xdb\xff\xff\xff\xff",
         "4 G minors": b"\x92\x78\xdd\xff\xff\xff\xff",
-        "nested too deep to decode": b"\x96\x78\x91\x00\x90\xa0\xa0" + b"\x91" * 4_000,
+        "deeper than can be decoded": b"\x96\x78\x91\x00\x90\xa0\xa0" + b"\x91" * 4_000,
     }
     for name, body in bodies.items():
         frame = pack_frame(FrameType.HELLO, 0, body)
@@ -134,38 +134,38 @@ def bad_bodies() -> Iterator[Bad]:
         "a number": (b"\x02", invalid),
         "a map": (pack({0: 2}), invalid),
         "an empty array": (b"\x90", invalid),
-        "a string tag": (pack(["put", b"a"]), invalid),
-        "a nil tag": (pack([None, b"a"]), invalid),
+        "a tag that is text": (pack(["put", b"a"]), invalid),
+        "a tag that is nil": (pack([None, b"a"]), invalid),
         "an unknown tag": (pack([127]), errors.UnknownMessage),
-        "an unknown tag above 127": (pack([255]), errors.UnknownMessage),
-        "an unknown tag above 255": (pack([256]), errors.UnknownMessage),
-        "an unknown 64-bit tag": (pack([UINT64_MAX]), errors.UnknownMessage),
+        "an unknown tag beyond 127": (pack([255]), errors.UnknownMessage),
+        "an unknown tag beyond 255": (pack([256]), errors.UnknownMessage),
+        "an unknown tag of 64 bits": (pack([UINT64_MAX]), errors.UnknownMessage),
         "a negative tag": (pack([-1]), invalid),
         "the tag of a response": (encode(PutResponse(HEADER)), invalid),
         "the tag of a watch": (encode(WatchCreateRequest(1, b"a")), invalid),
-        "the tag of an internal message": (pack([171, 1, b""]), invalid),
+        "the tag of a message within the node": (pack([171, 1, b""]), invalid),
         "truncated": (put[:-1], invalid),
         "truncated in the key": (put[:4], invalid),
         "trailing bytes": (put + b"\x00", invalid),
         "two messages": (put + put, invalid),
         "a required field is missing": (pack([2]), invalid),
-        "a number instead of bytes": (pack([2, 7]), invalid),
-        "bytes instead of an integer": (pack([2, b"a", b"", b"1"]), invalid),
-        "an integer instead of a boolean": (pack([2, b"a", b"", 0, 1]), invalid),
-        "a float instead of an integer": (pack([5, 1.5]), invalid),
-        "a nil key": (pack([2, None]), invalid),
-        "an extension type as the key": (pack([2, msgpack.ExtType(1, b"a")]), invalid),
-        "a truncated 4 GiB key": (b"\x92\x02\xc6\xff\xff\xff\xff", invalid),
-        "a truncated 2 GiB value": (b"\x93\x02\xc4\x01a\xc6\x7f\xff\xff\xff", invalid),
-        "a truncated array of 4 G compares": (b"\x92\x04\xdd\xff\xff\xff\xff", invalid),
-        "a truncated array of 4 G fields": (b"\xdd\xff\xff\xff\xff\x02", invalid),
+        "a number for bytes": (pack([2, 7]), invalid),
+        "bytes for an integer": (pack([2, b"a", b"", b"1"]), invalid),
+        "an integer for a boolean": (pack([2, b"a", b"", 0, 1]), invalid),
+        "a fraction for an integer": (pack([5, 1.5]), invalid),
+        "nil for a key": (pack([2, None]), invalid),
+        "an extension type for a key": (pack([2, msgpack.ExtType(1, b"a")]), invalid),
+        "a key of 4 GiB that is not there": (b"\x92\x02\xc6\xff\xff\xff\xff", invalid),
+        "a value of 2 GiB that is not there": (b"\x93\x02\xc4\x01a\xc6\x7f\xff\xff\xff", invalid),
+        "4 G compares that are not there": (b"\x92\x04\xdd\xff\xff\xff\xff", invalid),
+        "4 G fields that are not there": (b"\xdd\xff\xff\xff\xff\x02", invalid),
         "an unused MessagePack byte": (b"\x92\x02\xc1", invalid),
         "an unknown sort order": (pack([1, b"a", b"", 0, 0, 9]), errors.InvalidSortOption),
         "an unknown sort target": (pack([1, b"a", b"", 0, 0, 0, 9]), errors.InvalidSortOption),
         "an unknown compare target": (pack([4, [[0, 9, b"a"]]]), invalid),
         "a boolean operand": (pack([4, [[0, 0, b"a", True]]]), invalid),
         "a watch within a transaction": (pack([4, [], [[20, 1, b"a"]]]), invalid),
-        "nested too deep for any decoder": (_BOTTOMLESS, errors.TxnTooDeep),
+        "nesting beyond any decoder": (_BOTTOMLESS, errors.TxnTooDeep),
     }
     for name, (body, error) in bodies.items():
         yield Bad(f"body: {name}", (req(body),), error, 9, survives=True)
@@ -186,20 +186,20 @@ def bad_requests() -> Iterator[Bad]:
             TxnRequest((Compare(CompareResult.EQUAL, CompareTarget.MOD, b""),)),
             errors.EmptyKey,
         ),
-        "put with both value and ignore_value": (
+        "put with a value to be ignored": (
             PutRequest(b"a", b"v", ignore_value=True),
             errors.ValueProvided,
         ),
-        "put with both lease and ignore_lease": (
+        "put with a lease to be ignored": (
             PutRequest(b"a", lease=1, ignore_lease=True),
             errors.LeaseProvided,
         ),
-        "put with an out-of-range lease id": (
+        "put with a lease id of 64 bits": (
             PutRequest(b"a", lease=UINT64_MAX),
             errors.InvalidArgument,
         ),
         "too many operations": (TxnRequest((), many), errors.TooManyOps),
-        "transactions nested 33 deep": (deep, errors.TxnTooDeep),
+        "transactions 33 deep": (deep, errors.TxnTooDeep),
         "one key put twice": (
             TxnRequest((), (PutRequest(b"a"), PutRequest(b"a"))),
             errors.DuplicateKey,
@@ -209,15 +209,15 @@ def bad_requests() -> Iterator[Bad]:
             errors.DuplicateKey,
         ),
         "a value compared with a number": (TxnRequest((value_compare,)), errors.InvalidArgument),
-        "a TTL above the maximum": (LeaseGrantRequest(9_000_000_001), errors.LeaseTTLTooLarge),
-        "an out-of-range lease id": (LeaseGrantRequest(60, UINT64_MAX), errors.InvalidArgument),
-        "an out-of-range revision": (CompactionRequest(UINT64_MAX), errors.InvalidArgument),
-        "an out-of-range limit": (RangeRequest(b"a", b"b", limit=1 << 63), errors.InvalidArgument),
-        "an out-of-range limit in a transaction": (
+        "a TTL beyond the limit": (LeaseGrantRequest(9_000_000_001), errors.LeaseTTLTooLarge),
+        "a lease id of 64 bits": (LeaseGrantRequest(60, UINT64_MAX), errors.InvalidArgument),
+        "a revision of 64 bits": (CompactionRequest(UINT64_MAX), errors.InvalidArgument),
+        "a limit of 64 bits": (RangeRequest(b"a", b"b", limit=1 << 63), errors.InvalidArgument),
+        "a limit of 64 bits in a transaction": (
             TxnRequest((), (PutRequest(b"a"), RangeRequest(b"a", b"b", limit=1 << 63))),
             errors.InvalidArgument,
         ),
-        "an alarm with a negative member id": (
+        "an alarm of a negative member id": (
             AlarmRequest(AlarmAction.ACTIVATE, -1, AlarmType.NOSPACE),
             errors.InvalidArgument,
         ),
@@ -226,7 +226,7 @@ def bad_requests() -> Iterator[Bad]:
         yield Bad(f"request: {name}", (req(encode(message)),), error, 9, survives=True)
     # Omit the trailing defaults so that the frame ends with the value's zero bytes.
     large = req(msgpack.packb([2, b"a", bytes(1_572_864)]))
-    yield Bad("request: larger than 1.5 MiB", (large,), errors.RequestTooLarge, 9, survives=True)
+    yield Bad("request: beyond 1.5 MiB", (large,), errors.RequestTooLarge, 9, survives=True)
 
 
 def bad_watches() -> Iterator[Bad]:
@@ -234,7 +234,7 @@ def bad_watches() -> Iterator[Bad]:
     cases: dict[str, tuple[FrameType, bytes, type[errors.ZetcdError]]] = {
         "empty": (FrameType.WATCH, b"", errors.InvalidArgument),
         "a put": (FrameType.WATCH, encode(PutRequest(b"a")), errors.InvalidArgument),
-        "mismatched stream id": (
+        "another stream id": (
             FrameType.WATCH,
             encode(WatchCreateRequest(5, b"a")),
             errors.BadFrame,
@@ -244,12 +244,12 @@ def bad_watches() -> Iterator[Bad]:
             msgpack.packb([20, 9, b"a", b"", 0, False, [7]]),
             errors.InvalidArgument,
         ),
-        "an out-of-range start revision": (
+        "a start revision of 64 bits": (
             FrameType.WATCH,
             encode(WatchCreateRequest(9, b"a", start_revision=UINT64_MAX)),
             errors.InvalidArgument,
         ),
-        "a watch request in a CREDIT frame": (
+        "credit that is a watch": (
             FrameType.CREDIT,
             encode(WatchCreateRequest(9, b"a")),
             errors.InvalidArgument,
@@ -305,5 +305,5 @@ def text() -> str:
     """Return the file's contents, with one vector per line."""
     vectors = [shortened(negative(bad, at)) for at, make in REFUSED.items() for bad in make()]
     lines = ",\n".join("  " + json.dumps(vector) for vector in vectors)
-    about = "Frames that a server must reject, with the expected errors. See protocol/README.md."
+    about = "What a server refuses, and how. See protocol/README.md."
     return f'{{\n "about": {json.dumps(about)},\n "vectors": [\n{lines}\n ]\n}}\n'

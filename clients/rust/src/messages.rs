@@ -1,4 +1,4 @@
-//! Every message, enumeration and error of the protocol.
+//! The protocol's messages, enums and errors.
 //!
 //! Made from `protocol/schema.json` by `ZETCD_WRITE=1 cargo test --test schema`: do not edit.
 
@@ -7,7 +7,7 @@ use crate::describe::{enumeration, messages, one_of, parts, requests};
 use crate::error::catalogue;
 
 enumeration! {
-    /// What to do with alarms.
+    /// The operation that an AlarmRequest performs.
     AlarmAction {
         Get = 0,
         Activate = 1,
@@ -16,7 +16,7 @@ enumeration! {
 }
 
 enumeration! {
-    /// What is wrong with a member. While an alarm of any member is on, all members refuse what it forbids.
+    /// The condition that an alarm reports. While an alarm is active for any member, its restrictions apply to the entire cluster.
     AlarmType {
         None = 0,
         NoSpace = 1,
@@ -25,7 +25,7 @@ enumeration! {
 }
 
 enumeration! {
-    /// Relation that a compare asks for.
+    /// The operator used in a comparison.
     CompareResult {
         Equal = 0,
         Greater = 1,
@@ -35,7 +35,7 @@ enumeration! {
 }
 
 enumeration! {
-    /// Field that a compare looks at.
+    /// The field of a key that a comparison tests.
     CompareTarget {
         Version = 0,
         Create = 1,
@@ -46,7 +46,7 @@ enumeration! {
 }
 
 enumeration! {
-    /// What to do about a downgrade.
+    /// The operation that a DowngradeRequest performs.
     DowngradeAction {
         Validate = 0,
         Enable = 1,
@@ -55,7 +55,7 @@ enumeration! {
 }
 
 enumeration! {
-    /// What happened to a key.
+    /// The type of change made to a key.
     EventType {
         Put = 0,
         Delete = 1,
@@ -63,7 +63,7 @@ enumeration! {
 }
 
 enumeration! {
-    /// What a permission allows.
+    /// The type of access that a permission grants.
     PermissionType {
         Read = 0,
         Write = 1,
@@ -72,7 +72,7 @@ enumeration! {
 }
 
 enumeration! {
-    /// Order of a range; NONE with a target other than KEY behaves as ASCEND.
+    /// The sort order for range results. NONE is treated as ASCEND if the sort target is not KEY.
     SortOrder {
         None = 0,
         Ascend = 1,
@@ -81,7 +81,7 @@ enumeration! {
 }
 
 enumeration! {
-    /// Field that a range is sorted by.
+    /// The field by which range results are sorted.
     SortTarget {
         Key = 0,
         Version = 1,
@@ -92,7 +92,7 @@ enumeration! {
 }
 
 enumeration! {
-    /// Events that a watcher does not want.
+    /// A filter that excludes one type of event from a watch.
     WatchFilter {
         NoPut = 0,
         NoDelete = 1,
@@ -100,191 +100,191 @@ enumeration! {
 }
 
 parts! {
-    /// An alarm that is on.
+    /// An active alarm.
     AlarmMember {
-        /// 0 = it is not known which member.
+        /// The id of the member that the alarm applies to, or 0 if unknown.
         member_id: u64,
-        /// What is wrong.
+        /// The alarm type.
         alarm: AlarmType,
     }
 
-    /// A key, or a prefix that ends with the separator.
+    /// An entry in a key listing: either a key or a prefix that ends with the separator.
     Child {
-        /// The whole key or prefix.
+        /// The full key or prefix.
         key: Vec<u8>,
-        /// Keys with this prefix, at most 100; 0 = it is a key.
+        /// The number of keys with this prefix, capped at 100. It is 0 if this entry is a key rather than a prefix.
         count: i64 = 0,
-        /// Counting stopped early, so there may be more.
+        /// Whether counting stopped early, in which case there may be more keys than `count` indicates.
         is_partial: bool = false,
     }
 
-    /// What a key takes, or all keys with a prefix. Bytes are those of keys and values.
+    /// The space used by a single key or by all keys with a given prefix. Byte counts include both keys and values.
     ChildSize {
-        /// The key or the prefix. A name of more than 470 bytes is cut there, and becomes a prefix.
+        /// The key or prefix. A name longer than 470 bytes is truncated to that length and treated as a prefix.
         key: Vec<u8>,
-        /// It stands for all keys that begin with it.
+        /// Whether this entry represents all keys that begin with `key`.
         is_prefix: bool = false,
-        /// Live keys.
+        /// The number of live keys.
         keys: i64 = 0,
-        /// Of their newest revisions.
+        /// The total size of the latest revisions of the live keys, in bytes.
         live_bytes: i64 = 0,
-        /// Earlier values and deletions that no compaction has removed yet.
+        /// The number of old values and deletions that have not been compacted yet.
         old_revisions: i64 = 0,
-        /// Of those.
+        /// The total size of the old revisions, in bytes.
         history_bytes: i64 = 0,
     }
 
-    /// One condition of a transaction.
+    /// A condition in a transaction.
     Compare {
-        /// Relation between the key's field (left) and `operand` (right).
+        /// The comparison operator. The key's field is the left-hand side, and `operand` is the right-hand side.
         result: CompareResult,
-        /// Field to compare.
+        /// The field to compare.
         target: CompareTarget,
-        /// Not empty.
+        /// The key to test. Must not be empty.
         key: Vec<u8>,
-        /// `bin` for VALUE, an integer for every other target.
+        /// The value to compare against: `bin` if the target is VALUE, and an integer otherwise.
         operand: Operand = Default::default(),
-        /// The condition must hold for every key in the range.
+        /// The exclusive end of a range to test. If set, the condition must be true for every key in the range.
         range_end: Vec<u8> = Default::default(),
     }
 
-    /// One change of one key; a DELETE's kv has only key and mod_revision.
+    /// A single change to a key. For a DELETE event, `kv` contains only `key` and `mod_revision`.
     Event {
-        /// What happened.
+        /// The type of change.
         kind: EventType,
-        /// The key after it; a DELETE has only `key` and `mod_revision`.
+        /// The key-value pair after the change. For a DELETE event, only `key` and `mod_revision` are set.
         kv: KeyValue,
-        /// The key before it, if asked for and still known.
+        /// The key-value pair before the change, if it was requested and is still available.
         prev_kv: Option<KeyValue> = Default::default(),
     }
 
-    /// A key that a search has found.
+    /// A key that matched a search.
     FoundKey {
-        /// The whole key.
+        /// The full key.
         key: Vec<u8>,
-        /// Of its last change.
+        /// The revision of the most recent change to the key.
         revision: i64 = 0,
-        /// That change deleted it.
+        /// Whether the most recent change deleted the key.
         is_deleted: bool = false,
     }
 
-    /// A put or a deletion of a key, without the value.
+    /// A put or delete in a key's history. The value is not included.
     KeyChange {
-        /// Of the change.
+        /// The revision at which the change was made.
         revision: i64,
-        /// 1 = the put created the key; 0 = a deletion.
+        /// The key's version after the change. It is 1 if the change created the key and 0 if it deleted the key.
         version: i64 = 0,
-        /// Size of the value.
+        /// The size of the value, in bytes.
         value_bytes: i64 = 0,
-        /// 0 = none.
+        /// The id of the lease that the key was attached to, or 0 if it had no lease.
         lease: i64 = 0,
-        /// The serving member applied it no earlier, in seconds since 1970; 0 = not known.
+        /// The earliest time at which the responding member could have applied the change, as a Unix time in seconds, or 0 if unknown.
         earliest: i64 = 0,
-        /// The serving member applied it no later; 0 = not known.
+        /// The latest time at which the responding member could have applied the change, as a Unix time in seconds, or 0 if unknown.
         latest: i64 = 0,
     }
 
-    /// A key at some revision.
+    /// A key-value pair as of a particular revision.
     KeyValue {
-        /// Any bytes, not empty.
+        /// The key, which can be any non-empty byte string.
         key: Vec<u8>,
-        /// Revision of the put that created the key.
+        /// The revision at which the key was created.
         create_revision: i64 = 0,
-        /// Revision of the last change.
+        /// The revision at which the key was last modified.
         mod_revision: i64 = 0,
-        /// Number of puts since creation, from 1; 0 in a tombstone.
+        /// The number of times the key has been written since it was created, starting at 1. A tombstone has version 0.
         version: i64 = 0,
-        /// Any bytes.
+        /// The value, which can be any byte string.
         value: Vec<u8> = Default::default(),
-        /// Lease the key is attached to; 0 = none.
+        /// The id of the lease that the key is attached to, or 0 if it has no lease.
         lease: i64 = 0,
     }
 
-    /// How much one user may use, or everybody together below a prefix. Either `user` or `prefix` is given; 0 means no limit.
+    /// The resource limits for a single user, or for a key prefix across all users. Set either `user` or `prefix`. In the numeric fields, 0 means unlimited.
     Limit {
-        /// Name of the user.
+        /// The name of the user that the limit applies to.
         user: String = Default::default(),
-        /// What keys begin with; at most 470 bytes.
+        /// The key prefix that the limit applies to, up to 470 bytes long.
         prefix: Vec<u8> = Default::default(),
-        /// Requests a second, at each gateway.
+        /// The maximum number of requests per second, per gateway.
         requests: i64 = 0,
-        /// Open watchers, at each gateway.
+        /// The maximum number of open watchers per gateway.
         watches: i64 = 0,
-        /// Leases that the user was granted and that still exist; not for a prefix.
+        /// The maximum number of leases that the user can hold at one time. Not available for prefixes.
         leases: i64 = 0,
-        /// Keys below the prefix, or in the ranges that the roles of the user may write.
+        /// The maximum number of keys under the prefix, or in the ranges that the user's roles can write to.
         keys: i64 = 0,
-        /// Bytes of these keys and their newest values.
+        /// The maximum total size, in bytes, of the keys covered by this limit and their current values.
         stored_bytes: i64 = 0,
-        /// Bytes that puts may write a second, at each gateway.
+        /// The maximum number of bytes that puts can write per second, per gateway.
         write_rate: i64 = 0,
-        /// Keys that one request of the user may visit; not for a prefix.
+        /// The maximum number of keys that a single request from the user can scan. Not available for prefixes.
         request_keys: i64 = 0,
-        /// Bytes of keys and values in one response to the user; not for a prefix.
+        /// The maximum total size, in bytes, of the keys and values in a single response to the user. Not available for prefixes.
         response_bytes: i64 = 0,
-        /// Open connections of the user, at each gateway; not for a prefix.
+        /// The maximum number of connections that the user can have open per gateway. Not available for prefixes.
         connections: i64 = 0,
     }
 
-    /// A limit, and how much of it is used.
+    /// A limit and the current usage against it.
     LimitUse {
-        /// The limit.
+        /// The configured limit.
         limit: Limit,
-        /// Leases of the user, if they have a limit.
+        /// The number of leases that the user holds. Reported only if leases are limited.
         leases: i64 = 0,
-        /// Keys that count for the limit, if keys or bytes have a limit.
+        /// The number of keys that count toward the limit. Reported only if keys or stored bytes are limited.
         keys: i64 = 0,
-        /// Their bytes.
+        /// The number of stored bytes that count toward the limit.
         stored_bytes: i64 = 0,
-        /// False: what was there before the limit is still being counted.
+        /// Whether the usage counts are complete. False while data written before the limit was set is still being counted.
         is_counted: bool = true,
     }
 
-    /// A lease and its first keys.
+    /// A lease and the first few keys attached to it.
     ListedLease {
-        /// Of the lease.
+        /// The lease id.
         id: i64,
-        /// Seconds.
+        /// The lease's granted TTL, in seconds.
         granted_ttl: i64 = 0,
-        /// Its keys that the caller may read, at most 100.
+        /// The number of attached keys that the caller is permitted to read, capped at 100.
         count: i64 = 0,
-        /// Counting stopped early, so there may be more.
+        /// Whether counting stopped early, in which case there may be more keys than `count` indicates.
         is_partial: bool = false,
-        /// The first of them.
+        /// The first few attached keys that the caller is permitted to read.
         keys: Vec<Vec<u8>> = Default::default(),
     }
 
-    /// One member of the cluster, as etcd's Member; stored by apply, and the context of a ConfChange.
+    /// A cluster member, equivalent to etcd's Member. Internally, this message is also stored by the apply actor and used as the context of a ConfChange.
     Member {
-        /// Unsigned 64 bits.
+        /// The member id, an unsigned 64-bit integer.
         id: u64,
-        /// Empty until the member has started once.
+        /// The member's name. Empty until the member starts for the first time.
         name: String = Default::default(),
-        /// Where other members reach it.
+        /// The URLs that other members use to connect to this member.
         peer_urls: Vec<String> = Default::default(),
-        /// URLs of the etcd API.
+        /// The URLs on which the member serves the etcd API.
         client_urls: Vec<String> = Default::default(),
-        /// It does not vote.
+        /// Whether the member is a learner (a non-voting member).
         is_learner: bool = false,
-        /// URLs of the native protocol.
+        /// The URLs on which the member serves the native protocol.
         native_urls: Vec<String> = Default::default(),
     }
 
-    /// Allows to read or write one key or a range.
+    /// Grants read or write access to a single key or a range of keys.
     Permission {
-        /// What is allowed.
+        /// The type of access to grant.
         kind: PermissionType,
-        /// First key; must not be empty.
+        /// The key, or the first key in the range. Must not be empty.
         key: Vec<u8>,
-        /// As in RangeRequest.
+        /// The exclusive end of the range, with the same conventions as in RangeRequest.
         range_end: Vec<u8> = Default::default(),
     }
 
-    /// Where the store stood. The cluster id and the member id are those of the session's WELCOME.
+    /// The store revision and Raft term at the time of a response. The cluster id and member id are provided in the session's WELCOME frame.
     ResponseHeader {
-        /// Current revision, or that of the change.
+        /// The current store revision or, if the request made a change, the revision of that change.
         revision: i64,
-        /// Raft term of the serving member.
+        /// The responding member's Raft term.
         raft_term: i64,
     }
 }
@@ -310,1033 +310,1033 @@ one_of! {
 }
 
 messages! {
-    /// Lists the alarms that are on, or turns one on or off for the whole cluster.
+    /// Lists the active alarms, or activates or deactivates an alarm across the cluster.
     AlarmRequest = 35 {
-        /// What to do.
+        /// The operation to perform.
         action: AlarmAction = Default::default(),
-        /// Member that the alarm concerns, 0 = not known which; not looked at by get.
+        /// The id of the member that the alarm applies to, or 0 if unknown. Ignored for GET.
         member_id: u64 = 0,
-        /// To list: NONE means all.
+        /// The alarm type. When listing alarms, NONE matches all types.
         alarm: AlarmType = Default::default(),
     }
 
-    /// Answers AlarmRequest: the alarms asked for, or the one that was changed, if it was.
+    /// The response to an AlarmRequest. It contains the requested alarms, or the alarm that the request changed, if any.
     AlarmResponse = 98 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Sorted by alarm, then member.
+        /// The alarms, sorted by type and then by member id.
         alarms: Vec<AlarmMember> = Default::default(),
     }
 
-    /// Turns authentication off. Every token becomes void.
+    /// Disables authentication and invalidates all tokens.
     AuthDisableRequest = 37 {
     }
 
-    /// Answers AuthDisableRequest.
+    /// The response to an AuthDisableRequest.
     AuthDisableResponse = 101 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Turns authentication on. There must be a user `root` with the role `root`.
+    /// Enables authentication. A `root` user with the `root` role must already exist.
     AuthEnableRequest = 36 {
-        /// Void: the server makes the key that signs tokens.
+        /// Ignored. The server generates the token signing key itself.
         token_key: Vec<u8> = Default::default(),
     }
 
-    /// Answers AuthEnableRequest.
+    /// The response to an AuthEnableRequest.
     AuthEnableResponse = 100 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Asks whether authentication is on.
+    /// Returns whether authentication is enabled.
     AuthStatusRequest = 38 {
     }
 
-    /// Answers AuthStatusRequest.
+    /// The response to an AuthStatusRequest.
     AuthStatusResponse = 102 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Whether authentication is on.
+        /// Whether authentication is enabled.
         is_enabled: bool = false,
-        /// Raised by each change of users, roles and permissions.
+        /// The auth revision, which increases with every change to users, roles or permissions.
         auth_revision: i64 = 0,
     }
 
-    /// Logs the session in: from the answer on it is the user's. A later one changes the user.
+    /// Logs in as a user. Once the server responds, the session runs as that user. Send the request again to switch users.
     AuthenticateRequest = 39 {
-        /// Name of the user.
+        /// The user name.
         name: String,
-        /// Unencrypted; see 12.
+        /// The password, in plaintext; see 12 (Security considerations).
         password: String = Default::default(),
     }
 
-    /// Answers AuthenticateRequest.
+    /// The response to an AuthenticateRequest.
     AuthenticateResponse = 103 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// May go into the HELLO of other sessions.
+        /// An authentication token that can be used in the HELLO frame of other sessions.
         token: String = Default::default(),
     }
 
-    /// Asks for one level of the keys below a prefix, as far as the caller may read them. Since zetcd 0.3.0.
+    /// Lists the immediate children of a key prefix, omitting keys that the caller is not permitted to read. Added in zetcd 0.3.0.
     ChildrenRequest = 61 {
-        /// Empty = all keys.
+        /// The prefix to list, or empty for the entire keyspace.
         prefix: Vec<u8> = Default::default(),
-        /// At most 8 bytes. Keys that have it behind the prefix are listed as one longer prefix; empty = every key is listed.
+        /// The separator between levels, up to 8 bytes long. Keys that contain the separator after the prefix are grouped under a longer prefix. If empty, each key is a separate child.
         separator: Vec<u8> = Default::default(),
-        /// Only keys that have this right behind the prefix.
+        /// Restricts the results to keys in which these bytes immediately follow the prefix.
         beginning: Vec<u8> = Default::default(),
-        /// `next` of the previous page.
+        /// The `next` value from the previous page.
         start: Vec<u8> = Default::default(),
-        /// At most 500; 0 = 100.
+        /// The maximum number of results per page, up to 500. If 0, the default of 100 is used.
         limit: i64 = 0,
-        /// 0 = current.
+        /// The revision to read at, or 0 for the current revision.
         revision: i64 = 0,
-        /// Answer from this member's store, which may be old.
+        /// If true, the member reads from its local store, so the result may be stale.
         serializable: bool = false,
     }
 
-    /// Answers ChildrenRequest.
+    /// The response to a ChildrenRequest.
     ChildrenResponse = 86 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// In the order of the keys.
+        /// The children, in key order.
         children: Vec<Child> = Default::default(),
-        /// Where the next page starts; empty = this is the last one. A page that is not the last may be empty.
+        /// The `start` value for the next page, or empty if this is the last page. A page can have no results even if more pages follow.
         next: Vec<u8> = Default::default(),
     }
 
     /// Opens a session.
     ClientHello = 120 {
-        /// Minor versions the client speaks, ascending.
+        /// The minor protocol versions that the client supports, in ascending order.
         minors: Vec<i64> = vec![0],
-        /// Features the client would like to use; unknown ones are ignored.
+        /// The optional features that the client wants to use. The server ignores any that it does not recognize.
         features: Vec<String> = Default::default(),
-        /// Free text for logs, for example `mytool/1.0`; the server keeps 100 characters.
+        /// A free-form client name for logging, such as `mytool/1.0`. The server truncates it to 100 characters.
         client: String = Default::default(),
-        /// Authentication token; empty = none.
+        /// An authentication token, or empty if the client does not have one.
         token: String = Default::default(),
     }
 
-    /// Drops the history before revision.
+    /// Discards the key history before a given revision.
     CompactionRequest = 5 {
-        /// Becomes the oldest readable revision.
+        /// The revision to compact to. It becomes the oldest revision that can be read.
         revision: i64,
-        /// Wait until the removal is done.
+        /// If true, the server does not respond until the compacted data has been physically removed.
         physical: bool = false,
     }
 
-    /// Answers CompactionRequest.
+    /// The response to a CompactionRequest.
     CompactionResponse = 68 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Gives the free pages of the serving member's store back to its file system, while it serves. The server sets no deadline; a client that gives up does not stop it.
+    /// Releases the free pages in the responding member's store to the file system while the member continues to serve requests. The server does not impose a deadline, and defragmentation continues even if the client stops waiting.
     DefragmentRequest = 46 {
     }
 
-    /// Answers DefragmentRequest once it is done.
+    /// The response to a DefragmentRequest. It is sent once defragmentation is complete.
     DefragmentResponse = 110 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Deletes a key or a range.
+    /// Deletes a single key or a range of keys.
     DeleteRangeRequest = 3 {
-        /// First key of the range.
+        /// The key to delete, or the first key in the range.
         key: Vec<u8>,
-        /// As in RangeRequest.
+        /// The exclusive end of the range, with the same conventions as in RangeRequest.
         range_end: Vec<u8> = Default::default(),
-        /// Return what the keys held.
+        /// If true, the response includes the deleted key-value pairs.
         prev_kv: bool = false,
     }
 
-    /// Answers DeleteRangeRequest.
+    /// The response to a DeleteRangeRequest.
     DeleteRangeResponse = 66 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Number of keys deleted; 0 makes no revision.
+        /// The number of keys deleted. If it is 0, no new revision was created.
         deleted: i64 = 0,
-        /// Only if asked for.
+        /// The deleted key-value pairs, if they were requested.
         prev_kvs: Vec<KeyValue> = Default::default(),
     }
 
-    /// Prepares the way back to the previous release, or ends that. Since zetcd 0.4.0.
+    /// Prepares the cluster for a rollback to the previous release, or cancels the preparation. Added in zetcd 0.4.0.
     DowngradeRequest = 44 {
-        /// What to do.
+        /// The operation to perform.
         action: DowngradeAction = Default::default(),
-        /// The previous release of zetcd, such as 0.3; CANCEL needs none.
+        /// The previous zetcd release to downgrade to, such as 0.3. Not required for CANCEL.
         version: String = Default::default(),
     }
 
-    /// Answers DowngradeRequest; the verdict says when the members are ready.
+    /// The response to a DowngradeRequest. Check the health verdict to find out when the members are ready to be rolled back.
     DowngradeResponse = 108 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// The members prepare, or have prepared, the way back.
+        /// Whether a downgrade is enabled, meaning that the members are preparing for a rollback or are ready for one.
         is_enabled: bool = false,
     }
 
-    /// Why a request failed; also the result of a failed request inside the node.
+    /// Describes why a request failed. Also used to report failed requests within a node.
     ErrorBody = 122 {
-        /// Number of the error catalogue; 0 = not in it.
+        /// The error's number in the error catalogue, or 0 if it is not listed there.
         number: i64,
-        /// gRPC status code.
+        /// The gRPC status code.
         code: i64,
-        /// etcd's exact text.
+        /// The error message, worded exactly as in etcd.
         text: String,
-        /// Retry class; overrides the catalogue's.
+        /// Retry class for this error. Takes precedence over the class listed in the catalogue.
         retry: i64,
-        /// For people and logs: which field, which limit. Not stable.
+        /// Human-readable details, such as the field or limit involved. The wording is subject to change.
         detail: String = Default::default(),
     }
 
-    /// Keeps the writes of a session, up to a request id, from being executed from now on. Since zetcd 0.3.0.
+    /// Prevents a session's outstanding writes, up to a given request id, from being executed later. Added in zetcd 0.3.0.
     FenceRequest = 18 {
-        /// From the WELCOME of the session that sent the writes.
+        /// The secret from the WELCOME frame of the session that sent the writes.
         fence_secret: Vec<u8>,
-        /// Writes with this request id or a lower one are fenced.
+        /// The highest request id to fence. All writes with lower ids are also fenced.
         last_id: u64,
-        /// Not 0: asks which writes from this id to `last_id` were executed.
+        /// If nonzero, the response reports which writes with ids from `first_id` to `last_id` were executed.
         first_id: u64 = 0,
-        /// With `first_id`: a header revision that the session had received before it sent that request; 0 = none.
+        /// A revision from a response header that the session received before it sent request `first_id`, or 0 if there is none. Used only with `first_id`.
         revision: i64 = 0,
     }
 
-    /// Answers FenceRequest: each of these writes was executed before, or never will be.
+    /// The response to a FenceRequest. It guarantees that each fenced write either has already been executed or never will be.
     FenceResponse = 82 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// `executed` is complete. False if it was not asked for, or if the member does not remember that far back.
+        /// Whether the `executed` list is complete. False if the list was not requested or the member's records do not go back far enough.
         is_known: bool = false,
-        /// Ids of the writes that were executed without an error, ascending.
+        /// The request ids of the writes that were executed successfully, in ascending order.
         executed: Vec<u64> = Default::default(),
     }
 
-    /// Ends a session: the member stops, or the client is silent or does not read.
+    /// Closes a session because the member is shutting down, or because the client is unresponsive or has stopped reading.
     GoAway = 123 {
-        /// For people and logs.
+        /// A human-readable reason for closing the session.
         reason: String,
-        /// Milliseconds the client should wait before it connects again, plus jitter.
+        /// How long the client should wait before reconnecting, in milliseconds. The client should add jitter to this delay.
         reconnect_after_ms: i64 = 0,
-        /// Requests with this id or a higher one were not read, and never will be. 0 = not said.
+        /// If nonzero, the server has not read any request with this id or higher, and never will. If 0, the server is not reporting which requests are unread.
         first_unread_id: i64 = 0,
     }
 
-    /// Asks for the hash of the key-value history up to a revision (0 = current).
+    /// Computes a hash of the key-value history up to a given revision.
     HashKVRequest = 32 {
-        /// 0 = current.
+        /// The revision to hash up to, or 0 for the current revision.
         revision: i64 = 0,
     }
 
-    /// Answers HashKVRequest; equal on all members at the same hash_revision.
+    /// The response to a HashKVRequest. All members return the same hash for the same `hash_revision`.
     HashKVResponse = 96 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// CRC-32C over the history.
+        /// The CRC-32C checksum of the key-value history.
         hash: i64,
-        /// Compact revision that the hash takes into account.
+        /// The compact revision that was used when computing the hash.
         compact_revision: i64,
-        /// Revision up to which history was hashed.
+        /// The revision up to which the history was hashed.
         hash_revision: i64,
     }
 
-    /// Asks for the serving member's verdict on the cluster; needs neither a leader nor a user. Since zetcd 0.3.0.
+    /// Returns the responding member's verdict on cluster health. Does not require a leader or authentication. Added in zetcd 0.3.0.
     HealthRequest = 17 {
     }
 
-    /// Answers HealthRequest.
+    /// The response to a HealthRequest.
     HealthResponse = 81 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// A JSON object; docs/monitoring.md has its fields.
+        /// The health verdict, as a JSON object. See docs/monitoring.md for its fields.
         verdict: String,
-        /// The members that were removed, by id; empty while authentication is on and nobody has logged in.
+        /// The members that have been removed from the cluster, sorted by id. Empty if authentication is enabled and the caller has not logged in.
         removed: Vec<Member> = Default::default(),
     }
 
-    /// Asks for the changes of one key, the newest first. Since zetcd 0.3.0.
+    /// Lists the changes made to a key, newest first. Added in zetcd 0.3.0.
     HistoryRequest = 62 {
-        /// Not empty.
+        /// The key to look up. Must not be empty.
         key: Vec<u8>,
-        /// Only changes before this revision; 0 = all.
+        /// If nonzero, only changes made before this revision are returned.
         before: i64 = 0,
-        /// At most 500; 0 = 100.
+        /// The maximum number of results per page, up to 500. If 0, the default of 100 is used.
         limit: i64 = 0,
-        /// Answer from this member's store, which may be old.
+        /// If true, the member reads from its local store, so the result may be stale.
         serializable: bool = false,
     }
 
-    /// Answers HistoryRequest.
+    /// The response to a HistoryRequest.
     HistoryResponse = 87 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// The newest first.
+        /// The changes, newest first.
         changes: Vec<KeyChange> = Default::default(),
-        /// Older changes follow.
+        /// Whether older changes are available.
         more: bool = false,
-        /// Of the changes up to this revision only the newest is left; read its value at this revision.
+        /// The revision of the last compaction. Only the most recent change at or before this revision is retained. To get that change's value, read the key at this revision.
         compact_revision: i64 = 0,
     }
 
     /// Creates a lease.
     LeaseGrantRequest = 10 {
-        /// Seconds; raised silently to the minimum TTL.
+        /// The requested TTL in seconds. A value below the server's minimum TTL is silently raised to that minimum.
         ttl: i64,
-        /// 0 = the server chooses. The gateway fills it in before proposing, so that all members agree.
+        /// The id to use for the lease, or 0 to let the server choose one. The gateway chooses the id before proposing the request, so all members use the same one.
         id: i64 = 0,
     }
 
-    /// Answers LeaseGrantRequest.
+    /// The response to a LeaseGrantRequest.
     LeaseGrantResponse = 74 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Of the new lease.
+        /// The id of the new lease.
         id: i64,
-        /// Effective TTL in seconds.
+        /// The TTL that was actually granted, in seconds.
         ttl: i64,
     }
 
-    /// Renews a lease; answered by the leader's lessor, never proposed.
+    /// Renews a lease. The leader's lessor handles this request without going through the log.
     LeaseKeepAliveRequest = 12 {
-        /// Of the lease.
+        /// The id of the lease to renew.
         id: i64,
     }
 
-    /// Answers LeaseKeepAliveRequest; ttl 0 = expired, revoked or unknown.
+    /// The response to a LeaseKeepAliveRequest. A `ttl` of 0 means that the lease has expired, has been revoked or does not exist.
     LeaseKeepAliveResponse = 76 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// As asked.
+        /// The lease id from the request.
         id: i64,
-        /// Seconds until it expires from now; 0 = it is expired, revoked or unknown.
+        /// The number of seconds until the lease expires, or 0 if it has already expired, has been revoked or does not exist.
         ttl: i64,
     }
 
-    /// Lists the leases of the serving member; linearizable in zetcd.
+    /// Lists the leases on the responding member. In zetcd, this read is linearizable.
     LeaseLeasesRequest = 14 {
     }
 
-    /// Answers LeaseLeasesRequest; ids sorted by granted TTL, then id.
+    /// The response to a LeaseLeasesRequest.
     LeaseLeasesResponse = 78 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Ids, sorted by granted TTL, then id.
+        /// The lease ids, sorted by granted TTL and then by id.
         leases: Vec<i64> = Default::default(),
     }
 
-    /// Asks for leases in the order of their ids, with the first keys that the caller may read. Since zetcd 0.3.0.
+    /// Lists leases in id order, each with the first few attached keys that the caller is permitted to read. Added in zetcd 0.3.0.
     LeasePageRequest = 63 {
-        /// The first id. Negative ids follow the positive ones.
+        /// The lease id at which the page starts. Negative ids sort after positive ids.
         start: i64 = 0,
-        /// At most 500; 0 = 100.
+        /// The maximum number of results per page, up to 500. If 0, the default of 100 is used.
         limit: i64 = 0,
-        /// Keys that are listed for each lease, at most 100.
+        /// The maximum number of attached keys to list for each lease, up to 100.
         keys: i64 = 0,
-        /// Answer from this member's store, which may be old.
+        /// If true, the member reads from its local store, so the result may be stale.
         serializable: bool = false,
     }
 
-    /// Answers LeasePageRequest.
+    /// The response to a LeasePageRequest.
     LeasePageResponse = 88 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Without those of which the caller may read no key, unless it may read all keys.
+        /// The leases on this page. Unless the caller has read access to all keys, a lease is included only if the caller can read at least one of its keys.
         leases: Vec<ListedLease> = Default::default(),
-        /// Where the next page starts; 0 = this is the last one. A page that is not the last may be empty.
+        /// The `start` value for the next page, or 0 if this is the last page. A page can have no results even if more pages follow.
         next: i64 = 0,
     }
 
-    /// Ends a lease and deletes its keys in one revision.
+    /// Revokes a lease and deletes all of its keys in a single revision.
     LeaseRevokeRequest = 11 {
-        /// Of the lease.
+        /// The id of the lease to revoke.
         id: i64,
     }
 
-    /// Answers LeaseRevokeRequest.
+    /// The response to a LeaseRevokeRequest.
     LeaseRevokeResponse = 75 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Asks for the remaining TTL; answered by the leader's lessor, never proposed.
+    /// Returns a lease's remaining TTL. The leader's lessor handles this request without going through the log.
     LeaseTimeToLiveRequest = 13 {
-        /// Of the lease.
+        /// The id of the lease to look up.
         id: i64,
-        /// List the attached keys.
+        /// If true, the response lists the keys attached to the lease.
         keys: bool = false,
     }
 
-    /// Answers LeaseTimeToLiveRequest; ttl -1 = unknown or expired.
+    /// The response to a LeaseTimeToLiveRequest. A `ttl` of -1 means that the lease has expired or does not exist.
     LeaseTimeToLiveResponse = 77 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// As asked.
+        /// The lease id from the request.
         id: i64,
-        /// Remaining seconds; -1 = unknown or expired.
+        /// The remaining TTL in seconds, or -1 if the lease has expired or does not exist.
         ttl: i64,
-        /// Seconds a keep-alive gives it.
+        /// The granted TTL, in seconds. Each keep-alive resets the lease's remaining time to this value.
         granted_ttl: i64 = 0,
-        /// Attached keys, if asked for.
+        /// The keys attached to the lease, if they were requested.
         keys: Vec<Vec<u8>> = Default::default(),
     }
 
-    /// Asks for all limits.
+    /// Lists all limits.
     LimitListRequest = 8 {
     }
 
-    /// Answers LimitListRequest.
+    /// The response to a LimitListRequest.
     LimitListResponse = 72 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Users first, each kind sorted.
+        /// The user limits followed by the prefix limits, with each group in sorted order.
         limits: Vec<LimitUse> = Default::default(),
     }
 
-    /// Sets the limit of a user or a prefix, in place of an earlier one. See 5.9.
+    /// Sets the limit for a user or prefix, replacing any existing limit. See section 5.9.
     LimitSetRequest = 7 {
-        /// One without numbers removes the limit.
+        /// The new limit. If all of its numeric fields are 0, the existing limit is removed.
         limit: Limit,
     }
 
-    /// Answers LimitSetRequest.
+    /// The response to a LimitSetRequest.
     LimitSetResponse = 71 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// The limit until now; nil: there was none.
+        /// The previous limit, or nil if there was none.
         before: Option<Limit> = Default::default(),
     }
 
-    /// Adds a member; it has no name until it has started.
+    /// Adds a member to the cluster. The new member has no name until it starts.
     MemberAddRequest = 40 {
-        /// Where other members will reach it: 1 to 16, each `tcp://host:port` (or `http://`, which means the same but gives another id, or `https://`: with TLS).
+        /// Between 1 and 16 URLs that other members will use to connect to the new member. Use `tcp://host:port`, or `https://` for TLS. The `http://` scheme is equivalent to `tcp://` but results in a different member id.
         peer_urls: Vec<String>,
-        /// It gets the log and does not vote.
+        /// If true, the member is added as a learner, which replicates the log but does not vote.
         is_learner: bool = false,
     }
 
-    /// Answers MemberAddRequest once the change is applied at the member that was asked.
+    /// The response to a MemberAddRequest. It is sent once the responding member has applied the change.
     MemberAddResponse = 104 {
-        /// Its revision is 0, as in etcd.
+        /// The response header. As in etcd, its revision is 0.
         header: ResponseHeader,
-        /// The new one.
+        /// The newly added member.
         member: Member,
-        /// All of them, sorted by id.
+        /// All members of the cluster, including the new one, sorted by id.
         members: Vec<Member> = Default::default(),
     }
 
-    /// Lists the members.
+    /// Lists the members of the cluster.
     MemberListRequest = 30 {
-        /// False: as the serving member knows it.
+        /// Whether to perform a linearizable read. If false, the member returns its local view of the membership.
         linearizable: bool = true,
     }
 
-    /// Answers MemberListRequest; sorted by id.
+    /// The response to a MemberListRequest.
     MemberListResponse = 94 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Sorted by id.
+        /// All members of the cluster, sorted by id.
         members: Vec<Member> = Default::default(),
     }
 
-    /// Makes a voter of a learner that has caught up with the leader.
+    /// Promotes a learner to a voting member. The learner must have caught up with the leader.
     MemberPromoteRequest = 43 {
-        /// The learner.
+        /// The id of the learner to promote.
         id: u64,
     }
 
-    /// Answers MemberPromoteRequest once the change is applied at the member that was asked.
+    /// The response to a MemberPromoteRequest. It is sent once the responding member has applied the change.
     MemberPromoteResponse = 107 {
-        /// Its revision is 0.
+        /// The response header. Its revision is always 0.
         header: ResponseHeader,
-        /// Sorted by id.
+        /// All members of the cluster, sorted by id.
         members: Vec<Member> = Default::default(),
     }
 
-    /// Removes a member for good: its id never comes back.
+    /// Permanently removes a member from the cluster. Its id is never reused.
     MemberRemoveRequest = 41 {
-        /// The member.
+        /// The id of the member to remove.
         id: u64,
     }
 
-    /// Answers MemberRemoveRequest once the change is applied at the member that was asked.
+    /// The response to a MemberRemoveRequest. It is sent once the responding member has applied the change.
     MemberRemoveResponse = 105 {
-        /// Its revision is 0.
+        /// The response header. Its revision is always 0.
         header: ResponseHeader,
-        /// Who is left, sorted by id.
+        /// The remaining members, sorted by id.
         members: Vec<Member> = Default::default(),
     }
 
-    /// Tells the cluster where a member is reached from now on.
+    /// Updates a member's peer URLs.
     MemberUpdateRequest = 42 {
-        /// The member.
+        /// The id of the member to update.
         id: u64,
-        /// As in MemberAddRequest.
+        /// The new peer URLs, in the same format as in MemberAddRequest.
         peer_urls: Vec<String>,
     }
 
-    /// Answers MemberUpdateRequest once the change is applied at the member that was asked.
+    /// The response to a MemberUpdateRequest. It is sent once the responding member has applied the change.
     MemberUpdateResponse = 106 {
-        /// Its revision is 0.
+        /// The response header. Its revision is always 0.
         header: ResponseHeader,
-        /// Sorted by id.
+        /// All members of the cluster, sorted by id.
         members: Vec<Member> = Default::default(),
     }
 
-    /// Transfers leadership; only the leader accepts it.
+    /// Transfers leadership to another member. This request must be sent to the leader.
     MoveLeaderRequest = 33 {
-        /// A voter that does not lead.
+        /// The id of the new leader, which must be a voting member other than the current leader.
         target_id: u64,
     }
 
-    /// Answers MoveLeaderRequest once the target leads.
+    /// The response to a MoveLeaderRequest. It is sent once the target member has become the leader.
     MoveLeaderResponse = 97 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Asks the serving member for its verdict, the members' processes and the last hour; needs no leader. Since zetcd 0.3.0.
+    /// Returns the responding member's health verdict, the status of each member's processes, and chart data for the last hour. Does not require a leader. Added in zetcd 0.3.0.
     OverviewRequest = 60 {
-        /// Only the points of the charts after this time, in seconds since 1970.
+        /// A Unix time in seconds. Only chart data points after this time are returned.
         since: i64 = 0,
     }
 
-    /// Answers OverviewRequest.
+    /// The response to an OverviewRequest.
     OverviewResponse = 85 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// A JSON object; docs/console-api.md has its fields. Only the verdict while authentication is on and nobody has logged in.
+        /// The overview, as a JSON object. See docs/console-api.md for its fields. If authentication is enabled and the caller has not logged in, it contains only the verdict.
         overview: String,
     }
 
-    /// Writes one key.
+    /// Writes a single key.
     PutRequest = 2 {
-        /// Not empty.
+        /// The key to write. Must not be empty.
         key: Vec<u8>,
         /// The new value.
         value: Vec<u8> = Default::default(),
-        /// Lease to attach the key to; 0 = none.
+        /// The id of the lease to attach the key to, or 0 for no lease.
         lease: i64 = 0,
-        /// Return what the key held before.
+        /// If true, the response includes the previous key-value pair.
         prev_kv: bool = false,
-        /// Keep the value; `value` must be empty and the key must exist.
+        /// If true, the key keeps its current value. The key must exist, and `value` must be empty.
         ignore_value: bool = false,
-        /// Keep the lease; `lease` must be 0 and the key must exist.
+        /// If true, the key keeps its current lease. The key must exist, and `lease` must be 0.
         ignore_lease: bool = false,
     }
 
-    /// Answers PutRequest.
+    /// The response to a PutRequest.
     PutResponse = 65 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Only if asked for and there was one.
+        /// The previous key-value pair, if it was requested and the key existed.
         prev_kv: Option<KeyValue> = Default::default(),
     }
 
-    /// Writes one key with a lease of its own. See 5.8.
+    /// Writes a single key and attaches it to its own lease. See section 5.8.
     PutTTLRequest = 6 {
-        /// Not empty.
+        /// The key to write. Must not be empty.
         key: Vec<u8>,
         /// The new value.
         value: Vec<u8>,
-        /// Seconds, at least 1; raised silently to the minimum TTL.
+        /// The requested TTL in seconds, which must be at least 1. A value below the server's minimum TTL is silently raised to that minimum.
         ttl: i64,
-        /// Return what the key held before.
+        /// If true, the response includes the previous key-value pair.
         prev_kv: bool = false,
-        /// Keep the value; `value` must be empty and the key must exist.
+        /// If true, the key keeps its current value. The key must exist, and `value` must be empty.
         ignore_value: bool = false,
-        /// Id of the lease; 0 = the server chooses.
+        /// The id to use for the lease, or 0 to let the server choose one.
         id: i64 = 0,
     }
 
-    /// Answers PutTTLRequest.
+    /// The response to a PutTTLRequest.
     PutTTLResponse = 70 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Id of the lease.
+        /// The id of the key's lease.
         id: i64,
-        /// Effective TTL in seconds.
+        /// The TTL that was actually granted, in seconds.
         ttl: i64,
-        /// Only if asked for and there was one.
+        /// The previous key-value pair, if it was requested and the key existed.
         prev_kv: Option<KeyValue> = Default::default(),
     }
 
-    /// Reads a key or the range [key, range_end).
+    /// Reads a single key or all keys in the range [key, range_end).
     RangeRequest = 1 {
-        /// First key of the range.
+        /// The key to read, or the first key in the range.
         key: Vec<u8>,
-        /// Empty = one key; one zero byte = all keys from `key` on; else the first key behind the range. See 7.2.
+        /// The exclusive end of the range. Leave it empty to select only `key`, or use a single zero byte to select all keys from `key` onward. See section 7.2.
         range_end: Vec<u8> = Default::default(),
-        /// Keys returned at most; 0 (or less) = all.
+        /// The maximum number of keys to return. If 0 or negative, there is no limit.
         limit: i64 = 0,
-        /// 0 (or less) = current.
+        /// The revision to read at. If 0 or negative, the current revision is used.
         revision: i64 = 0,
-        /// Another value: `etcdserver: invalid sort option`.
+        /// The order in which to sort the results. An unknown value fails with `etcdserver: invalid sort option`.
         sort_order: SortOrder = Default::default(),
-        /// As `sort_order`.
+        /// The field to sort the results by. An unknown value fails with `etcdserver: invalid sort option`.
         sort_target: SortTarget = Default::default(),
-        /// Answer from local state, possibly old, without a quorum.
+        /// If true, the member reads from its local store without contacting a quorum, so the result may be stale.
         serializable: bool = false,
-        /// Leave the values empty.
+        /// If true, keys are returned without their values.
         keys_only: bool = false,
-        /// Return `count` only.
+        /// If true, only `count` is returned.
         count_only: bool = false,
-        /// Inclusive bounds, 0 = off.
+        /// The inclusive lower bound on the mod revision of returned keys, or 0 for no bound.
         min_mod_revision: i64 = 0,
-        /// As above.
+        /// The inclusive upper bound on the mod revision of returned keys, or 0 for no bound.
         max_mod_revision: i64 = 0,
-        /// As above.
+        /// The inclusive lower bound on the create revision of returned keys, or 0 for no bound.
         min_create_revision: i64 = 0,
-        /// As above.
+        /// The inclusive upper bound on the create revision of returned keys, or 0 for no bound.
         max_create_revision: i64 = 0,
     }
 
-    /// Answers RangeRequest.
+    /// The response to a RangeRequest.
     RangeResponse = 64 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// The keys found; in a PARTIAL, the next of them.
+        /// The matching key-value pairs. In a PARTIAL frame, this contains the next batch of results.
         kvs: Vec<KeyValue> = Default::default(),
-        /// The limit cut the result.
+        /// Whether the results were truncated by `limit`.
         more: bool = false,
-        /// Keys in the range, ignoring limit and revision filters.
+        /// The total number of keys in the range, regardless of the limit and revision filters.
         count: i64 = 0,
     }
 
-    /// Makes a role.
+    /// Creates a role.
     RoleAddRequest = 25 {
-        /// Name of the role.
+        /// The role name.
         name: String,
     }
 
-    /// Answers RoleAddRequest.
+    /// The response to a RoleAddRequest.
     RoleAddResponse = 89 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Deletes a role, and takes it from every user.
+    /// Deletes a role and revokes it from all users.
     RoleDeleteRequest = 28 {
-        /// Name of the role.
+        /// The role name.
         role: String,
     }
 
-    /// Answers RoleDeleteRequest.
+    /// The response to a RoleDeleteRequest.
     RoleDeleteResponse = 92 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Asks for the permissions of a role.
+    /// Returns the permissions granted to a role.
     RoleGetRequest = 26 {
-        /// Name of the role.
+        /// The role name.
         role: String,
     }
 
-    /// Answers RoleGetRequest.
+    /// The response to a RoleGetRequest.
     RoleGetResponse = 90 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Sorted by key.
+        /// The role's permissions, sorted by key.
         permissions: Vec<Permission> = Default::default(),
     }
 
-    /// Gives a permission to a role. It replaces one for the same range.
+    /// Grants a permission to a role, replacing any existing permission for the same range.
     RoleGrantPermissionRequest = 29 {
-        /// Name of the role.
+        /// The role name.
         name: String,
-        /// What is allowed; must not be nil.
+        /// The permission to grant. Must not be nil.
         permission: Option<Permission> = Default::default(),
     }
 
-    /// Answers RoleGrantPermissionRequest.
+    /// The response to a RoleGrantPermissionRequest.
     RoleGrantPermissionResponse = 93 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Asks for the names of all roles.
+    /// Lists the names of all roles.
     RoleListRequest = 27 {
     }
 
-    /// Answers RoleListRequest.
+    /// The response to a RoleListRequest.
     RoleListResponse = 91 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Names, sorted.
+        /// The role names, in sorted order.
         roles: Vec<String> = Default::default(),
     }
 
-    /// Takes the permission for exactly this range from a role.
+    /// Revokes a permission from a role. The range must exactly match the one that was granted.
     RoleRevokePermissionRequest = 55 {
-        /// Name of the role.
+        /// The role name.
         role: String,
-        /// As it was granted.
+        /// The key that was specified when the permission was granted.
         key: Vec<u8>,
-        /// As it was granted.
+        /// The range end that was specified when the permission was granted.
         range_end: Vec<u8> = Default::default(),
     }
 
-    /// Answers RoleRevokePermissionRequest.
+    /// The response to a RoleRevokePermissionRequest.
     RoleRevokePermissionResponse = 119 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Asks for the keys that contain a text, as far as the caller may read them. Since zetcd 0.4.0.
+    /// Searches for keys that contain a substring, omitting keys that the caller is not permitted to read. Added in zetcd 0.4.0.
     SearchRequest = 58 {
-        /// Empty = all keys.
+        /// The prefix to search under, or empty for the entire keyspace.
         prefix: Vec<u8> = Default::default(),
-        /// At most 1,024 bytes. Only keys that have this anywhere behind the prefix.
+        /// The substring to search for, up to 1,024 bytes long. It can appear anywhere in the key after the prefix.
         contains: Vec<u8> = Default::default(),
-        /// Also keys that are deleted, until a compaction removes them.
+        /// If true, the results include deleted keys that have not been compacted yet.
         deleted: bool = false,
-        /// `next` of the previous page.
+        /// The `next` value from the previous page.
         start: Vec<u8> = Default::default(),
-        /// At most 500; 0 = 100.
+        /// The maximum number of results per page, up to 500. If 0, the default of 100 is used.
         limit: i64 = 0,
-        /// 0 = each key as it is when its turn comes.
+        /// The revision to read at. If 0, each key is read in whatever state it is in when the search reaches it.
         revision: i64 = 0,
-        /// Answer from this member's store, which may be old.
+        /// If true, the member reads from its local store, so the result may be stale.
         serializable: bool = false,
     }
 
-    /// Answers SearchRequest. A page that is not the last may be empty.
+    /// The response to a SearchRequest. A page can have no results even if more pages follow.
     SearchResponse = 80 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// In the order of their first 470 bytes.
+        /// The matching keys, sorted by their first 470 bytes.
         keys: Vec<FoundKey> = Default::default(),
-        /// Keys that this page has looked at.
+        /// The number of keys that were scanned to produce this page.
         searched: i64 = 0,
-        /// Where the next page starts; it is no key. Empty = this is the last page.
+        /// An opaque cursor (not a key) to pass as `start` for the next page, or empty if this is the last page.
         next: Vec<u8> = Default::default(),
-        /// An estimate of the live keys on later pages.
+        /// The estimated number of live keys that remain to be scanned on later pages.
         keys_left: i64 = 0,
     }
 
-    /// Asks how many keys and bytes each child of a prefix has, as far as the caller may read them. Since zetcd 0.4.0.
+    /// Returns the key count and size of each child of a prefix, counting only keys that the caller is permitted to read. Added in zetcd 0.4.0.
     SizesRequest = 57 {
-        /// Empty = all keys.
+        /// The prefix to measure, or empty for the entire keyspace.
         prefix: Vec<u8> = Default::default(),
-        /// At most 8 bytes. Keys that have it behind the prefix count as one longer prefix; empty = every key is a child.
+        /// The separator between levels, up to 8 bytes long. Keys that contain the separator after the prefix are grouped under a longer prefix. If empty, each key is a separate child.
         separator: Vec<u8> = Default::default(),
-        /// `next` of the previous page.
+        /// The `next` value from the previous page.
         start: Vec<u8> = Default::default(),
-        /// List only children with more bytes than this, live and history together.
+        /// A size threshold in bytes. Only children whose live data and history together exceed it are listed.
         larger_than: i64 = 0,
-        /// Answer from this member's store, which may be old.
+        /// If true, the member reads from its local store, so the result may be stale.
         serializable: bool = false,
     }
 
-    /// Answers SizesRequest. The pages add up to the whole.
+    /// The response to a SizesRequest. Sum the results from all pages to get the overall totals.
     SizesResponse = 79 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Of all children of this page, listed or not.
+        /// The totals for all children covered by this page, including those that are not listed.
         total: ChildSize,
-        /// In the order of the keys. The first and the last are listed at any size: other pages may have more of them.
+        /// The children, in key order. The first and last are listed regardless of size, because they may continue on other pages.
         children: Vec<ChildSize> = Default::default(),
-        /// Children of this page, listed or not.
+        /// The number of children covered by this page, including those that are not listed.
         child_count: i64 = 0,
-        /// Where the next page starts; it is no key. Empty = this is the last page.
+        /// An opaque cursor (not a key) to pass as `start` for the next page, or empty if this is the last page.
         next: Vec<u8> = Default::default(),
-        /// An estimate of the live keys on later pages.
+        /// The estimated number of live keys that remain to be scanned on later pages.
         keys_left: i64 = 0,
     }
 
-    /// Reads a part of a snapshot of the serving member. The first request, with id 0, makes the snapshot and is answered when it is whole; each further one names it and the bytes read so far. All go to one session's member. The parts, put together, are a snapshot file of etcd: a bbolt database, and the SHA-256 of it in the last 32 bytes. A snapshot that nobody reads on for 60 s is dropped.
+    /// Reads one part of a snapshot of the responding member's store. The first request uses id 0 to create the snapshot, and the server responds once the snapshot is complete. Each subsequent request specifies the snapshot id and the number of bytes read so far. All requests must be sent to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for 60 s.
     SnapshotReadRequest = 47 {
-        /// 0 = begin one.
+        /// The snapshot id, or 0 to create a new snapshot.
         id: i64 = 0,
-        /// Bytes read so far.
+        /// The number of bytes read so far.
         offset: i64 = 0,
     }
 
-    /// Answers SnapshotReadRequest; the snapshot is gone once its last part has been sent.
+    /// The response to a SnapshotReadRequest. The server discards the snapshot after sending its last part.
     SnapshotReadResponse = 111 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Names the snapshot in the requests that follow.
+        /// The snapshot id to use in subsequent requests.
         id: i64,
-        /// Bytes of the whole file, the SHA-256 at its end included.
+        /// The total size of the snapshot file in bytes, including the trailing SHA-256 hash.
         total_bytes: i64,
-        /// The bytes at the offset, at most 256 KiB.
+        /// Up to 256 KiB of snapshot data, starting at the requested offset.
         blob: Vec<u8>,
-        /// Version of what is in the file, as etcd names it.
+        /// The snapshot's storage version, expressed as an etcd version number.
         version: String = Default::default(),
     }
 
-    /// Asks the serving member for its own status; needs no leader.
+    /// Returns the status of the responding member. Does not require a leader.
     StatusRequest = 31 {
     }
 
-    /// Answers StatusRequest.
+    /// The response to a StatusRequest.
     StatusResponse = 95 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Version of the server.
+        /// The server version.
         version: String,
-        /// Bytes of the LMDB file.
+        /// The size of the LMDB file, in bytes.
         db_size: i64,
-        /// 0 = no leader known.
+        /// The leader's member id, or 0 if there is no known leader.
         leader: u64,
-        /// Committed index.
+        /// The member's Raft commit index.
         raft_index: i64,
-        /// Current term.
+        /// The member's current Raft term.
         raft_term: i64,
-        /// Last applied index.
+        /// The index of the last log entry that the member has applied.
         raft_applied_index: i64,
-        /// `etcdserver: no leader`, and each alarm that is on: `memberID:7 alarm:CORRUPT `.
+        /// The member's current errors: `etcdserver: no leader` if there is no leader, and an entry such as `memberID:7 alarm:CORRUPT ` for each active alarm.
         errors: Vec<String> = Default::default(),
-        /// Bytes of pages in use.
+        /// The total size of the database pages in use, in bytes.
         db_size_in_use: i64 = 0,
-        /// The member does not vote.
+        /// Whether the member is a learner (a non-voting member).
         is_learner: bool = false,
-        /// Version of the tables.
+        /// The storage schema version.
         storage_version: String = Default::default(),
-        /// Bytes; 0 = no limit.
+        /// The storage quota in bytes, or 0 if there is no quota.
         db_size_quota: i64 = 0,
     }
 
-    /// Asks who has used the cluster in the last minute; for administrators, needs no leader. Since zetcd 0.4.0.
+    /// Reports which clients have used the cluster in the last minute. Restricted to administrators. Does not require a leader. Added in zetcd 0.4.0.
     TopRequest = 56 {
     }
 
-    /// Answers TopRequest.
+    /// The response to a TopRequest.
     TopResponse = 83 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// A JSON object; docs/monitoring.md has its fields.
+        /// The traffic statistics, as a JSON object. See docs/monitoring.md for its fields.
         top: String,
     }
 
-    /// Compares, then executes one of two lists of operations atomically.
+    /// Atomically evaluates a list of conditions and executes one of two lists of operations, depending on the result.
     TxnRequest = 4 {
-        /// All must hold for `success`; evaluated before any operation.
+        /// The conditions that must all be true for `success` to run. They are evaluated before any operation is executed.
         compare: Vec<Compare> = Default::default(),
-        /// Operations if they hold, each tagged.
+        /// The operations to execute if all conditions are true. Each is encoded as a tagged message.
         success: Vec<Operation> = Default::default(),
-        /// Operations if they do not.
+        /// The operations to execute if any condition is false.
         failure: Vec<Operation> = Default::default(),
     }
 
-    /// Answers TxnRequest; one response for each operation of the executed branch.
+    /// The response to a TxnRequest. It contains one response for each operation in the branch that was executed.
     TxnResponse = 67 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Whether all compares held.
+        /// Whether all conditions were true.
         succeeded: bool = false,
-        /// Tagged responses of the executed operations, in order.
+        /// The responses to the executed operations, in order. Each is encoded as a tagged message.
         responses: Vec<OperationResult> = Default::default(),
     }
 
-    /// Makes a user.
+    /// Creates a user.
     UserAddRequest = 48 {
-        /// Name of the user.
+        /// The user name.
         name: String,
-        /// Unencrypted; at most 72 bytes.
+        /// The password, in plaintext. Must be at most 72 bytes long.
         password: String = Default::default(),
-        /// The user logs in by certificate only.
+        /// If true, the user has no password and must authenticate with a certificate or CURVE key.
         no_password: bool = false,
-        /// Void: the server hashes the password.
+        /// Ignored. The server hashes the password itself.
         password_hash: Vec<u8> = Default::default(),
     }
 
-    /// Answers UserAddRequest.
+    /// The response to a UserAddRequest.
     UserAddResponse = 112 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Gives a user another password. The user's earlier tokens become void.
+    /// Changes a user's password and invalidates the user's existing tokens.
     UserChangePasswordRequest = 52 {
-        /// Name of the user.
+        /// The user name.
         name: String,
-        /// Unencrypted; at most 72 bytes.
+        /// The new password, in plaintext. Must be at most 72 bytes long.
         password: String = Default::default(),
-        /// A hash of bcrypt; counts if `password` is empty.
+        /// A bcrypt hash of the new password. Used only if `password` is empty.
         password_hash: Vec<u8> = Default::default(),
     }
 
-    /// Answers UserChangePasswordRequest.
+    /// The response to a UserChangePasswordRequest.
     UserChangePasswordResponse = 116 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
     /// Deletes a user.
     UserDeleteRequest = 51 {
-        /// Name of the user.
+        /// The user name.
         name: String,
     }
 
-    /// Answers UserDeleteRequest.
+    /// The response to a UserDeleteRequest.
     UserDeleteResponse = 115 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Asks for the roles of a user.
+    /// Returns the roles granted to a user.
     UserGetRequest = 49 {
-        /// Name of the user.
+        /// The user name.
         name: String,
     }
 
-    /// Answers UserGetRequest.
+    /// The response to a UserGetRequest.
     UserGetResponse = 113 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Names, sorted.
+        /// The names of the user's roles, in sorted order.
         roles: Vec<String> = Default::default(),
     }
 
-    /// Gives a role to a user.
+    /// Grants a role to a user.
     UserGrantRoleRequest = 53 {
-        /// Name of the user.
+        /// The user name.
         user: String,
-        /// Name of the role.
+        /// The role name.
         role: String,
     }
 
-    /// Answers UserGrantRoleRequest.
+    /// The response to a UserGrantRoleRequest.
     UserGrantRoleResponse = 117 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Asks for the names of all users.
+    /// Lists the names of all users.
     UserListRequest = 50 {
     }
 
-    /// Answers UserListRequest.
+    /// The response to a UserListRequest.
     UserListResponse = 114 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Names, sorted.
+        /// The user names, in sorted order.
         users: Vec<String> = Default::default(),
     }
 
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     UserRevokeRoleRequest = 54 {
-        /// Name of the user.
+        /// The user name.
         name: String,
-        /// Name of the role.
+        /// The role name.
         role: String,
     }
 
-    /// Answers UserRevokeRoleRequest.
+    /// The response to a UserRevokeRoleRequest.
     UserRevokeRoleResponse = 118 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
     }
 
-    /// Removes a watcher; an unknown id is ignored, as in etcd.
+    /// Cancels a watcher. As in etcd, the request is ignored if the watcher does not exist.
     WatchCancelRequest = 21 {
-        /// Must equal the request id of the frame.
+        /// The id of the watch stream. Must match the frame's request id.
         stream_id: u64,
-        /// Of the watcher; an unknown one is ignored.
+        /// The id of the watcher to cancel. Unknown ids are ignored.
         watch_id: i64,
     }
 
-    /// Ends a stream and all its watchers; nothing is sent on it afterwards.
+    /// Closes a watch stream and cancels all of its watchers. No further messages are sent on the stream.
     WatchCloseRequest = 24 {
-        /// Must equal the request id of the frame.
+        /// The id of the watch stream. Must match the frame's request id.
         stream_id: u64,
     }
 
-    /// Adds a watcher to a stream; opens the stream when it is its first request.
+    /// Adds a watcher to a stream. If this is the first request on the stream, it also opens the stream.
     WatchCreateRequest = 20 {
-        /// Must equal the request id of the frame.
+        /// The id of the watch stream. Must match the frame's request id.
         stream_id: u64,
-        /// First key; empty = every key from the first possible one.
+        /// The key to watch, or the first key in the range. If empty, the range starts at the lowest possible key.
         key: Vec<u8>,
-        /// As in RangeRequest.
+        /// The exclusive end of the range, with the same conventions as in RangeRequest.
         range_end: Vec<u8> = Default::default(),
-        /// 0 = from the next revision on.
+        /// The revision to start watching from, or 0 to start at the next revision.
         start_revision: i64 = 0,
-        /// Send progress also when nothing happens.
+        /// If true, the server sends progress notifications even when there are no events.
         progress_notify: bool = false,
-        /// Events not wanted.
+        /// The event types to filter out.
         filters: Vec<WatchFilter> = Default::default(),
-        /// Send what a key held before each event.
+        /// If true, each event includes the previous key-value pair.
         prev_kv: bool = false,
-        /// 0 = the server chooses.
+        /// The id to use for the watcher, or 0 to let the server choose one.
         watch_id: i64 = 0,
-        /// Large responses may be split.
+        /// If true, the server may split large responses into fragments.
         fragment: bool = false,
-        /// End the stream when the member has no leader. See 6.6.
+        /// If true, the stream is closed when the member has no leader. See section 6.6.
         need_leader: bool = false,
     }
 
-    /// Allows the server to send this much more on a stream; a stream begins with the credit of 6.4.
+    /// Grants the server additional flow-control credit on a watch stream. See section 6.4 for a stream's initial credit.
     WatchCredit = 23 {
-        /// Must equal the request id of the frame.
+        /// The id of the watch stream. Must match the frame's request id.
         stream_id: u64,
-        /// `WatchResponse` messages.
+        /// The number of additional `WatchResponse` messages that the server may send.
         messages: i64,
-        /// Bytes of their bodies.
+        /// The number of additional bytes that the server may send, counting only message bodies.
         bytes: i64,
     }
 
-    /// Asks for a progress notification of a whole stream.
+    /// Requests a progress notification for an entire watch stream.
     WatchProgressRequest = 22 {
-        /// Must equal the request id of the frame.
+        /// The id of the watch stream. Must match the frame's request id.
         stream_id: u64,
     }
 
-    /// Everything the server says on a watch stream.
+    /// The message that the server uses for all events and notifications on a watch stream.
     WatchResponse = 84 {
-        /// Where the store stood.
+        /// The response header.
         header: ResponseHeader,
-        /// Counts the messages of the stream from 1; a gap means loss: reconnect and resume by revision.
+        /// The message's sequence number within the stream, starting at 1. A gap means that messages were lost, in which case the client should reconnect and resume each watcher by revision. See section 6.5.
         sequence: i64,
-        /// -1 = the whole stream (progress), or a watcher that never existed (refused creation).
+        /// The id of the watcher. It is -1 in a progress notification for the entire stream, and in the response to a rejected create request.
         watch_id: i64,
-        /// First response of a new watcher.
+        /// Whether this is the first response for a new watcher.
         created: bool = false,
-        /// Last response of a watcher; with `created`: it never existed.
+        /// Whether this is the final response for the watcher. If `created` is also set, the create request was rejected.
         canceled: bool = false,
-        /// Not 0: the history needed is gone; a new watcher can start here.
+        /// If nonzero, the history that the watcher needs has been compacted. A new watcher can start from this revision.
         compact_revision: i64 = 0,
-        /// See 6.2.
+        /// The reason the watcher was canceled. See section 6.2.
         cancel_reason: String = Default::default(),
-        /// More fragments of the same revision follow.
+        /// Whether more fragments of the same revision will follow.
         fragment: bool = false,
-        /// In revision order.
+        /// The events, in revision order.
         events: Vec<Event> = Default::default(),
     }
 
-    /// Accepts a session and states the limits the client must keep.
+    /// Accepts a session and specifies the limits that the client must observe.
     Welcome = 121 {
-        /// The highest minor version both sides speak; counts for the session.
+        /// The minor protocol version for this session, which is the highest version that both sides support.
         minor: i64,
-        /// Features the server has.
+        /// The optional features that the server supports.
         features: Vec<String>,
-        /// Id of the cluster, unsigned 64 bits.
+        /// The cluster id, an unsigned 64-bit integer.
         cluster_id: u64,
-        /// Id of the serving member, unsigned 64 bits.
+        /// The id of the responding member, an unsigned 64-bit integer.
         member_id: u64,
-        /// Its name, for people.
+        /// The human-readable name of the responding member.
         member_name: String,
-        /// Unique among the sessions of the gateway; for logs.
+        /// The session id, for use in logs. It is unique within the gateway.
         session_id: i64,
-        /// For example `0.1.0`.
+        /// The server version, such as `0.1.0`.
         server_version: String,
-        /// Largest body of a REQ, in bytes.
+        /// The maximum size of a REQ body, in bytes.
         request_bytes_max: i64,
-        /// Operations of a transaction.
+        /// The maximum number of operations in a transaction.
         txn_ops_max: i64,
-        /// Requests the client may have unanswered.
+        /// The maximum number of requests that the client may have in flight.
         requests_inflight_max: i64,
-        /// Silence, in milliseconds, after which a side sends a PING.
+        /// How long either side waits without receiving anything before it sends a PING, in milliseconds.
         ping_interval_ms: i64,
-        /// Silence, in milliseconds, after which either side gives the session up.
+        /// How long either side waits without receiving anything before it abandons the session, in milliseconds.
         dead_after_ms: i64,
-        /// Opaque, at most 64 bytes; names this session in a FenceRequest. Empty = its writes cannot be fenced.
+        /// An opaque value of up to 64 bytes that identifies this session in a FenceRequest. Empty if the session's writes cannot be fenced.
         fence_secret: Vec<u8> = Default::default(),
     }
 }
