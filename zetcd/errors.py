@@ -360,7 +360,7 @@ class InvalidArgument(_Invalid, number=110, text="zetcd: invalid argument"):
         self, detail: str = "", *, field: str = "", value: object = None, limit: str = ""
     ) -> None:
         """Create the error from either a complete message, or a field name, its value and the allowed values."""
-        super().__init__(detail or (f"{field} is {value!r}, must be {limit}" if field else ""))
+        super().__init__(detail or (f"{field} is {value!r}, but must be {limit}" if field else ""))
         self.field = field
         self.value = value
         self.limit = limit

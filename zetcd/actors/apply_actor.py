@@ -114,7 +114,7 @@ _Inbox = (
 INBOX: Final = UnionDecoder(_Inbox)
 
 #: How long a removed member keeps running, in election timeouts. The other members may still need its vote until they
-#: learn that it has been removed. It stops sooner if they confirm the removal.
+#: learn of the removal. The member stops sooner if they confirm the removal.
 _REMOVED_ELECTIONS: Final = 3
 #: The applied index is sent to the raft actor whenever it has advanced by this many entries. Each update wakes up the
 #: raft actor, which only needs an approximate value because its limits are in the thousands of entries.
@@ -303,7 +303,7 @@ class ApplyActor(Actor):
             )
             self._told_index = state.consistent_index
         elif neighbour == SUPERVISOR:
-            # The supervisor had no way to notify this process of readers that died while it was starting up.
+            # While this process was starting, the supervisor had no way to notify it of readers that died.
             self._backend.reader_check()
             for damage in self.shortfall.damaged:
                 self.report_damage(damage)
@@ -357,7 +357,7 @@ class ApplyActor(Actor):
         return self._duties.info.leader != 0 and is_current and self._members.publication.is_done
 
     def _end_removed(self, now: float) -> None:
-        """Shut down after being removed from the cluster, once the other members have had time to find out."""
+        """Shut down this removed member once the other members have had time to learn of its removal."""
         if self._removed_end == float("inf"):
             structlog.get_logger().error(
                 MemberRemoved.text, reason="the removal is recorded in this member's log"
@@ -500,7 +500,7 @@ class ApplyActor(Actor):
             self._told_index = applied
 
     def _note(self, output: ApplyOutput) -> None:
-        """Log alarm and user changes, and notify the other actors of membership and permission changes."""
+        """Log changes to alarms and users, and notify the other actors of membership and permission changes."""
         self._alarm_log.note(self._applier.alarms.listed())
         if output.has_new_members:
             self._members.changed(is_caught_up=self.is_ready)

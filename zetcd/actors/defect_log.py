@@ -1,4 +1,4 @@
-"""Logs the exceptions that an actor can recover from, and identifies those that are fatal."""
+"""Logs recoverable exceptions in an actor, and identifies fatal ones."""
 
 from __future__ import annotations
 

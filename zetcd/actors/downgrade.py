@@ -1,7 +1,7 @@
 """Keeps the log format consistent with the cluster's version, and performs downgrades in the wal actor.
 
-The previous release cannot read any log entries up to and including the one that started the downgrade. These entries
-are removed as follows:
+The previous release cannot read the log entry that started the downgrade, or any earlier entry. These entries are
+removed as follows:
 
 1. The log switches to a new segment that uses the previous release's format.
 2. Once the store has been converted (see `zetcd.actors.apply.store_conversion`), the snapshot actor creates a
@@ -62,7 +62,11 @@ class LogFormat:
         if releaser.kept_index < self.checkpoint_floor:
             return "a checkpoint"
         if unreadable and not releaser.has_archived(unreadable):
-            return "zetcd backup run to archive its log"
+            return "the archiver (zetcd backup run) to archive the member's log"
         if unreadable:
-            return "the release of its old log"
-        return "" if releaser.has_base(index) else "zetcd backup run to write a base backup"
+            return "its old log segments to be deleted"
+        return (
+            ""
+            if releaser.has_base(index)
+            else "the archiver (zetcd backup run) to write a base backup"
+        )

@@ -234,7 +234,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self.follow_role()
 
     def follow_role(self) -> None:
-        """Proxy clients to the source cluster, make them wait, or serve them, depending on the cluster's role."""
+        """Depending on the cluster's role, serve clients, make them wait, or proxy them to the source cluster."""
         if self._pass_through is None:
             return
         clients = clients_of(self._core.standing.record, is_current=self._is_current)

@@ -9,10 +9,10 @@
     ``zetcd backup``     already archived                                       a file next to the log
     ===================  =====================================================  =============================
 
-Nothing is deleted until the log, the snapshot actor and the raft actor have all reported. If more than
-``[snapshot] log-held-bytes-max`` would be retained solely for the raft actor, its request is ignored, so that a stuck
-peer cannot fill this member's disk. ``[backup] held-bytes-max`` limits the data retained solely for an archive in the
-same way. If the archiver's progress file does not exist, there is no archive.
+Nothing is deleted until the log, the snapshot actor and the raft actor have all reported what they need. The raft
+actor's request is ignored if it alone would retain more than ``[snapshot] log-held-bytes-max``. This prevents a stuck
+peer from filling this member's disk. In the same way, ``[backup] held-bytes-max`` limits the data retained solely for
+an archive. If the archiver's progress file does not exist, there is no archive.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The process that runs `PeerRelay`, which carries the TLS traffic between members.
 
-The peer-tls process runs only if a peer URL uses https. It has no state to lose. If it dies, it is restarted without
-restarting other actors, ZeroMQ reconnects, and Raft resends any messages that were in flight. In the meantime,
-connections from other actors queue up on a socket that outlives the process.
+The peer-tls process runs only if a peer URL uses https. It has no state to lose. If it dies, no other actor has to be
+restarted with it. ZeroMQ reconnects, and Raft resends any messages that were in flight. In the meantime, connections
+from other actors queue up on a socket that outlives the process.
 
 Like the etcd gateways, the peer-tls actor runs on an asyncio event loop, whose transports handle TLS.
 """
@@ -101,7 +101,7 @@ class PeerTlsActor(Actor):
 
 
 def _on_loop_failure(_loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
-    """Log a connection error without disrupting the other connections."""
+    """Log an error on one connection without disrupting the others."""
     failure = context.get("exception")
     if not isinstance(failure, OSError):
         structlog.get_logger().error(

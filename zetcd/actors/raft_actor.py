@@ -3,8 +3,8 @@
 This actor sends the heartbeats, so it must never access a disk or LMDB, decode a payload, or block.
 
 In each event loop iteration, the actor sends its messages to peers first, so that replication overlaps with the local
-disk write (see `_perform`). It then sends log writes, along with their attached responses, to the wal actor, passes
-committed entries to the apply actor, and responds to local reads.
+disk write (see `_perform`). Next, it sends log writes and their attached responses to the wal actor. It then passes
+committed entries to the apply actor and responds to local reads.
 """
 
 from __future__ import annotations
@@ -423,7 +423,8 @@ class RaftActor(Actor):
             self._feed.forget()
             self.mailbox.send(APPLY, SnapshotLoad(ready.snapshot))
         if ready.apply is not None and self._is_apply_synced:
-            # If the apply actor has not reported its applied index yet, these entries will be resent after it does.
+            # If the apply actor has not reported its applied index yet, these entries will be resent once that report
+            # arrives.
             is_urgent = self._info.role is Role.LEADER or self.is_draining
             self._feed.add(ready.apply, is_urgent=is_urgent)
         for read in ready.log_reads:

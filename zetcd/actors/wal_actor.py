@@ -98,8 +98,8 @@ _ENTRY_OVERHEAD_BYTES: Final = 32
 _HELD_BATCHES_MAX: Final = 64
 #: The maximum time by which a write acknowledgment is delayed.
 _HELD_SECONDS: Final = 0.04
-#: A sync can take seconds, and all writes that arrive during it must fit in the next batch, or the log would never
-#: catch up. This limit is therefore higher than the number of writes that the raft actor can have pending.
+#: A sync can take seconds. All writes that arrive in the meantime must fit in the next batch, or the log would never
+#: catch up. This limit therefore exceeds the raft actor's maximum number of pending writes.
 _MESSAGES_PER_TURN_MAX: Final = 32_768
 #: How often the log size is reported to the snapshot actor.
 _LOG_SIZE_SECONDS: Final = 1.0
@@ -188,8 +188,8 @@ class WalActor(Actor):
     Invariants:
         - Responses are sent in the same order as the `StorageAppend` messages that carried them, and only after all
           preceding writes are durable.
-        - A segment is deleted only if a durable checkpoint mark covers it, and no retained checkpoint, snapshot
-          receiver or archive needs it (`log_release`). Damaged segments are deleted sooner
+        - A segment is deleted only if it is covered by a durable checkpoint mark and is not needed by any retained
+          checkpoint, snapshot receiver or archive (`log_release`). Damaged segments are deleted sooner
           (`zetcd.actors.repair.log_repair`).
     """
 
@@ -400,9 +400,8 @@ class WalActor(Actor):
     def _take_mark(self, snapshot: SnapshotMetadata) -> list[StorageAppend]:
         """Return an append that writes the checkpoint mark, provided the log has reached the checkpoint's index.
 
-        The apply actor can be ahead of the log on disk, and the entry on disk at the checkpoint's index may still be
-        overwritten. In that case the mark has to be delayed, because writing it allows all earlier entries to be
-        deleted.
+        The apply actor can be ahead of the log on disk, and the on-disk entry at the checkpoint's index might yet be
+        overwritten. In that case, the mark must wait, because writing it allows all earlier entries to be deleted.
         """
         if snapshot.index <= self._storage.snapshot.index:
             self._mark = None

@@ -134,8 +134,8 @@ class WatchActor(Actor):
     def neighbour_started(self, neighbour: Address) -> None:
         self._told_interest.pop(neighbour, None)
         if neighbour == APPLY:
-            # A restarted apply actor may replace an untrusted store file before sending its first batch, in which case
-            # the old file would no longer be updated.
+            # A restarted apply actor might replace an untrusted store file before sending its first batch. The old file
+            # would then stop receiving updates.
             self._release_store()
             self._open_store_at = float("inf")
         elif neighbour.role in GATEWAY_ROLES:
@@ -156,8 +156,8 @@ class WatchActor(Actor):
             self._release_store()
             self._open_store_at = now
         elif self._history.backend is None and type(message) is not WatchRegister:
-            # Watch registrations bypass this queue because they could overflow it. This is safe because a registration
-            # does not need the store and is always the first message on its stream.
+            # Watch registrations bypass this queue to avoid overflowing it. This is safe because a registration does
+            # not need the store and is always the first message on its stream.
             if len(self._waiting) >= _MESSAGES_WAITING_MAX:
                 raise RequestTooManyRequests("too many requests are waiting for the store to open")
             self._waiting.append((sender, message))

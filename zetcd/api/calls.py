@@ -156,8 +156,8 @@ class Row(Struct, frozen=True):
     is_status: bool = False
     #: Whether a learner serves this call over the etcd API even though it is not a status call or a serializable read.
     is_for_learners: bool = False
-    #: Whether the call is allowed on a standby and on a primary that is paused for a cutover. Both also serve
-    #: serializable reads.
+    #: Whether the call is allowed both on a standby and on a primary that is paused for a cutover. Serializable reads
+    #: are also allowed in both cases.
     is_for_standbys: bool = False
 
 
@@ -304,8 +304,8 @@ _ROWS: Final = (
     Row(limits.BudgetLimitSetRequest, limits.LimitSetResponse),
     _admin_read(limits.LimitListRequest, limits.LimitListResponse, "/zetcdpb.Limits/LimitList",
         ("/v3/zetcd/limitlist",), repeated=Repeated.NEVER),
-    # This is not treated as a status call, because it reports on other members, and because a member that is still
-    # replaying its log may not know that any users exist.
+    # This is not treated as a status call, for two reasons. It reports on other members, and a member that is still
+    # replaying its log might not know that any users exist.
     _admin_read(top.TopRequest, top.TopResponse, "/zetcdpb.Limits/Top", ("/v3/zetcd/top",),
         route=Route.MAINTENANCE, authorized=Authorized.FIRST, waits_for_fence=False, is_for_learners=True),
 )

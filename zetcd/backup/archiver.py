@@ -122,15 +122,15 @@ class Archiver:
         self.seen = Seen()
         #: The number of times this archiver has found that none of the previously archived data can be restored.
         self.losses = 0
-        #: Whether the last archive check found two divergent copies of this cluster running at the same time.
+        #: Whether the last archive check found two divergent clones of this cluster running at the same time.
         self._is_disputed = False
         self._has_reported_denial = False
         #: The last index and final digest of each segment that no longer needs to be checked against the log.
         self._compared: set[tuple[Index, str]] = set()
         self._digest = DIGEST_AT_START
         self._timestamps = PendingTimestamps()
-        #: If True, check before writing the next segment whether another member is archiving with a different running
-        #: digest.
+        #: Whether to check for another member that is archiving with a different running digest. The check runs before
+        #: the next segment is written.
         self._checks_for_others = False
         #: The time at which the oldest unarchived entry was first seen, or None if there is no such entry.
         self._waits_since: float | None = None
@@ -209,19 +209,19 @@ class Archiver:
 
     @contextmanager
     def _leaving_another_line(self) -> Iterator[None]:
-        """Switch to another folder if a different copy of this cluster has written to the current one."""
+        """Switch to another folder if a clone of this cluster has written to the current folder."""
         try:
             yield
         except AnotherHistory as error:
             if not self._history:
                 raise
-            # A restore that has just replaced the log must not be mistaken for a competing copy.
+            # If a restore has just replaced the log, the new log must not be mistaken for a competing clone.
             self._check_history()
             folder = folder_for(self.archive, self._facts(), without=self.archive.name)
             self._report(folder=folder.name)
             self._report(is_disputed=note_alive(self.archive) or note_alive(folder))
             raise LogReplaced(
-                f"another copy of the cluster is writing to {self.archive.name}"
+                f"a clone of this cluster is writing to {self.archive.name}"
             ) from error
 
     def _compare_new_segments(self, contents: Contents) -> None:
@@ -360,7 +360,7 @@ class Archiver:
             self.join()
 
     def _note_earlier_polls(self) -> None:
-        """Create timestamps from any polls made while this archiver was waiting or before it was created."""
+        """Create timestamps from polls made before this archiver was created or while it was waiting."""
         polls = [] if self._polls is None else self._polls.after(self._noted_poll)
         # Skip the last poll, which belongs to the current step.
         for each in polls[:-1]:
@@ -493,7 +493,7 @@ class Archiver:
             # The member has already released these entries from its log.
             self._begin()
         except OSError:
-            # Other archivers may write to the archive while it is unreachable from here.
+            # Other archivers may write to the archive while this archiver cannot reach it.
             self._checks_for_others = True
             raise
 
@@ -569,7 +569,7 @@ def _hold_of(paths: MemberPaths) -> ArchiveHold:
         if error.errno not in (errno.EROFS, errno.EACCES, errno.EPERM):
             raise
         raise DataDirMismatch(
-            f"cannot write {paths.wal_dir / HOLD_NAME} ({error.strerror}). This file makes the member retain its "
-            "log until it has been archived. Mount the data directory read-write, and run this command as the "
-            "member's user or as root"
+            f"cannot write {paths.wal_dir / HOLD_NAME} ({error.strerror}). This file makes the member retain log "
+            "entries until they have been archived. Mount the data directory read-write, and run this command "
+            "as the member's user or as root"
         ) from None

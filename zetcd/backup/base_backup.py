@@ -57,7 +57,7 @@ def write_base(
         NotArchived, CorruptArchive, ArchiveMismatch, OSError: see `restore.restore`.
     """
     assert point.revision is None, (
-        "the restore point must not be a revision, which could fall in the middle of an entry"
+        "the restore point must not be given as a revision, because a revision could fall in the middle of an entry"
     )
     archive.check_store()
     with tempfile.TemporaryDirectory(prefix="zetcd-base-", dir=scratch) as name:

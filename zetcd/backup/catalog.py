@@ -93,8 +93,8 @@ def newest_history(found: list[Named], url: str, note: Callable[[str], None]) ->
         line = newest.archive.line()
         if end and max(ends) > max(end, line.rank if line.is_chosen else 0):
             raise NotArchived(
-                f"{url} contains multiple histories for this cluster, and an older one was updated more recently "
-                f"than the newest: select one with --cluster{_overview(found)}"
+                f"{url} contains multiple histories for this cluster, and the newest history is not the most "
+                f"recently updated: select one with --cluster{_overview(found)}"
             )
         names = ", ".join(each.name for each in older)
         note(
@@ -107,7 +107,7 @@ def newest_history(found: list[Named], url: str, note: Callable[[str], None]) ->
 def _refuse_a_dispute(found: list[Named], url: str) -> None:
     if is_disputed(found[0].archive.lines()):
         raise NotArchived(
-            f"{url} has been used by two copies of the cluster at the same time: select one with --cluster, or "
+            f"{url} has been used by two clones of the cluster at the same time: select one with --cluster, or "
             f"resolve the conflict with zetcd backup choose{_overview(found)}"
         )
 
@@ -137,8 +137,8 @@ def highest_revision(found: list[Named], note: Callable[[str], None]) -> Revisio
         ranges = listed(archive).restorable
         if ranges and not ranges[-1].last_revision:
             note(
-                f"the last revision of cluster {name} is unknown, so revisions may go backward after the restore "
-                "unless --bump-revision is greater than that revision"
+                f"the last revision of cluster {name} is unknown. Unless --bump-revision is greater than that "
+                "revision, revisions may go backward after the restore"
             )
         highest = max([highest, *(max(e.first_revision, e.last_revision) for e in ranges)])
     return highest
@@ -168,8 +168,9 @@ def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) 
         if not history or record is None or record.history_id == history:
             return archive
     raise NotArchived(
-        f"{url} only contains histories from before the running cluster was restored: check that zetcd backup "
-        f"run is running for the restored cluster. Available archives:{_overview(found)}"
+        f"the running cluster was restored, but {url} only contains histories from before that restore: check "
+        "that the archiver (zetcd backup run) is running for the restored cluster. Available "
+        f"archives:{_overview(found)}"
     )
 
 

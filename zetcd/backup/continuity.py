@@ -141,8 +141,8 @@ def _belongs_to(archive: StoredArchive, log: LogFacts) -> bool:
     """Return whether a log belongs to an archive that has no recorded history id."""
     contents = archive.contents()
     if not contents.segments:
-        # The first folder is assumed to be the oldest, so do not reuse it if it was removed and later folders still
-        # exist.
+        # The first folder is assumed to be the oldest. If it was removed and later folders still exist, do not reuse
+        # it.
         return not any(each.suffix and each.history for each in archive.lines())
     try:
         return compare(archive, contents, log) or log.was_archived
@@ -155,7 +155,7 @@ def _belongs_to(archive: StoredArchive, log: LogFacts) -> bool:
 
 
 def compare(archive: StoredArchive, contents: Contents, log: LogFacts) -> bool:
-    """Compare the newest entries present in both the log and the archive, and return whether there are any.
+    """Compare the newest entries that the log and the archive share, and return whether they share any.
 
     Raises:
         AnotherHistory: the entries differ, or the archive is ahead of the entire cluster.

@@ -28,10 +28,10 @@ def end_archiving(config: Config) -> None:
                 hold.unlink()
         except DataDirMismatch:
             raise OSError(
-                "the member's archiver is still running: stop zetcd backup run first"
+                "the member's archiver (zetcd backup run) is still running: stop the archiver first"
             ) from None
     reply = ask(config, ends_archiving=True)
-    # If the member is stopped, it will notice that the hold file is gone the next time it starts.
+    # A stopped member will notice on its next start that the hold file is gone.
     if reply.status is None and not was_archived:
         raise OSError(
             f"the member must be running so that it can notify its cluster ({reply.reason})"

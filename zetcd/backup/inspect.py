@@ -138,8 +138,8 @@ def changes(
 def _start(archive: StoredArchive, since: Target, end: RestorePoint) -> RestorePoint:
     """Return the point at which to start replaying.
 
-    The replay starts just before the first requested change or, by default, at the earliest point from which ``end``
-    can be reached.
+    The replay starts just before the first requested change. By default, it starts at the earliest point from which the
+    log can be replayed up to ``end``.
     """
     if since.revision is not None:
         before = find(archive, Target(revision=max(1, since.revision - 1)))

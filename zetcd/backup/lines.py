@@ -112,9 +112,8 @@ def _new_line(archive: StoredArchive, lines: list[Line], log: LogFacts) -> Store
         folder.records.claim(HistoryRecord(log.history, rank, fork_index=max(log.committed, 1)))
     except PermissionError as error:
         raise ArchiveMismatch(
-            "the archive contains entries from another copy of this cluster's disks, and access to the new "
-            f"folder {folder.name} was denied: grant the archiver access to that folder, or use a different "
-            "archive"
+            "the archive contains entries from a clone of this cluster, and access to the new folder "
+            f"{folder.name} was denied: grant the archiver access to that folder, or use a different archive"
         ) from error
     structlog.get_logger().warning(
         "the archive has entries from another copy of this cluster's disks, which are kept; beginning a new folder",
@@ -140,7 +139,7 @@ def last_time(folder: StoredArchive) -> int:
 
 
 def choose(folder: StoredArchive) -> None:
-    """Make a folder the current one, resolving any dispute between copies of the cluster."""
+    """Make a folder the current one, resolving any dispute between clones of the cluster."""
     lines = folder.lines()
     # A restore does not trust the chosen folder if another folder was modified after the choice was made. The other
     # folder's timestamps may be ahead of our clock, so take them into account.

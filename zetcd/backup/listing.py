@@ -257,13 +257,16 @@ def _paragraph(found: Listed) -> str:
         lines.append("  nothing can be restored yet")
     if any(each.disk_keys or each.recipients for each in found.keys):
         keys = {each.first_revision: _keys_text(each) for each in found.keys}
-        lines += [f"  keys from revision {revision}: {text}" for revision, text in keys.items()]
+        lines += [
+            (f"  encryption keys needed from revision {revision} onward: {text}")
+            for revision, text in keys.items()
+        ]
     for name, point in found.marks.items():
         state = "" if any(each.has(point) for each in found.restorable) else ", NOT in the archive"
         lines.append(f"  mark {name}: revision {point.revision}, {point.time}{state}")
     lines.append(f"  {found.summary.proof_text}")
     if found.summary.is_disputed:
-        lines.append("  disputed: two copies of this cluster have run at the same time")
+        lines.append("  disputed: two clones of this cluster have run at the same time")
     lines += [f"  damaged: {each}" for each in found.damage]
     return "".join(f"{line if line.isprintable() else ascii(line)[1:-1]}\n" for line in lines)
 
@@ -274,7 +277,7 @@ def _counted(count: int, noun: str) -> str:
 
 def _keys_text(keys: KeysFrom) -> str:
     parts = [f"disk key {each}" for each in keys.disk_keys]
-    parts += [f"secret key of {' or '.join(group)}" for group in keys.recipients]
+    parts += [f"the secret key for {' or '.join(group)}" for group in keys.recipients]
     if not keys.is_complete:
         parts.append("the keys in use at that time (not recorded)")
     return ", and ".join(parts) or "none"

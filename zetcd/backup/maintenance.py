@@ -1,7 +1,7 @@
-"""Maintenance tasks for ``zetcd backup run``: archive listings, proofs, pruning and status reports.
+"""Maintenance tasks for ``zetcd backup run``: listings, trial restores, pruning and status reports.
 
-Proofs and pruning run one at a time in a separate thread, so they do not delay the archiving of new changes. If proofs
-are enabled, nothing is pruned until a proof has passed.
+Trial restores and pruning run one at a time in a separate thread, so they do not delay the archiving of new changes. If
+trial restores are enabled, nothing is pruned until one has passed.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _REVIEW_SECONDS: Final = 60.0
 _REVIEW_SECONDS_PER_SEGMENT: Final = 0.05
 #: The maximum clock skew between members before a warning is logged.
 _CLOCK_SECONDS_MAX: Final = 60.0
-#: The maximum interval between pruning runs. This is also the maximum delay before a failed proof is retried.
+#: The maximum interval between pruning runs. This is also the maximum delay before a failed trial restore is retried.
 _REPEAT_SECONDS_MAX: Final = 3600.0
 #: How long a proof (a trial restore) waits for the member before failing.
 _PROOF_WAIT_SECONDS_MAX: Final = 900.0
@@ -57,7 +57,8 @@ class ArchiveMaintenance:
     ) -> None:
         """Set up the maintenance schedule.
 
-        A proof runs every ``proof_seconds``, or never if the value is 0. Pruning is disabled if ``retention`` is None.
+        A trial restore runs every ``proof_seconds``, or never if the value is 0. Pruning is disabled if ``retention``
+        is None.
         """
         self._proof_seconds = staggered(proof_seconds)
         self._retention = retention
@@ -77,13 +78,13 @@ class ArchiveMaintenance:
         #: `_paused_until`.
         self._clock_offset = float("inf")
         self._paused_until = 0.0
-        #: The minimum checkpoint index for the pending proof, or 0 if no proof is due.
+        #: The minimum checkpoint index for the pending trial restore, or 0 if no trial restore is due.
         self._proof_index: Index = 0
         self._proof_since = 0.0
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def step(self, archiver: Archiver, now: float, *, waits: bool) -> bool:
-        """Run any tasks that are due, and return whether one is waiting for the member.
+        """Run any tasks that are due, and return whether any task is waiting for the member.
 
         If ``waits`` is True, block until they finish.
 
@@ -104,7 +105,7 @@ class ArchiveMaintenance:
         return bool(archiver.bases.wanted or self._proof_index)
 
     def raise_failure(self) -> None:
-        """Raise an error if any task has failed or a proof is still pending."""
+        """Raise an error if any task has failed or a trial restore is still pending."""
         for error in self._failures.values():
             raise error
         if self._proof_index:
@@ -115,7 +116,7 @@ class ArchiveMaintenance:
     def _watch_clock(self, now: float) -> None:
         """Pause pruning for one retention period if the clock jumps forward.
 
-        After such a jump, every file would appear to have expired.
+        After a forward clock jump, every file would appear to have expired.
         """
         offset = time.time() - now
         jump, self._clock_offset = offset - self._clock_offset, offset
@@ -144,7 +145,7 @@ class ArchiveMaintenance:
             self._log.warning("the archive's time is ahead of this clock", archive_time=last)
 
     def _begin_task(self, archiver: Archiver, now: float) -> bool:
-        """Start a proof or a pruning run if one is due, and return whether a task was started."""
+        """Start a trial restore or a pruning run if either is due, and return whether a task was started."""
         summary = self._summary
         if summary is None or self._stop.is_set():
             return False
@@ -165,7 +166,8 @@ class ArchiveMaintenance:
     def _begin_proof(self, archiver: Archiver, now: float) -> bool:
         if not self._proof_index:
             self._proof_index, self._proof_since = archiver.committed, now
-        # After a key change, the age identity may be unable to decrypt anything older than the upcoming base backup.
+        # After a key change, the secret key (the age identity) may be unable to decrypt anything older than the
+        # upcoming base backup.
         awaits_base = archiver.bases.wanted and not archiver.bases.failure
         names = archiver.checkpoints.names() if archiver.seen.has_leader and not awaits_base else ()
         fitting = [each for each in names if self._proof_index <= each.index <= archiver.index]

@@ -87,8 +87,8 @@ def state_at_clean_stop(store_dir: Path) -> tuple[SnapshotMetadata, Revision] | 
         if not is_trusted(store_dir, _NO_WITNESS):
             return None
         tables = describe_tables(str(store_dir / TABLES_NAME), map_bytes=MAP_BYTES_MIN)
-        # Check again in case the member started during the read. On startup, it updates the marker before modifying any
-        # page.
+        # Check again in case the member started during the read. A starting member updates the marker before it
+        # modifies any page.
         return (tables.snapshot, tables.revision) if is_trusted(store_dir, _NO_WITNESS) else None
     except (OSError, NotCapable, lmdb.Error):
         return None

@@ -28,7 +28,8 @@ class Seen(NamedTuple):
     #: The id of the disk key that the whole store is encrypted with. It is empty if no key is required, and None if the
     #: key is unknown or being changed.
     disk_key: str | None = None
-    #: During a downgrade, the previous release requires a base backup at or after this index. Otherwise, this is 0.
+    #: During a downgrade, the previous release requires a base backup at or after this index. The value is 0 when no
+    #: downgrade is in progress.
     downgrade_index: Index = 0
     #: The member's history id, or an empty string if unknown.
     history: str = ""

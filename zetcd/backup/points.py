@@ -46,7 +46,7 @@ class RestorePoint:
 
     @property
     def token(self) -> str:
-        """A cluster token that ensures that the new cluster's id differs from the archived cluster's id."""
+        """A cluster token that gives the new cluster a different id from the archived cluster."""
         return f"at-{self.index}" if self.revision is None else f"revision-{self.revision}"
 
 
@@ -92,7 +92,7 @@ def _at_revision(
         if route.last < index:
             raise NotArchived(
                 f"the mark is at entry {index}, but the archived entries leading up to it stop at entry "
-                f"{route.last}: the rest have not been archived yet or have been pruned"
+                f"{route.last}: the missing entries either have not been archived yet or have been pruned"
             )
         return RestorePoint(route, index or route.last, revision)
     if damage is not None:
@@ -166,7 +166,7 @@ def _at_base(
         )
     base = older[-1]
     manifest, route = manifests[base], route_to(contents, base.index)
-    assert route is not None, "a base backup's own index must be restorable"
+    assert route is not None, "the archive must be restorable to the index of a base backup"
     note = (
         "only base backups are retained for that period: using the base backup from "
         f"{time_text(manifest.state_ms)}, which does not include later changes"
@@ -187,8 +187,8 @@ def _note(route: Route, timestamp: Timestamp, later: Timestamp | None, wall_ms: 
     if wall_ms - exact_ms <= _UNSEEN_MS_MAX:
         return ""
     return (
-        f"changes made up to {(wall_ms - exact_ms + 999) // 1000} s before the requested time may be missing, "
-        f"because the archiver or its member was down or lagging between {time_text(exact_ms)} and "
-        f"{time_text(later.wall_ms)}. Use zetcd backup log to list the later revisions, then select one "
-        "with --to-revision"
+        f"changes from the last {(wall_ms - exact_ms + 999) // 1000} s before the requested time may be missing. "
+        f"The archiver or its member was down or lagging between {time_text(exact_ms)} and "
+        f"{time_text(later.wall_ms)}. Use zetcd backup log to list the later revisions, then select one with "
+        "--to-revision"
     )

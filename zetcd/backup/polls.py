@@ -81,7 +81,7 @@ class Polls:
     def forget(self, archived: Index) -> None:
         """Discard the poll results for archived entries.
 
-        The most recent of these results is kept as a lower bound on the time of the next change.
+        The latest result for an archived entry is kept, as a lower bound on the time of the next change.
         """
         with self._lock:
             kept = self._kept

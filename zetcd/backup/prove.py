@@ -1,4 +1,4 @@
-"""Runs a proof: restores the archive's latest state and compares its hash with the cluster's.
+"""Runs a trial restore (proof) of the archive's latest state and compares its hash with the cluster's.
 
 The comparison uses HashKV, which covers every key and its history at a given revision. ``zetcd backup prove`` requests
 the hash from the running cluster, and compacts the restored store to the cluster's compaction revision.
@@ -63,7 +63,7 @@ class Proof(NamedTuple):
 class Live(NamedTuple):
     """The running cluster that the restored store is compared with."""
 
-    #: The cluster's revision at the start of the proof. The archive must catch up to this revision.
+    #: The cluster's revision at the start of the trial restore. The archive must catch up to this revision.
     revision: Revision
     #: A function that returns the cluster's hash at a revision.
     hash_at: Callable[[Revision], HashKVResponse]
@@ -133,8 +133,8 @@ def _caught_up(
         if left:
             pause(_PAUSE_SECONDS)
     raise NotArchived(
-        f"{reason}; gave up after waiting {live.patience:g} s. Make sure that zetcd backup run is running for "
-        "this cluster, and check its log"
+        f"{reason}; gave up after waiting {live.patience:g} s. Make sure that the archiver (zetcd backup run) is "
+        "running for this cluster, and check the archiver's log"
     )
 
 
@@ -190,7 +190,7 @@ def prove_with_checkpoint(
 def recording(
     archive: StoredArchive, note: Callable[[str], None] | None = None
 ) -> Iterator[Callable[[Proof], Proof]]:
-    """Yield a function that records a successful proof in the archive. Failed proofs are recorded automatically.
+    """Yield a function that records a successful trial restore in the archive. Failures are recorded automatically.
 
     Args:
         archive: the archive being checked.
@@ -203,7 +203,7 @@ def recording(
         except OSError as error:
             if note is None:
                 raise
-            note(f"could not record the proof result in the archive: {error}")
+            note(f"could not record the result of the trial restore in the archive: {error}")
 
     def passed(proof: Proof) -> Proof:
         record(proof.revision)
@@ -244,7 +244,7 @@ def _compared(replay: ArchiveReplay, revision: Revision, theirs: int) -> Proof:
 
 
 def write_metrics(file: Path, archive: StoredArchive, proof: Proof | None, now: float) -> None:
-    """Atomically write the proof result to a metrics file for node_exporter. Pass None if the proof failed.
+    """Atomically write a trial restore's result to a metrics file for node_exporter. Pass None if the restore failed.
 
     Raises:
         OSError: the file cannot be written.

@@ -1,7 +1,7 @@
 """``zetcd backup prune``: removes files that are not needed for restores within the retention period.
 
 Files are removed only after the base backups that replace them have been verified. Nothing is removed if the most
-recent proof failed.
+recent trial restore failed.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ class Pruned(NamedTuple):
     lacks_bases: bool = False
     #: Marks that can no longer be restored.
     marks: tuple[str, ...] = ()
-    #: The number of removed files that were daily or weekly base backups retained by an earlier pruning run.
+    #: How many of the removed files were daily or weekly base backups that an earlier pruning run had retained.
     long_term: int = 0
 
 
@@ -40,13 +40,13 @@ def prune(
 ) -> Pruned:
     """Remove the files that have expired as of ``now`` (Unix time in seconds).
 
-    If ``removes`` is False, only count them.
+    If ``removes`` is False, the expired files are counted but not removed.
 
     Base backups are removed before segments, so that all remaining base backups can still be restored if pruning is
     interrupted.
 
     Raises:
-        CorruptArchive: a base backup that would be retained is damaged, or the most recent proof failed.
+        CorruptArchive: a base backup that would be retained is damaged, or the most recent trial restore failed.
         ArchiveMismatch, OSError: the archive is unusable.
     """
     sizes, cutoff_ms = archive.sizes(), int((now - retention.seconds) * 1000)
@@ -80,7 +80,7 @@ def prune(
 
 
 def _outside(archive: StoredArchive, contents: Contents, cutoff_ms: int) -> Contents:
-    """Return the files that are needed only to restore points before the given time."""
+    """Return the files that are needed only for restoring to a point before the given time."""
     if len(contents.bases) < BASES_KEPT or cutoff_ms < 0:
         return Contents((), ())
     try:
@@ -112,13 +112,13 @@ def _require_no_failed_proof(names: dict[str, int]) -> None:
     seconds, revision = last_proof(names)
     if seconds and not revision:
         raise CorruptArchive(
-            f"nothing was removed, because the last proof failed at {time_text(seconds * 1000)} and the older "
-            "files may be the only intact ones. Fix the cause, then run zetcd backup prove"
+            f"nothing was removed, because the last trial restore failed at {time_text(seconds * 1000)} and the "
+            "older files may be the only intact ones. Fix the cause, then run zetcd backup prove"
         )
 
 
 def _lost_marks(archive: StoredArchive, contents: Contents, oldest: BaseName) -> tuple[str, ...]:
-    """Return the marks that pruning invalidates because they predate the oldest remaining base backup."""
+    """Return the marks that pruning makes unusable: those that predate the oldest remaining base backup."""
     points = archive.named_points()
     if not points:
         return ()

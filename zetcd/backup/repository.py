@@ -297,7 +297,9 @@ class StoredArchive:
         except CorruptCheckpoint as error:
             raise CorruptArchive(f"{base}: {error.detail}") from None
         if short(info.digest) != base.digest:
-            raise CorruptArchive(f"{base} was renamed: its actual digest is {short(info.digest)}")
+            raise CorruptArchive(
+                f"{base} was renamed: the digest in its name does not match its actual digest, {short(info.digest)}"
+            )
         return info
 
     def _file(self, base: BaseName) -> StoredFile | SealedFile:
@@ -483,7 +485,10 @@ class StoredArchive:
         return is_new or self.named_point(name) == point
 
     def put_proof(self, wall_ms: int, revision: Revision) -> None:
-        """Record that a restore matched the cluster at a revision. Revision 0 records a failed proof."""
+        """Record that a trial restore matched the cluster at a revision.
+
+        Revision 0 means that the trial restore failed.
+        """
         self._store.put(self._folder + proof_name(wall_ms, revision), [b"\n"])
 
     def put_claim(self, name: str) -> None:

@@ -102,8 +102,8 @@ def begun(
     except (CorruptArchive, ArchiveMismatch, MissingEncryptionKey) as error:
         first = point.route.first
         needed = first if point.revision is not None else point.index
-        # Earlier segments require the same or older keys, so if a key is missing, the only fallback is another copy of
-        # this base backup.
+        # Earlier segments require the same keys or older ones. If a key is missing, the only fallback is therefore
+        # another copy of this base backup.
         lowest = 0 if isinstance(error, CorruptArchive) else first
         for route in routes(archive.contents()):
             if lowest <= route.first <= first and route.last >= needed and route != point.route:

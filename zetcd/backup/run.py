@@ -264,7 +264,7 @@ def _warn_of_unconfirmed(archiver: Archiver, end: Index) -> None:
 
 
 def waiting_seconds(seconds_max: float) -> float:
-    """Return how long the upload of a detected change can be delayed.
+    """Return how long the archiver can wait before uploading a change that it has detected.
 
     Each change must be archived within ``seconds_max`` of being committed.
     """
@@ -324,7 +324,7 @@ class Following:
         self._maintenance = self._new_maintenance()
         self._pause = POLL_SECONDS
         self._reported = ""
-        #: The last time the member responded or its entire log was known to be committed.
+        #: The most recent time at which either the member responded or its entire log was known to be committed.
         self._confirmed_at = time.monotonic()
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
@@ -345,8 +345,8 @@ class Following:
                 self._discard_archiver()
                 self._step(is_last=is_last)
         except (NoLogYet, NothingToRestore, OSError, UnreadableLog, WalCorruption) as error:
-            # After startup, these errors are transient. Either the directory was just restored as root and its
-            # ownership has not been changed back yet, or the running member is repairing its log.
+            # After startup, these errors are transient. Either root has just restored the directory and has not changed
+            # its owner back yet, or the running member is repairing its log.
             if isinstance(error, UnreadableLog | WalCorruption) and not self._has_followed:
                 raise
             if isinstance(error, LogReplaced):

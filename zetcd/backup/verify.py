@@ -78,7 +78,7 @@ def gaps_between(proved: Sequence[Proved]) -> list[tuple[Index, Index]]:
 def _longest(contents: Contents) -> list[Route]:
     """Return restore routes that together cover the entire archive, in ascending order.
 
-    Each route starts from the oldest possible base backup.
+    Each restore route starts from the oldest possible base backup.
     """
     found: list[Route] = []
     for route in sorted(routes(contents), key=lambda each: each.first):

@@ -24,7 +24,7 @@ M = TypeVar("M", bound=Message)
 _DESCRIPTIONS: Final[dict[object, str]] = {
     bytes: "bytes or str",
     int | bytes: "int, bytes or str",
-    Compare: "a condition, such as those in when(version(key) > 0, value(key) == b'x')",
+    Compare: "a condition, such as version(key) > 0 or value(key) == b'x', as passed to when()",
     RequestOp: "an operation created with put, get or delete from zetcd.client",
 }
 
@@ -63,8 +63,8 @@ def _plain(value: object) -> object:
 
     Any other value is returned unchanged.
 
-    The message encoder performs the conversion to text, so that programs can still find keys that they wrote with
-    earlier releases.
+    The message encoder is used for the conversion to text. This ensures that programs can still find keys that they
+    wrote using earlier zetcd releases.
     """
     if isinstance(value, Enum):
         value = value.value

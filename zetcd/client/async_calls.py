@@ -429,7 +429,7 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
         on_restored: Callable[[], object] | None = None,
         timeout: float | None = None,
     ) -> AsyncRegistration:
-        """Register a key that expires ``ttl`` seconds after this process exits, and recreate it if it is lost.
+        """Register a key and recreate it if it is lost. It expires ``ttl`` seconds after this process exits.
 
         Callbacks run in the background and block lease renewal until they return. ``timeout`` applies to each request.
         """

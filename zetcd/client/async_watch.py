@@ -171,7 +171,7 @@ class AsyncWatchCalls(AsyncClientBase):
         runner = AsyncRecipeRunner(self, recipe, deadline)
         try:
             emitted = await runner.advance()
-            assert emitted is None, "a recipe that emits keys must be run with observe"
+            assert emitted is None, "a recipe that emits keys must be run with the observe() method"
             return cast(R, runner.outcome)
         finally:
             runner.close()

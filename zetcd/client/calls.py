@@ -419,7 +419,7 @@ class Calls(WatchCalls, UserCalls):
         on_restored: Callable[[], object] | None = None,
         timeout: float | None = None,
     ) -> Registration:
-        """Register a key that expires ``ttl`` seconds after this process exits, and recreate it if it is lost.
+        """Register a key and recreate it if it is lost. It expires ``ttl`` seconds after this process exits.
 
         Callbacks run in the background and block lease renewal until they return. ``timeout`` applies to each request.
         """

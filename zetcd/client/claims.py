@@ -4,7 +4,7 @@ Invariants
     - A key is only deleted if its create revision matches a known value.
     - An acquisition attempt finishes any pending cleanup first, so it never reuses a key for which a delete request may
       still be in flight.
-    - A claim's recipes are only run while holding its mutex.
+    - The claim's mutex is always held while one of its recipes runs.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ class Claim(Generic[Mutex]):
         self.mutex = mutex
         #: The thread that holds the mutex for an acquisition attempt. Always None in the asyncio client.
         self.thread: threading.Thread | None = None
-        #: The number of callers that are holding or waiting for this lock or leadership.
+        #: The number of callers that currently hold or are waiting for this lock or leader role.
         self.attempts_count = 0
         self._clock = clock
         self._fence = fence
@@ -99,8 +99,8 @@ class Claim(Generic[Mutex]):
         self._is_abandoned = False
         #: The create revision of the abandoned key, or 0 if unknown.
         self._revision: Revision = 0
-        #: The value of `Fence.unfenced_count` just before an enqueue request was sent, or None if no such request can
-        #: still be executed.
+        #: The value of `Fence.unfenced_count` just before a request to join the queue was sent. None if there is no
+        #: such request that could still be executed.
         self._unfenced_before: int | None = None
 
     @property

@@ -47,7 +47,7 @@ def doubling_pause(rng: Random, first: float, longest: float, attempts: int) -> 
 def answer_seconds(timeout: float) -> float:
     """Return how many seconds before its deadline a write should stop being retried.
 
-    A retry this close to the deadline would probably time out, turning a definite failure into an unknown outcome.
+    A retry just before the deadline would probably time out, turning a definite failure into an unknown outcome.
     """
     return min(timeout / 4, _ANSWER_SECONDS_MAX)
 

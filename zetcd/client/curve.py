@@ -53,10 +53,13 @@ class Keyring:
         self._options = options
         if options.key_file and not options.server_keys_file:
             raise InvalidArgument(
-                "key requires cacert, the path of a file containing the members' public keys"
+                "the key option also requires the cacert option (the path of a file containing the members' "
+                "public keys)"
             )
         if options.public_key_file and not options.key_file:
-            raise InvalidArgument("cert requires key, the path of the secret key file")
+            raise InvalidArgument(
+                "the cert option also requires the key option (the path of the secret key file)"
+            )
         #: The number of keys that each endpoint has rejected.
         self._positions: dict[str, int] = {}
         #: The number of consecutive handshake failures for each endpoint.
@@ -137,12 +140,13 @@ class Keyring:
         if event == _FAILED_AUTH:
             if not options.key_file or self._own is None:
                 return (
-                    "the member only accepts clients with a known key: specify your key file (key)"
+                    "the member only accepts clients with a known key: set the key option to the path of your "
+                    "key file"
                 )
             public = self._own.public.decode("ascii")
             return (
-                f'the member does not recognize the key in {options.key_file} (key): add "curve-public {public} '
-                'NAME" to its native-client-keys-file'
+                f"the member does not recognize the key in {options.key_file} (the key option): add "
+                f'"curve-public {public} NAME" to the member\'s native-client-keys-file'
             )
         if event == _FAILED_PROTOCOL and value == _WRONG_MECHANISM:
             return CLEAR if self.is_needed else ENCRYPTED
@@ -171,7 +175,10 @@ class Keyring:
         if not is_encrypted:
             return ""
         file = self._options.server_keys_file
-        return f"the member's key does not match any key in {file} (cacert): add the public key from its .pub file"
+        return (
+            f"the member's key does not match any key in {file} (cacert): add the public key from the member's "
+            ".pub file"
+        )
 
     def _probe(self, endpoint: str) -> None:
         """Check whether ``endpoint`` uses encryption."""

@@ -25,8 +25,8 @@ class Fence:
     def __init__(self) -> None:
         #: Whether the session can fence writes that receive no response.
         self.is_available = False
-        #: The number of writes that may still take effect, because the session had no fence secret or the fence request
-        #: was rejected.
+        #: The number of writes that could not be fenced and may still take effect. Either the session had no fence
+        #: secret, or the fence request was rejected.
         self.unfenced_count = 0
         #: The pending fence request, or None if there is none.
         self.call: Call | None = None

@@ -215,7 +215,7 @@ class _Contender(Holding[threading.Lock]):
                 if claim.thread is thread:
                     # This thread already holds the claim, so waiting for it would deadlock.
                     raise InvalidArgument(
-                        f"this lease already holds {self._name!r}; release that lock first"
+                        f"the lock {self._name!r} is already held through this lease; release the lock first"
                     )
                 left = max(deadline - time.monotonic(), 0)
                 if is_taken := claim.mutex.acquire(timeout=min(left, _CHECK_SECONDS)):
@@ -226,7 +226,7 @@ class _Contender(Holding[threading.Lock]):
                     raise DeadlineExceeded(
                         "the key from the previous attempt is still being deleted"
                         if claim.thread is None
-                        else "another thread already holds or is waiting for this lock or leadership"
+                        else "another thread is already holding or waiting for this lock or leader role"
                     )
             return None
         finally:

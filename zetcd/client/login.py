@@ -46,8 +46,8 @@ class Login:
         is_refusal = last_error is not None and not isinstance(last_error, NotConnected)
         error = NotConnected(
             (
-                f"{self.unanswered_at} is reachable, but logging in requires a quorum: run zetcdctl status to check "
-                "whether the cluster has one"
+                f"{self.unanswered_at} is reachable, but logging in requires a quorum: run zetcdctl status to "
+                "check whether the cluster has a quorum"
             )
             + (f"; {last_error}" if is_refusal else "")
         )
@@ -66,7 +66,7 @@ class Login:
         return not (isinstance(error, UserEmpty) and self.token)
 
     def is_void(self, error: ZetcdError, attempts: int) -> bool:
-        """Return whether to give up on a token that keeps being rejected and cannot be renewed without a password."""
+        """Return whether to give up on a repeatedly rejected token when there is no password to renew it with."""
         is_given = bool(self.token) and not self.user
         return is_given and isinstance(error, AuthOldRevision) and attempts >= _LOGINS_MAX
 

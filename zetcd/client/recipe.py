@@ -1,12 +1,12 @@
 """Implements the lock and election recipes in a form that works for both blocking and async clients.
 
-A recipe is a generator that yields steps and finally returns its outcome. The client executes each step, and then sends
-the result or throws the error into the generator. `Client` and `AsyncClient` drive the same generators, so each recipe
-is implemented only once.
+A recipe is a generator that yields steps and finally returns its outcome. The client executes each step and passes the
+result back to the generator. If a step fails, the client throws the error into the generator. `Client` and
+`AsyncClient` drive the same generators, so each recipe is implemented only once.
 
-The recipes are the same as etcd's. Each contender creates the key ``name/<lease id in hex>`` and attaches it to its
-lease. The contender whose key has the lowest create revision holds the lock or wins the election. Each contender
-watches only the key immediately ahead of its own, so a release wakes just one waiter.
+The recipes are the same as etcd's. Each contender creates the key ``name/<lease id in hex>``, attached to the
+contender's lease. The contender whose key has the lowest create revision holds the lock or wins the election. Each
+contender watches only the key immediately ahead of its own, so a release wakes just one waiter.
 """
 
 from __future__ import annotations
@@ -147,7 +147,7 @@ def try_acquire(contender: Contender) -> Generator[Step, StepResult, Ownership |
 
 
 def release(own: Ownership) -> Generator[Step, StepResult, None]:
-    """Release the lock or give up leadership. Do nothing if it has already been lost."""
+    """Release the lock or give up leadership. Do nothing if the contender no longer holds it."""
     is_own = create_revision(own.key) == own.fencing_token
     yield from _transact(Conditions((is_own,)).then(delete(own.key)).request())
 
@@ -210,7 +210,7 @@ def observe(name: bytes) -> Generator[Step, StepResult, None]:
 def _first_put(
     prefix: bytes, revision: Revision
 ) -> Generator[Step, StepResult, tuple[KeyValue, Revision]]:
-    """Wait for the first put under a prefix that has no keys at ``revision``."""
+    """Wait for the first put under a prefix. The prefix has no keys at ``revision``."""
     yield OpenWatch(
         watch_request(
             prefix,
@@ -248,7 +248,7 @@ def enqueue(
 ) -> Generator[Step, StepResult, tuple[Ownership, bool, bytes]]:
     """Create the contender's key if it does not already exist.
 
-    Return a tuple of the key's `Ownership`, whether the key is first in the queue, and its value.
+    Return three values: the key's `Ownership`, whether the key is first in the queue, and the key's value.
     """
     key, oldest = contender.key, _oldest(contender.prefix)
     create: tuple[RequestOp, ...] = (put(key, value, lease=contender.lease_id), oldest)

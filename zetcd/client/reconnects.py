@@ -10,7 +10,7 @@ from zetcd.client.options import ClientOptions
 
 #: The number of consecutive rejected requests after which the client tries another member.
 _UNAVAILABLE_MAX: Final = 3
-#: How long a connection must have been open before the client drops it because of rejected requests.
+#: The minimum age of a connection before rejected requests can cause the client to drop it.
 _MOVE_INTERVAL_SECONDS: Final = 1.0
 
 
@@ -56,7 +56,7 @@ class Liveness:
         self.ping_interval = ping_interval
         self._dead_after = dead_after or 3 * ping_interval
         self._ready_at = now
-        #: When the most recent frame of any type was received, and when the most recent response was received.
+        #: The arrival times of the latest frame of any type and of the latest response.
         self.last_received = self.last_answer = now
         self.unavailable_count = 0
 

@@ -99,8 +99,8 @@ _PONG: Final = int(FrameType.PONG)
 _GOAWAY: Final = int(FrameType.GOAWAY)
 
 _NOT_FENCED: Final = (
-    "the request was not sent, because the cluster has not yet "
-    "fenced an earlier write that received no response"
+    "the request was not sent: an earlier write received no response, and the cluster has not yet confirmed "
+    "that the write can no longer be applied"
 )
 _FAR: Final = float("inf")
 #: How often idle watches request a progress notification.
@@ -135,8 +135,8 @@ class ClientSession:
         self._liveness = Liveness(options.ping_interval)
         self._last_id = 0
         self._inflight: dict[int, Call] = {}
-        #: The maximum number of requests in flight. Set to 0 while the session is waiting for its writes to finish so
-        #: that it can disconnect from a learner.
+        #: The maximum number of requests in flight. This is 0 while the session drains its writes before disconnecting
+        #: from a learner.
         self._inflight_max = 1
         #: The calls that are waiting for a connection or are held back by the server's concurrency limit, oldest first.
         self._waiting: deque[Call] = deque()
@@ -675,8 +675,8 @@ class ClientSession:
     def wake(self, now: float) -> None:
         """Check whether the session may have expired while the client was inactive.
 
-        The server drops sessions that are inactive for too long. The client must detect this before it sends a write,
-        because the outcome of that write would otherwise be unknown.
+        The server drops sessions that are inactive for too long. The client must detect a dropped session before
+        sending a write, or the write's outcome will be unknown.
         """
         slept = now - self._last_turn
         self._last_turn = now
@@ -724,7 +724,7 @@ class ClientSession:
         self._timer_at = self._liveness.next_check(now)
 
     def _expire(self, now: float) -> None:
-        """Fail every call whose deadline has passed. This is rarely needed, because most calls complete in time."""
+        """Fail every call whose deadline has passed. This method rarely runs, because most calls complete in time."""
         self._deadline_at = _FAR
         needs_move: ZetcdError | None = None
         for call in (*self._inflight.values(), *self.fence.unresolved, *self._unsent()):

@@ -1,7 +1,8 @@
 """Implements the native transport, using a DEALER socket for the endpoint and a monitor for disconnects.
 
 Invariants
-    - ZeroMQ never reconnects automatically, because every connection is a new session that the core must initiate.
+    - ZeroMQ's automatic reconnection is disabled, because each connection starts a new session, which the client must
+      initiate.
     - Host names are always resolved to addresses before they are passed to ZeroMQ. See `EndpointNames`.
     - All functions in this module are non-blocking.
 """
@@ -74,7 +75,7 @@ class EndpointNames:
     """Resolves endpoint host names and chooses an address for each connection attempt.
 
     ZeroMQ's own resolver runs in the thread that serves all connections, and uses only the first address it finds. This
-    class starts a new lookup for each attempt. While the lookup is running, it uses a cached address unless that
+    class starts a new lookup for each attempt. Until the lookup finishes, the client uses a cached address, unless that
     address has just failed.
     """
 
@@ -179,8 +180,8 @@ def transport_for(options: ClientOptions, frames_owed: Callable[[], int]) -> Lin
 def close_when_collected(client: object, link: Link, session: ClientSession) -> None:
     """Close ``link`` and emit a `ResourceWarning` if ``client`` is garbage-collected without being closed.
 
-    The finalizer holds a reference to the link. Without it, the garbage collector would terminate the link's ZeroMQ
-    context before closing the sockets, and would hang.
+    The finalizer holds a reference to the link. Without this reference, the garbage collector would terminate the
+    link's ZeroMQ context before closing the sockets, and would hang.
     """
     name, owner = type(client).__name__, Owner()
 
@@ -208,9 +209,9 @@ def queue_limit(read: int, owed: int) -> int:
 
     See docs/protocol.md, section 2.3.
 
-    libzmq can abort when it resumes reading from a connection whose queue was full. It resumes once the number of
-    frames read reaches half the limit, so the limit is chosen to ensure that this does not happen within the next
-    `LIMIT_STEP` frames.
+    libzmq can abort when it resumes reading from a connection whose queue was full. Reading resumes once the number of
+    frames read reaches half the limit. The returned limit prevents reading from resuming within the next `LIMIT_STEP`
+    frames.
     """
     end = read + LIMIT_STEP
     limit = end + _SPARE_FRAMES + min(owed, _OWED_FRAMES_MAX)

@@ -24,7 +24,7 @@ _PAUSE_SECONDS_MAX: Final = 1.0
 
 def poll(descriptors: Iterable[int], seconds: float) -> bool:
     """Wait up to ``seconds`` for input, and return whether any is available."""
-    # select.poll is not available on Windows. ZeroMQ's poller has the same interface and uses the same flag value.
+    # select.poll is not available on Windows. ZeroMQ's poller has the same interface and the same POLLIN value.
     poller = getattr(select, "poll", zmq.Poller)()
     for each in descriptors:
         poller.register(each, zmq.POLLIN)

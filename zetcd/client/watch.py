@@ -169,7 +169,7 @@ class WatchCalls(ClientBase):
         runner = RecipeRunner(self, recipe, deadline)
         try:
             emitted = runner.advance()
-            assert emitted is None, "a recipe that emits keys must be run with observe"
+            assert emitted is None, "a recipe that emits keys must be run with the observe() method"
             return cast(R, runner.outcome)
         finally:
             runner.close()

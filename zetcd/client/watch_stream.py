@@ -196,7 +196,7 @@ class WatchStream:
         self._queue.append((self.stream_id, messages, size, before, response))
 
     def is_progress_due(self) -> bool:
-        """Return whether to request a progress notification because the watch has been idle since the last call."""
+        """Return whether a progress request is due, meaning that the watch has been idle since the last call."""
         is_due = self._is_idle and self.is_created and not self._queue
         self._is_idle = True
         self._has_asked_itself = self._has_asked_itself or is_due

@@ -46,7 +46,8 @@ from zetcd.runtime.processes.process import (
 from zetcd.runtime.processes.stop_signals import arrived, stop_signals
 from zetcd.supervision.status_query import NodeReply, ask
 
-#: With this base port, node 0 listens for peers on 2381 and for native clients on their default port, 2382.
+#: With this base port, node 0 listens for peers on port 2381 and for native clients on port 2382, the default native
+#: port.
 BASE_PORT_DEFAULT: Final = 2380
 _PORTS_PER_NODE: Final = 10
 _HOST: Final = "127.0.0.1"

@@ -206,7 +206,7 @@ def _load(file: Path | None, settings: dict[str, str]) -> Config:
 def _ignored_variables(config: Config) -> list[Problem]:
     """Return warnings about ignored environment variables.
 
-    Exit if encryption is mandatory according to the environment but not according to ``config``.
+    Exit if the environment requires encryption but ``config`` does not.
     """
     from zetcd.commands.encryption_variables import ignored_variables  # noqa: PLC0415
 

@@ -39,8 +39,8 @@ def _seconds(_context: click.Context, _option: click.Parameter, text: str) -> fl
     default="30s",
     callback=_seconds,
     metavar="DURATION",
-    help="Minimum time that all other members must have been ready before the operator restarts or removes "
-    "a member.",
+    help="Before restarting or removing a member, wait until all other members have been ready for at least "
+    "this long.",
 )
 @click.option(
     "--patience",
@@ -54,7 +54,7 @@ def _seconds(_context: click.Context, _option: click.Parameter, text: str) -> fl
     default="24h",
     callback=_seconds,
     metavar="DURATION",
-    help="How long clients are given to pick up each step of a certificate authority rotation.",
+    help="How long clients have to pick up the changes from each step of a certificate authority rotation.",
 )
 @click.option(
     "--resync",

@@ -53,8 +53,9 @@ def _for_new_member(command: Callable[..., None]) -> Callable[..., None]:
     @click.option(
         "--address",
         default="",
-        help="Host name or IP address that other machines use to reach this one. Default: this machine's "
-        "host name, or its IP address if it has only one.",
+        help="Host name or IP address that other machines use to reach this machine. Defaults to the host "
+        "name if it resolves to this machine's network address. Otherwise, defaults to the machine's "
+        "IP address if there is only one.",
     )
     @click.option(
         "--port",
@@ -89,7 +90,8 @@ def _for_new_member(command: Callable[..., None]) -> Callable[..., None]:
 @click.option(
     "--archive",
     metavar="URL",
-    help="Where to store backups. Must be an empty folder in an object store or on a disk mounted by all members.",
+    help="Where to store backups. Must be an empty folder, either in an object store or on a disk that all "
+    "members mount.",
 )
 @click.option(
     "--restore",

@@ -1,6 +1,6 @@
 """The ``zetcd survivor`` command.
 
-Shows how much data each member can recover, and recommends the member from which to force a new cluster.
+Shows how much data each member can recover, and recommends which member to use when forcing a new cluster.
 """
 
 from __future__ import annotations
@@ -39,12 +39,12 @@ _COLUMNS: Final = ("MEMBER", "STATE", "LAST ENTRY", "TERM", "RECOVERED FROM")
     "-w", "--write-out", default="table", show_default=True, type=click.Choice(["table", "json"])
 )
 def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, write_out: str) -> None:
-    """Find the best member to recover from after losing quorum.
+    """Find the best member to use for recovery after quorum is lost.
 
     Run this command before you stop any members. It does not modify anything. SOURCES can include configuration files,
-    data directories, and NAME.json files containing this command's JSON output from other machines. The default is
-    ./default.zetcd or /etc/zetcd/config.toml. A running member also reports on any other members that it can reach. The
-    exit code is 1 if no survivor is selected.
+    data directories, and NAME.json files containing this command's JSON output from other machines. SOURCES defaults to
+    ./default.zetcd if that exists, and to /etc/zetcd/config.toml otherwise. A running member also reports on any other
+    members that it can reach. The exit code is 1 if no survivor is selected.
     """
     from zetcd.offline.candidates import merged  # noqa: PLC0415
 
@@ -133,11 +133,11 @@ def _conclusion(found: Candidates) -> Iterator[str]:
     if unknown or len(found.members) == 1:
         names = ", ".join(map(_label, unknown)) or "Other members"
         yield (
-            f"{names} may have newer data. If any of these members still has its disk, run this on that member's "
-            "host:"
+            f"{names} may have newer data. For each one whose disk still exists, run the following on that "
+            "member's host:"
         )
         yield "    zetcd survivor -w json > NAME.json"
-        yield "Then rerun this command, adding the resulting files as arguments."
+        yield "Then rerun your original command, adding the JSON files as arguments."
         yield ""
     if found.survivor:
         yield from _advice(found.members[0])

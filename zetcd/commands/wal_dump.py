@@ -164,7 +164,7 @@ class _Replay:
         verified = "ok"
         if verdict.dirty_bytes:
             verified = (
-                f"ok, but the last batch is torn and would be cut off: {verdict.reason} "
+                f"ok, but the last batch is torn and would be discarded during recovery: {verdict.reason} "
                 f"({verdict.dirty_bytes} bytes from offset {end.cursor.offset})"
             )
         return Row(

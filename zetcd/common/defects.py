@@ -43,8 +43,8 @@ class Defects:
     ) -> None:
         """Set the callbacks that report and classify exceptions.
 
-        ``report`` is called once per distinct defect. If ``is_fatal`` returns true for an exception, the exception
-        still terminates the process.
+        ``report`` is called once per distinct defect. An exception still terminates the process if ``is_fatal`` returns
+        true for it.
         """
         self._report = report
         self._is_fatal = is_fatal

@@ -71,7 +71,7 @@ MOVED = {
     "zetcd.health.text": "zetcd.health.verdict.text",
     "zetcd.metrics": "zetcd.telemetry.metrics",
 }
-#: Maps each module that has been split up to the modules that its definitions were moved to.
+#: Maps each module that has been split up to the modules that now contain its definitions.
 SPLIT = {
     "zetcd.core.membership.versions": ("zetcd.compat.old_peers",),
     "zetcd.gateway.etcd.endpoints": ("zetcd.gateway.etcd.console_files",),
@@ -105,6 +105,6 @@ class _Finder:
 def install() -> None:
     """Install the import finder for the old module paths.
 
-    It must come before Python's default finder, which would load a second copy of a moved package's modules.
+    This finder must come before Python's default finder, which would load a second copy of a moved package's modules.
     """
     sys.meta_path.insert(0, _Finder())

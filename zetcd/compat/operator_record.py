@@ -16,7 +16,7 @@ from zetcd.operator.world import Record, World
 
 
 def from_annotation(world: World, found: Record, derived: Record) -> Record | None:
-    """Return the record stored in the annotation, or None if it is out of date.
+    """Return the record stored in the annotation, or None if the record is out of date.
 
     Missing fields are filled in from ``derived``, the record reconstructed from the volumes.
     """

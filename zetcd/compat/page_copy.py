@@ -35,7 +35,7 @@ class LmdbCopy:
     """
 
     def __init__(self, environment: lmdb.Environment, descriptor: int, page_bytes: int) -> None:
-        """Pin the state to be copied. ``descriptor`` must refer to the file that the environment has open.
+        """Pin the state to be copied. ``descriptor`` must refer to the LMDB environment's open file.
 
         Reopening the file by path would be unsafe, because defragmentation may have replaced it.
         """

@@ -1,6 +1,6 @@
 """Serves snapshots on an ephemeral port for members running 0.1.0, which cannot use the peer port.
 
-The port is only open until the cluster version is set, because 0.1.0 members are rejected after that. Remove this
+The port stays open only until the cluster version is set, because 0.1.0 members are rejected after that. Remove this
 module when rolling upgrades from 0.1.0 are no longer supported.
 """
 

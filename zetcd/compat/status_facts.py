@@ -1,7 +1,7 @@
-"""Reconstructs the typed state of a pre-0.5.0 member from the text fields it reports for `zetcd status`.
+"""Rebuilds a pre-0.5.0 member's typed state from the text fields that it reports for `zetcd status`.
 
-An archiver or replicator may be upgraded before the member that it runs alongside. This module can be removed once
-those programs no longer need to work with 0.4.0 members.
+An archiver or replicator may be upgraded before its local member is. This module can be removed once those programs no
+longer need to work with 0.4.0 members.
 """
 
 from __future__ import annotations

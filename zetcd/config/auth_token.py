@@ -1,4 +1,4 @@
-"""Parses the ``auth-token`` setting, which selects the token type, the same way etcd does. Performs no I/O."""
+"""Parses the ``auth-token`` setting as etcd does, without any I/O. The setting selects the token type."""
 
 from __future__ import annotations
 
@@ -34,7 +34,9 @@ class JwtOptions(NamedTuple):
 
 
 def parse_auth_token(text: str) -> JwtOptions | None:
-    """Return the JWT options, or None if ``text`` selects simple tokens or is empty (tokens are disabled).
+    """Return the JWT options, or None if ``text`` is empty or selects simple tokens.
+
+    An empty value disables tokens.
 
     Raises:
         ValueError: the setting is invalid. The message contains etcd's error text and the reason.

@@ -94,7 +94,7 @@ def _unmarked(content: bytes) -> str:
 
 
 def _places() -> dict[str, str]:
-    """Return a hint for each key that indicates its correct section, for use in misplaced key errors."""
+    """Map each key to a hint that names its correct section. The hint is shown if the key is misplaced."""
     sections: dict[str, list[str]] = {}
     for name, attribute in _SECTION_NAMES.items():
         for key in _keys_of(SECTIONS[attribute]):

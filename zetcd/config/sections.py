@@ -353,7 +353,7 @@ class SupervisorConfig:
     #: slices, and the actor reports between slices.
     busy_seconds_max: float = setting(
         120.0,
-        "s; CPU time before an actor stuck in an infinite loop is restarted",
+        "s; an actor in an infinite loop is restarted after using this much CPU time",
         low=1,
         high=86_400,
     )

@@ -166,7 +166,11 @@ class Config:
     #: Minimum interval that an etcd API client must wait between pings. Clients that repeatedly ping more often are
     #: disconnected.
     grpc_keepalive_min_time: float = setting(
-        5.0, "clients that ping more often are disconnected", low=0, high=86_400, is_duration=True
+        5.0,
+        "clients are disconnected if they ping more often than this",
+        low=0,
+        high=86_400,
+        is_duration=True,
     )
     #: How long an etcd API connection may be idle before the member pings the client.
     grpc_keepalive_interval: float = setting(
@@ -267,12 +271,16 @@ class Config:
     log_outputs: tuple[str, ...] = setting(("stderr",))
     #: Log a warning when applying a batch or serving a read takes longer than this.
     warning_apply_duration: float = setting(
-        0.1, "a slow apply delays all requests", low=0, high=86_400, is_duration=True
+        0.1,
+        "a batch that is slow to apply delays all requests",
+        low=0,
+        high=86_400,
+        is_duration=True,
     )
     #: Log a warning when the time between receiving a request and responding to it exceeds this duration.
     warning_unary_request_duration: float = setting(
         0.3,
-        "threshold for latency that is noticeable to clients",
+        "clients notice delays longer than this",
         low=0,
         high=86_400,
         is_duration=True,

@@ -120,10 +120,10 @@ def _refusal(record: StandbyRecord, request: SwitchRequest) -> str:
         relation = "follows" if record.is_standby else "is held by"
         return f"this {role} {relation} cluster {record.peer:x}, not {request.peer:x}"
     if record.phase is not needed:
-        return f"this {role} is {record.phase.name.lower()} in attempt {record.attempt}"
+        return f"this {role} is in the {record.phase.name.lower()} phase (cutover attempt {record.attempt})"
     is_hold = action is SwitchAction.HOLD
     if request.attempt <= record.attempt if is_hold else request.attempt != record.attempt:
-        return f"attempt is {request.attempt}, must be {'above ' * is_hold}{record.attempt}"
+        return f"the cutover attempt number is {request.attempt}, but must be {'above ' * is_hold}{record.attempt}"
     return ""
 
 

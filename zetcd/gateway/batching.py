@@ -47,8 +47,8 @@ QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
 SMALL_REQUEST_BYTES: Final = 1024
 #: Requests larger than this are considered bulky, because they keep each actor busy long enough to delay other writes.
 BULKY_REQUEST_BYTES: Final = 64 * 1024
-#: Bulky writes are never throttled below this rate. At lower rates, the bottleneck is the network or a disk, and
-#: other writes are not delayed.
+#: Bulky writes are never throttled below this rate. If they run slower than this, the bottleneck is the network or a
+#: disk, and they do not delay other writes.
 _BULKY_BYTES_PER_SECOND_MIN: Final = 20 * 1024 * 1024
 #: Bulky writes are throttled for this long after each normal-sized write.
 _GIVE_WAY_SECONDS: Final = 1.0
@@ -135,7 +135,7 @@ class ProposalQueue:
         Args:
             options: the gateway's options.
             replies: receives the outcome of each request.
-            ask_again: resubmits a request that the apply actor rejected because it had no caller.
+            ask_again: resubmits a request that had no caller and was therefore rejected by the apply actor.
             awaits_leader: whether to queue requests until there is a leader, as etcd does, instead of rejecting them.
         """
         self._replies = replies
@@ -167,8 +167,8 @@ class ProposalQueue:
         self._again_at = 0.0
         self._last_batch_id = 0
         self._term: Term = 0
-        #: Returns the per-request cost limit for a user. This is None until all members support cost limits, and in the
-        #: meantime log entries omit them.
+        #: Returns the per-request cost limit for a user. Until all members support cost limits, this callback is None
+        #: and log entries omit the limits.
         self.budget_of: Callable[[str], Budget] | None = None
         #: Whether any session has enabled fencing. If not, the queue cannot contain write ids or fence requests.
         self.is_fencing = False
@@ -178,7 +178,7 @@ class ProposalQueue:
         self.failed_count = 0
         #: The number of batches for which the apply actor has returned results.
         self.results_count = 0
-        #: The number of batches in which a write succeeded while its client was still waiting.
+        #: The number of batches containing a write that succeeded while the client was still waiting.
         self.written_count = 0
 
     def add(self, pending: Pending) -> None:
@@ -283,9 +283,9 @@ class ProposalQueue:
     def _propose(self, pendings: list[Pending], now: float, *, has_callers: bool) -> Propose:
         self._last_batch_id += 1
         batch_id = self._last_batch_id
-        # Re-encode the decoded requests instead of splicing together the bytes sent by clients. The cost is the same
-        # (one encoder call), and the resulting entry is canonical, with no unknown trailing fields and no nesting that
-        # this member can decode but another might not.
+        # Re-encode the decoded requests instead of splicing together the bytes sent by clients. Either approach costs
+        # one encoder call, but re-encoding produces a canonical entry. Such an entry has no unknown trailing fields,
+        # and no nesting that another member might fail to decode.
         writes, write_ids = pendings, b""
         fences: tuple[Fence, ...] = ()
         if self.is_fencing:
@@ -384,7 +384,7 @@ class ProposalQueue:
                 self._replies.answer_encoded(pending, body)
 
     def refused(self, refusal: ProposeRefused, now: float) -> None:
-        """Fail all requests in a rejected batch, or requeue them until a leader or more capacity is available."""
+        """Fail the requests in a rejected batch, or requeue them to wait for a leader or for capacity."""
         if self._awaits_leader and refusal.error in _PASSING_REFUSALS:
             self._put_back(refusal.batch_id)
             self._again_at = now + AGAIN_SECONDS
@@ -439,7 +439,7 @@ class ProposalQueue:
     def fail_older_than(
         self, term: Term, error: ZetcdError, is_at_work: Callable[[Pending], bool], now: float
     ) -> float:
-        """Fail the batches proposed before ``term`` with an unknown outcome, unless a result is still expected.
+        """Report an unknown outcome for batches proposed before ``term``, unless a result is still expected.
 
         During a leadership transfer, the old leader forwards any proposals that it has not appended. Each batch is
         therefore given at least one election timeout before it fails.

@@ -180,7 +180,9 @@ def check_versions(request: Message, table: MemberTable) -> None:
         return
     if earlier:
         names = [each.name for each in table.members if each.id in earlier]
-        raise NotCapable(f"first upgrade {', '.join(names)}, whose version has no {lacking}")
+        raise NotCapable(
+            f"upgrade {', '.join(names)} first; the version running there does not support {lacking}"
+        )
 
 
 def txn_cost_bytes(request: TxnRequest) -> int:

@@ -37,7 +37,7 @@ def _session_of(secret: bytes) -> int:
 
 
 def write_id_start(secret: bytes, index: Index) -> bytes:
-    """Return the write id prefix for writes sent after ``index`` was committed."""
+    """Return the prefix used in the ids of writes that are sent after ``index`` is committed."""
     return _WRITE_ID_START.pack(_session_of(secret), index)
 
 

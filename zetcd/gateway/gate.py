@@ -1,6 +1,6 @@
 """Admits, delays or rejects each request according to the rules in `zetcd.health.serving`.
 
-Because this member's store may be stale, the gate also rechecks any rejection that is based on it:
+This member's store may be stale, so the gate also rechecks any rejection that depends on the store's contents:
 
     refused ──► read round ──► the read index is applied ──► the step is retried; this result is final
                     └─► no leader, or timed out ──► `Unhealthy`: the client retries, possibly elsewhere
@@ -55,8 +55,8 @@ RESTS_ON_STATE: Final[frozenset[type[ZetcdError]]] = frozenset(
         UserNotFound,
     }
 )
-#: The gate holds a request for this long past its deadline, so that `Timeouts` fails it first with etcd's timeout
-#: error.
+#: The gate keeps holding a request for this long after the request's deadline. This gives `Timeouts` time to fail the
+#: request first, with etcd's timeout error.
 _AFTER_DEADLINE_SECONDS: Final = 1.0
 #: Minimum interval between deadline checks, since each check scans all waiters.
 _GRAIN_SECONDS: Final = 0.02
@@ -131,12 +131,13 @@ class _Held:
 def unconfirmed(refusal: ZetcdError) -> ZetcdError:
     """Return the error to send when a rejection could not be confirmed by a quorum."""
     return Unhealthy(
-        f"this member rejected the request but could not confirm the result with a quorum: {refusal}"
+        "this member rejected the request, but could not confirm with a quorum that the rejection is correct: "
+        f"{refusal}"
     )
 
 
 class Gate:
-    """Holds requests until the member can serve them or their rejection has been confirmed."""
+    """Holds each request until either the member can serve it or a decision to reject it is confirmed."""
 
     def __init__(
         self,
@@ -160,10 +161,10 @@ class Gate:
         self.is_primary = True
         #: Rejects a request on a standby. Each gateway overrides this to also make the client reconnect.
         self.send_to_primary: Callable[[Pending, ZetcdError], None] = replies.fail
-        #: When `advance` must next be called.
+        #: The time at which `advance` must next be called.
         self.due_at = float("inf")
         self._held: list[_Held] = []
-        #: Maps each confirmation in progress to whether it should wait for an election.
+        #: The confirmations in progress. The value is True if the confirmation should wait for an election.
         self._tickets: dict[Pending, bool] = {}
 
     def changed(self) -> None:
@@ -230,7 +231,7 @@ class Gate:
     def _is_worth_waiting(self, obstacle: Obstacle) -> bool:
         info = self.standing.info
         if obstacle is Obstacle.NOT_CAUGHT_UP:
-            # Unless the member is recovering, it is only waiting for its raft actor to start.
+            # A member that is not recovering is just waiting for its raft actor to start.
             return bool(info.leader) or self.awaits_leader or not info.is_recovering
         if obstacle is Obstacle.NO_VOTE:
             return self.awaits_leader and not info.leader
@@ -279,7 +280,7 @@ class Gate:
         return True
 
     def repeat_confirmed(self, pending: Pending, refusal: ZetcdError, step: Step) -> None:
-        """Retry the step that rejected a request once this member has caught up with the leader."""
+        """Wait for this member to catch up with the leader, then retry the step that rejected the request."""
         self.confirm_refusal(pending.started, partial(self._repeat, pending, refusal, step))
 
     def _repeat(

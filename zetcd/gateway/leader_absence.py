@@ -17,7 +17,7 @@ class LeaderAbsence:
         self._patience_seconds = _ELECTION_TIMEOUTS * election_timeout_seconds
         self._has_leader = True
         self._successor_until = 0.0
-        #: When `is_due` becomes true, in monotonic seconds.
+        #: The monotonic time, in seconds, at which `is_due` becomes true.
         self.due_at = float("inf")
 
     @property

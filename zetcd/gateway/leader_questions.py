@@ -28,7 +28,7 @@ from zetcd.messages.node import LeaderAnswer, LeaderRequest
 RESEND_SECONDS: Final = 0.5
 #: Delay before resending a request that was rejected because there was no leader.
 RETRY_SECONDS: Final = 0.05
-#: Delay before resending a request that the leader skipped because it was applying a slow log entry.
+#: Delay before resending a request that was skipped because the leader was applying a slow log entry.
 OPEN_SECONDS: Final = 0.25
 #: Maximum number of requests per message. The leader's lessor processes each message in a single event loop iteration.
 QUESTIONS_PER_MESSAGE_MAX: Final = 1_000
@@ -149,7 +149,7 @@ class LeaderQuestions:
             asked.ask_at, asked.sent = now, None
 
     def wake_at(self) -> float:
-        """Return when `take` should next be called, or infinity if there is nothing to do until new input arrives."""
+        """Return the time at which to call `take` next, or infinity if nothing is due until new input arrives."""
         if self._collecting:
             return 0.0
         if not self._asked:

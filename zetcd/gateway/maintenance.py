@@ -61,7 +61,10 @@ _USUAL_TIMEOUT_SECONDS: Final = 5.0
 
 
 def _rest_seconds(pending: Pending) -> float:
-    """Return how long the work may be throttled before it must run at full speed to avoid a client timeout."""
+    """Return how long background work may be throttled.
+
+    After that, it must run at full speed to avoid a client timeout.
+    """
     deadline = pending.client_deadline or pending.started + _USUAL_TIMEOUT_SECONDS
     return min(_REST_SECONDS_MAX, _REST_SHARE * (deadline - pending.started))
 
@@ -76,7 +79,7 @@ class Maintenance:
         self._reads = reads
         self._statuses: list[Pending] = []
         self._last_status_id = 0
-        #: When `ask_status` should next be called, or infinity if no requests are waiting.
+        #: The time at which to call `ask_status` next, or infinity if no requests are waiting.
         self.ask_status_at = float("inf")
         self._moves: list[Pending] = []
         self._defragments: dict[int, Pending] = {}

@@ -1,12 +1,12 @@
 """Forwards membership changes from clients to the leader, and delivers the results.
 
-The leader's raft actor decides whether a change may be proposed, and this member's apply actor reports when it has
-completed. A change that is rejected because there is no leader or because another change is in progress has had no
-effect, so it is retried until the request times out.
+The leader's raft actor decides whether a change may be proposed, and this member's apply actor reports when the change
+has completed. A change may be rejected because there is no leader or because another change is in progress. In either
+case, the rejected change has had no effect, so it is retried until the request times out.
 
 Invariants
     - A change that may have been appended to the log is never retried.
-    - If the outcome of a change cannot be determined, the client is notified of that.
+    - If the outcome of a change cannot be determined, the client is told that the outcome is unknown.
 """
 
 from __future__ import annotations
@@ -87,8 +87,8 @@ class MemberChanges:
         self._packed_origin = encode(self._origin)
         self._changes: list[_Change] = []
         self._last_request_id = 0
-        #: Whether this member has a leader. Nothing is sent while there is no leader, so a request that times out
-        #: waiting for one has had no effect.
+        #: Whether this member has a leader. Nothing is sent without a leader, so if a request times out while waiting
+        #: for a leader, it has had no effect.
         self.has_leader = False
 
     def add(self, pending: Pending) -> None:
@@ -179,7 +179,7 @@ class MemberChanges:
             self._replies.fail(change.pending, UnknownOutcome(why))
 
     def wake_at(self) -> float:
-        """Return when `take` should next be called, or infinity if there is nothing to do until new input arrives."""
+        """Return the time at which to call `take` next, or infinity if nothing is due until new input arrives."""
         if not self._changes or not self.has_leader:
             return float("inf")
         return min(

@@ -61,8 +61,8 @@ from zetcd.messages.top import TopAnswer
 class _Barrier(Message, frozen=True):
     """A placeholder read used to detect lost proposals.
 
-    Once its read index has been applied, any proposal from before ``term`` that still has no result is known to be
-    lost.
+    Once the barrier's read index has been applied, any proposal from before ``term`` is known to be lost if it still
+    has no result.
     """
 
     term: int
@@ -183,7 +183,7 @@ class NodeMessages:
         self._gate.changed()
 
     def not_sent(self, message: ToRaft | ToApply, now: float) -> None:
-        """Treat a message that could not be sent as rejected by its recipient, unless it will be retried anyway."""
+        """Treat a failed send as a rejection by the recipient, unless the message will be retried anyway."""
         if type(message) is Propose:
             self._to.proposals.refused(ProposeRefused(message.batch_id, NoLeader.number), now)
         elif type(message) is ChangeMember:
@@ -222,7 +222,7 @@ class NodeMessages:
             self._to.logins.password_restarted()
 
     def _give_up_proposals(self, actor: str) -> None:
-        """Fail all proposed requests with an unknown outcome, because ``actor`` has restarted."""
+        """Fail all proposed requests, because ``actor`` has restarted. Their outcome is reported as unknown."""
         self._to.proposals.fail_proposed(
             UnknownOutcome(f"the {actor} actor restarted while the request was in flight")
         )
@@ -231,7 +231,7 @@ class NodeMessages:
         )
 
     def _on_read_index(self, message: ReadIndexResult, now: float) -> None:
-        """Schedule a round's reads to resume once their read index has been applied."""
+        """Schedule a round's reads so that they resume once their read index has been applied."""
         confirmed = self._to.rounds.result(message, now)
         if confirmed is None:
             return
@@ -305,7 +305,10 @@ class NodeMessages:
             self._to.rounds.add(barrier)
 
     def _on_first_index(self, is_confirmed: bool) -> None:
-        """Record that a member with a new log has caught up for the first time. It may still be unable to vote."""
+        """Record that a member with a new log has caught up for the first time.
+
+        The member may still be unable to vote.
+        """
         if is_confirmed:
             self._standing.has_caught_up = True
             self._gate.changed()

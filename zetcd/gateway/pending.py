@@ -23,7 +23,7 @@ class Credentials(Protocol):
 
     @property
     def common_name(self) -> str:
-        """The common name from the client's certificate, or empty if it does not identify a user."""
+        """The common name from the client's certificate, or empty if the certificate does not identify a user."""
         ...
 
 
@@ -37,7 +37,7 @@ class _NoCredentials:
 class ProvenUser:
     """Credentials for a user who was authenticated earlier in the same call.
 
-    They remain valid even if the token expires.
+    These credentials remain valid even if the token expires.
     """
 
     def __init__(self, user: str) -> None:
@@ -115,7 +115,7 @@ class Pending:
         #: The user making the request, or None if no user has been identified (for example, when authentication is
         #: disabled).
         self.caller: Caller | None = None
-        #: The prefix of the request's write id (`zetcd.gateway.fencing`), or empty if it cannot be fenced.
+        #: The prefix of the request's write id (`zetcd.gateway.fencing`), or empty if the request cannot be fenced.
         self.write_id_start = b""
         self.is_open = True
         #: Whether this member has applied all entries that were committed before the request arrived.
@@ -130,7 +130,7 @@ class Pending:
 
 
 class TakesEncodedRanges:
-    """Marker class for response recipients that accept range results as an `EncodedRange`."""
+    """Marker class for recipients that accept a range result in the form of an `EncodedRange`."""
 
 
 def begun_nothing(error: ZetcdError) -> ZetcdError:

@@ -1,4 +1,4 @@
-"""Enforces the quota by rejecting writes that would grow a full store and deciding when to raise the NOSPACE alarm.
+"""Enforces the quota. Rejects writes that would grow a full store, and decides when to raise the NOSPACE alarm.
 
 Unlike etcd, zetcd counts the pages in use rather than the file size, so compaction frees space without defragmentation.
 While the alarm is active, all members reject writes that need space. The alarm remains active until it is disarmed,
@@ -41,9 +41,9 @@ class Quota:
         self._size = BackendSize(0, 0)
         #: Whether the last measurement excluded free pages.
         self._is_exact = False
-        #: When `measure` should next be called.
+        #: The time at which `measure` should next be called.
         self.measure_at = float("-inf")
-        #: When `due_alarm` should next be called, or infinity if no request has been rejected.
+        #: The time at which `due_alarm` should next be called, or infinity if no request has been rejected.
         self.alarm_at = float("inf")
         self._next_alarm_at = float("-inf")
         self._refused_bytes = 0
@@ -101,7 +101,7 @@ class Quota:
             self._size = size
 
     def due_alarm(self, now: float) -> AlarmRequest | None:
-        """Return the alarm to raise for this member, or None if it is already active or space has been freed."""
+        """Return the alarm to raise for this member, or None if the alarm is already active or space was freed."""
         self.measure(now, exact_from=0)
         self.alarm_at = float("inf")
         if not self._size.refusal(self._refused_bytes, self._quota_bytes):

@@ -35,7 +35,7 @@ class RunningRead:
         self.held_bytes = 0
         #: Whether the read has used a lot of memory before and is therefore expected to do so again.
         self.is_large = False
-        #: When the read will be retried, or 0 if it is not waiting.
+        #: The time at which the read will be retried, or 0 if the read is not waiting.
         self.retry_at = 0.0
         #: The number of bytes that the client had consumed when this read was last paused.
         self.taken_bytes = -1
@@ -94,7 +94,7 @@ class ReadQueue:
         return answer
 
     def wake_at(self) -> float:
-        """Return when the next read can run, or infinity if no reads are queued."""
+        """Return the time at which the next read can run, or infinity if no reads are queued."""
         if self._order:
             return 0.0
         return self._waiting[0].retry_at if self._waiting else float("inf")

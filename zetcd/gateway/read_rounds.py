@@ -76,7 +76,10 @@ class ReadRounds:
         return self._round
 
     def result(self, result: ReadIndexResult, now: float) -> tuple[Index, list[Pending]] | None:
-        """Handle a ReadIndex result. Return the index and the reads that can run once it has been applied."""
+        """Handle a ReadIndex result.
+
+        Return the index, along with the reads that can run once that index has been applied.
+        """
         current = self._round
         if current is None or result.request_id not in current.request_ids:
             return None
@@ -94,7 +97,10 @@ class ReadRounds:
             self._round.ask_at = now
 
     def wake_at(self) -> float:
-        """Return when `take` should next be called, or infinity if there is nothing to do until new input arrives."""
+        """Return the time at which `take` should next be called.
+
+        Return infinity if there is nothing to do until new input arrives.
+        """
         if self._round is not None:
             return self._round.ask_at
         return 0.0 if self._collecting else float("inf")

@@ -131,7 +131,7 @@ class ReadServer:
         self._waits: list[_Wait] = []
         self._probes: list[Pending] = []
         self._room_checks: deque[tuple[Pending, DowngradeRoom]] = deque()
-        #: The most recent `ServingState.needed_index` that the apply actor was asked to send a notification for.
+        #: The last `ServingState.needed_index` for which a notification was requested from the apply actor.
         self._asked_index: Index = 0
         #: These counters are reported in the gateway's status.
         self.served_count = 0
@@ -155,7 +155,7 @@ class ReadServer:
     def add_probe(self, pending: Pending) -> None:
         """Queue a single-key read that only checks whether the store is readable.
 
-        It runs regardless of the store's state.
+        The read runs regardless of the store's state.
         """
         self._probes = [*(each for each in self._probes if each.is_open), pending]
 
@@ -512,7 +512,10 @@ class ReadServer:
             return load_state(transaction)
 
     def wake_at(self) -> float:
-        """Return when `serve` should next be called, or infinity if there is nothing to do until new input arrives."""
+        """Return the time at which `serve` should next be called.
+
+        Return infinity if there is nothing to do until new input arrives.
+        """
         if self._backend is None:
             return float("inf")
         if self._probes or self._room_checks:

@@ -235,7 +235,9 @@ class Routing:
         fence_of(cast(FenceRequest, pending.request))
         members = self._to.members
         if not members.versions:
-            raise Unhealthy("this member cannot propose a fence; try another member")
+            raise Unhealthy(
+                "this member cannot propose a write-fencing request; try another member"
+            )
         checks.check_versions(pending.request, members)
         if members.write_refusal:
             raise CannotEncrypt(members.write_refusal)

@@ -129,7 +129,9 @@ class Service:
             return need
         if type(request) is FenceRequest:
             # The error that learners normally return would make the client abandon its fencing guarantee.
-            raise Unhealthy("this member cannot propose a fence; try another member")
+            raise Unhealthy(
+                "this member cannot propose a write-fencing request; try another member"
+            )
         is_narrowed = self._to.awaits_leader and need in (Need.STATUS, Need.LOCAL)
         return Need.CURRENT if is_narrowed and not is_served_by_etcd_learner(request) else need
 
@@ -197,8 +199,8 @@ class Service:
     def is_backed_up(self) -> bool:
         """Whether the proposal queue is full enough that new large requests should be held back.
 
-        This property becomes false once there has been no leader for a long time, so that a new request does not have
-        to wait for all the earlier ones to time out.
+        This property becomes false after a long time without a leader. Otherwise, a new request would have to wait for
+        all the earlier requests to time out.
         """
         return self._to.proposals.is_backed_up and not self.leader_absence.has_lasted
 
@@ -260,7 +262,7 @@ class Service:
         return self._to.reads.applied_index() > 0
 
     def note_time(self) -> None:
-        """Record the current revision and time, so that a key's history can show when it was changed."""
+        """Record the current revision and time, so that a key's history can show the time of each change."""
         is_current = self.has_leader and self.node.is_readable()
         self._to.reads.note_time(int(self._options.wall_seconds()), has_leader=is_current)
         self.node.note_store()

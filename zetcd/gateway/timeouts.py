@@ -26,7 +26,7 @@ from zetcd.messages.kv import CompactionRequest, TxnRequest
 
 #: Minimum interval between timeout scans, since each scan visits every pending request.
 EXPIRY_GRAIN_SECONDS: Final = 0.02
-#: How much to extend a physical compaction's deadline each time it expires while the compaction is still running.
+#: If a physical compaction is still running at its deadline, the deadline is extended by this much each time.
 _COMPACTING_SECONDS: Final = 5.0
 
 _NEED_LESSOR: Final = kinds_with(Route.LESSOR)
@@ -40,7 +40,7 @@ class Timeouts:
     def __init__(self, replies: Replies, to: Destinations) -> None:
         self._replies = replies
         self._to = to
-        #: When `expire` should next be called.
+        #: The time at which `expire` should next be called.
         self.due_at = float("inf")
         #: The last time this member lost its leader.
         self.leader_lost_at = float("-inf")

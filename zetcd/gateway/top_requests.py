@@ -1,4 +1,4 @@
-"""Serves ``top`` requests by combining per-member traffic data from the supervisor with the limits in the store."""
+"""Serves ``top`` requests. Combines the supervisor's per-member traffic data with the limits in the store."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ from zetcd.messages.top import TopAnswer, TopQuery, TopResponse
 
 
 class TopRequests:
-    """Tracks the ``top`` requests that are waiting for the supervisor. They are all served from its next reply."""
+    """Tracks the ``top`` requests that are waiting for the supervisor.
+
+    The supervisor's next reply answers all of them.
+    """
 
     def __init__(
         self, replies: Replies, admission: Admission, header: Callable[[], ResponseHeader]

@@ -73,7 +73,7 @@ def _watchers(gateway: Gateway) -> Iterator[list[tuple[Source, Usage]]]:
 def _of_session(
     gateway: Gateway, session: WatchSession, visited: int, stands_for: int
 ) -> list[tuple[Source, Usage]]:
-    """Sample the first few watchers in a session, and divide its watcher count and backlog among them."""
+    """Sample a session's first few watchers, and divide the session's watcher count and backlog among them."""
     streams = islice(session.streams.values(), WATCHERS_VISITED)
     watchers = list(islice(((s, w) for s in streams for w in s.watchers.values()), visited))
     address = gateway.service.traffic.address_of(session.call, session.credentials)

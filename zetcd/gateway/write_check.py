@@ -28,8 +28,8 @@ from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
 
 #: A probe is sent if no proposal has completed for this long.
 IDLE_SECONDS: Final = 300.0
-#: A write problem is reported once it has lasted this long. This is also the minimum interval between probes.
-#: Timeouts of requests with a shorter client deadline are ignored.
+#: A write problem is reported once it has lasted this long. This is also the minimum interval between probes. A
+#: timed-out request is ignored if the client's deadline was shorter than this.
 LASTING_SECONDS: Final = 2.0
 #: The delay between unanswered probes, as a fraction of how long proposals have gone unanswered.
 _PAUSE_SHARE: Final = 0.1
@@ -76,7 +76,7 @@ class WriteCheck:
         self._since = _NEVER
         self._term = 0
         self._answered_at = self._probed_at = 0.0
-        #: The start of the current period in which proposals have been pending and none has completed.
+        #: The time since which proposals have been pending without any of them completing.
         self._waits_since = _NEVER
         #: The number of writes that have failed since the last success.
         self._failures = 0

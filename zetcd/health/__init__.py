@@ -7,8 +7,8 @@ How it works
     ``/health/cluster`` and the metrics.
 
 Invariants
-    - The verdict states only what the assessing member knows. If that member has no leader, the verdict covers only
-      writes through it, because the others may form a majority on the other side of a network partition.
+    - The verdict states only what the assessing member knows. If that member has no leader, the verdict applies only to
+      writes sent to that member. The other members may still form a majority on the other side of a network partition.
     - ``failures_tolerated`` is a lower bound. A member is counted only if it is reachable, can vote and is keeping up.
     - The verdict never recommends deleting data or making a membership change that would cause a loss of quorum.
 

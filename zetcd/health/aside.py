@@ -12,8 +12,7 @@ A nearly full backlog is treated as a stall even before it causes a delay, so th
 
 Invariants
     - A member steps aside only while another member is known to be serving clients.
-    - The caller measures time in its own ticks, so time during which the entire member is paused does not count as a
-      delay.
+    - The caller measures time in its own ticks, so a pause of the entire member does not count as a delay.
     - This module does not control what a client may read. That is the responsibility of `zetcd.health.serving`.
 
     >>> rule = AsideRule(patience_seconds=1.0)
@@ -42,7 +41,8 @@ _CATCH_UP_FACTOR: Final = 1.5
 #: A member is considered to be keeping up if it applies the cluster's entries within this fraction of
 #: ``patience_seconds``.
 _KEEPS_UP_SHARE: Final = 0.5
-#: A member that stalls twice within this interval must keep up for a probation period before it accepts clients again.
+#: If a member stalls twice within this interval, it must keep pace with the cluster throughout a probation period
+#: before it accepts clients again.
 _RELAPSE_SECONDS: Final = 30.0
 #: Lower and upper bounds on the probation period, which doubles with each repeated stall.
 _PROBATION_SECONDS_MIN: Final = 2.0
@@ -79,7 +79,7 @@ class AsideRule:
         self._patience_seconds = patience_seconds
         #: The reason why this member is too far behind to serve clients, or an empty string if it is keeping up.
         self.lag = ""
-        #: The reason why the member has stepped aside, or an empty string if it has not.
+        #: The reason why the member is sending its clients elsewhere, or an empty string if it is not.
         self.reason = ""
         self._now = 0.0
         self._is_catching_up = True

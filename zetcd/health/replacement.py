@@ -155,8 +155,8 @@ def _after_removal(
     if learner is not None:
         urls = printable(",".join(learner.peer_urls))
         return _refuse(
-            f"a learner already exists at {urls}. If it is the new member, specify --peer-urls={urls}; "
-            f"otherwise, promote it or remove it with: {order.program} member remove {learner.id:x}"
+            f"a learner already exists at {urls}. If it is the new member, specify --peer-urls={urls}. "
+            f"Otherwise, promote or remove it. To remove it, run: {order.program} member remove {learner.id:x}"
         )
     if len(places) > 1:
         return _refuse(

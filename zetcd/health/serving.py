@@ -6,7 +6,7 @@ local data, and only requests that require a quorum have to wait.
 
 Invariants
     - No data is served from a store that is behind `ServingState.needed_index`. That index never decreases and is at
-      least as high as the index of every accepted read, so every step of a read sees a store that has reached the
+      least as high as the index of every accepted read. At every step of a read, the store has therefore reached the
       read's index.
     - A member with a new log serves no data until it has caught up for the first time.
     - A member can always report its own status.
@@ -42,7 +42,7 @@ from zetcd.messages.health import MemberReport
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.messages.standby import Phase, StandbyRecord
 
-NO_VOTE: Final = "this member has a new log and cannot vote until a leader admits it"
+NO_VOTE: Final = "this member has a new log and cannot vote until a leader admits it to the quorum"
 _NO_STORE: Final = -1
 
 
@@ -89,7 +89,8 @@ class Need(Enum):
     QUORUM_NOW = 7
     #: The member must count toward the quorum.
     VOTE = 8
-    #: The cluster must be a primary. This applies to linearizable key reads and to changes to keys, leases or users.
+    #: The cluster must be a primary. This applies to linearizable key reads and to requests that change keys, leases or
+    #: users.
     PRIMARY = 9
     #: The member must be accepting clients. This applies to requests that can be redirected to another member.
     CLIENTS = 10
@@ -136,8 +137,8 @@ class ServingState:
         #: The part of the member's data that the supervisor is repairing, or an empty string if no repair is in
         #: progress.
         self.repaired_part = ""
-        #: The raft actor's reason for making this member step aside, or an empty string if the member has not stepped
-        #: aside.
+        #: The raft actor's reason for sending this member's clients elsewhere, or an empty string if it is not doing
+        #: so.
         self.aside_reason = ""
         #: Whether the applied member table lists this member as a voter. The raft actor may not know this yet.
         self.is_listed_as_voter = False

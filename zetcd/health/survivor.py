@@ -3,8 +3,8 @@
 A member has *copies* of the state (stores and checkpoints) and *runs* of consecutive entries (its log, and the intact
 parts of damaged logs). `plan_recovery` finds the combination that recovers the most recent state, and `ranked` compares
 the members. Both compare logs as Raft does (§5.4.1), first by term and then by index. However, part of a damaged log
-can have a later term and still be missing committed entries, so a candidate that contains every entry known to be
-committed always takes priority.
+can have a later term and still be missing committed entries. A candidate therefore always takes priority if it contains
+every entry that is known to be committed.
 """
 
 from __future__ import annotations
@@ -130,8 +130,8 @@ def ranked(members: Mapping[_Key, Recoverable]) -> list[_Key]:
 def _has_data(end: Recoverable) -> bool:
     """Return whether a member has any data worth recovering.
 
-    A log that contains only bootstrap entries is ignored, because a founder recreates those entries after losing its
-    disk.
+    A log that contains only bootstrap entries is ignored, because a founding member recreates those entries after
+    losing its disk.
     """
     return end.term > FOUNDING_TERM or (end.is_intact and end.index > 0)
 
@@ -143,7 +143,8 @@ def _reach(end: Recoverable, committed: Index) -> tuple[bool, Term, Index]:
 def _preference(recovery: Recovery) -> tuple[bool, bool, Index]:
     """Return a sort key for choosing between equally recent recovery plans.
 
-    The key prefers copies that were not set aside by a repair, then the regular log, and then the shortest replay.
+    The sort order favors copies that were not set aside by a repair, then the regular log, and then the shortest
+    replay.
     """
     base = recovery.base
     return base is None or base.source in _REGULAR, recovery.is_regular, base.index if base else 0

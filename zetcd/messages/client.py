@@ -134,8 +134,7 @@ class FrameType(IntEnum):
     WATCH = 8
     #: client → server: grants flow-control credit to a watch stream. The body is a `WatchCredit`.
     CREDIT = 9
-    #: A keepalive that either side sends so that it is never silent for longer than one ping interval. This frame has
-    #: no body.
+    #: A keepalive. Each side sends it to avoid being silent for longer than one ping interval. This frame has no body.
     PING = 10
     #: The reply to a PING, with the same request id. This frame has no body.
     PONG = 11

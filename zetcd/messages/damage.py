@@ -60,7 +60,7 @@ class CheckpointVerified(Message, frozen=True, tag=350):
 class AdmitterHeard(Message, frozen=True, tag=351):
     """raft → supervisor: reports that a peer is still leading or campaigning.
 
-    The peer is doing so even though this member is not responding to it.
+    The peer continues to lead or campaign even though this member is not responding to it.
 
     This message is sent only while the raft actor is running without a log.
     """
@@ -71,8 +71,8 @@ class AdmitterHeard(Message, frozen=True, tag=351):
 class Repairing(Message, frozen=True, tag=161):
     """supervisor → raft, gateways: indicates whether a repair requires this member to stop leading and serving."""
 
-    #: The part of the member's data that is being repaired, or None if no repair is in progress or no other member can
-    #: take over.
+    #: The part of the member's data that is being repaired. None if no repair is in progress, or if no other member can
+    #: take over from this one.
     part: Part | None
 
 

@@ -153,15 +153,15 @@ class NodeCondition(Message, frozen=True, tag=253):
     standby: StandbyCondition | None = None
     repair: RepairCondition = RepairCondition()
     archive_record: ArchiveRecord = ArchiveRecord()
-    #: How long the cluster has had an archive but no running archiver, or 0 if that time is too short to report.
+    #: How long the cluster's archive has been without a running archiver, or 0 if that time is too short to report.
     unarchived_seconds: int = 0
     #: The certificates that no longer chain to their previous certificate authority, identified by purpose.
     changed_authorities: tuple[str, ...] = ()
     #: The data that could be recovered from this member, or None if the cluster has a leader or the member's files have
     #: not been read yet.
     recoverable: Recoverable | None = None
-    #: The state of the other cluster in a standby pair, obtained either from this member's replicator or from a
-    #: conflict reported by that cluster.
+    #: The state of the other cluster in a standby pair. It comes either from this member's replicator or from a
+    #: conflict that the other cluster reported.
     counterpart: Counterpart | None = None
 
 

@@ -80,7 +80,7 @@ class ExtendedLimitSetRequest(LimitSetRequest, frozen=True, tag=9):
     """The log entry used for limits that require log version 2. See `zetcd.core.auth.is_extended`.
 
     Once all members support log version 2, this entry type is used for every key or byte limit. An older member would
-    apply a plain `LimitSetRequest` with a different result, so a separate tag is used to make it stop instead.
+    get a different result from applying a plain `LimitSetRequest`. The separate tag makes such a member stop instead.
     """
 
 

@@ -210,9 +210,9 @@ class ProposalBatch(Message, frozen=True):
     caller_of: bytes = b""
     #: Whether the node itself proposed the batch, in which case permissions are not checked.
     is_internal: bool = False
-    #: The per-request budget for each caller, in the same order as ``callers``. A single budget applies to all
-    #: requests, and an empty list means that requests are unlimited. This field is set only if all members support log
-    #: version 3, because older members would ignore it.
+    #: The per-request budget for each caller, in the same order as ``callers``. If the list has only one budget, that
+    #: budget applies to all requests. If the list is empty, requests are unlimited. This field is set only if all
+    #: members support log version 3, because older members would ignore it.
     budgets: tuple[Budget, ...] = ()
     #: The minimum version required to apply the batch. A member running an older version stops and reports the required
     #: version. Releases after 0.3.0 set this field when necessary.
@@ -276,8 +276,8 @@ class LeaderAnswer(Message, frozen=True, tag=180):
 
     origin: Origin
     request_id: RequestID
-    #: An encoded ``tuple[Raw, ...]`` with one response or `ErrorBody` per query. If ``error`` is set, the body either
-    #: is empty or contains nil for each query that could not be served because of a long-running entry.
+    #: An encoded ``tuple[Raw, ...]`` with one response or `ErrorBody` per query. If ``error`` is set, either the body
+    #: is empty, or it contains nil for each query that was blocked by a long-running log entry.
     body: bytes
     #: The error number from `zetcd.errors` if the request failed as a whole, and 0 otherwise.
     error: int = 0

@@ -103,8 +103,8 @@ class History(Message, frozen=True):
     digest: bytes = b""
     #: The term in which the history id was assigned.
     term: Term = 0
-    #: A list of (member id, log id) pairs. Before ``id`` is assigned, the list contains the founders. After that, it
-    #: contains the members at the time of the assignment.
+    #: A list of (member id, log id) pairs. Until ``id`` is assigned, the list contains the founding members. Afterward,
+    #: it contains the members that the cluster had when ``id`` was assigned.
     logs: tuple[tuple[NodeID, int], ...] = ()
 
 
@@ -360,10 +360,10 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     is_awaited: bool = False
     #: Whether the sender is fit to become leader, meaning that its disk and apply actor are keeping up with the load.
     is_fit: bool = True
-    #: The last index at which the sender's in-memory log matches the leader's log. On a slow disk, these entries may
-    #: not have been persisted yet, so the leader can use this index to continue sending but never to commit. It is 0 if
-    #: there are no matching entries beyond those already acknowledged. A recovering sender reports its persisted index
-    #: instead.
+    #: The last index at which the sender's in-memory log matches the leader's log. On a slow disk, the entries up to
+    #: this index may not have been persisted yet. The leader can therefore use the index to continue replication, but
+    #: never to commit entries. The value is 0 if there are no matching entries beyond those already acknowledged. A
+    #: recovering sender reports its persisted index instead.
     agreed_index: Index = 0
     #: The sender's `Life.id` if it is recovering, or 0 if its log counts toward the quorum.
     life: int = 0
@@ -373,9 +373,9 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     priority: int = 0
     #: The minimum index of the snapshot that the sender needs to rebuild its lost store, or 0 if no snapshot is needed.
     wanted_snapshot: Index = 0
-    #: Whether the sender's disk is more than one heartbeat behind and the sender enforces a byte limit on its backlog.
-    #: If so, appends up to ``agreed_index`` no longer count toward the message limit of the leader's inflight window.
-    #: Releases older than 0.5.0 never set this field.
+    #: Whether the sender both has a disk backlog of more than one heartbeat and enforces a byte limit on that backlog.
+    #: If so, appends up to ``agreed_index`` no longer count toward the leader's limit on inflight messages. Releases
+    #: older than 0.5.0 never set this field.
     has_backlog: bool = False
 
 

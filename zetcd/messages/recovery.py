@@ -18,7 +18,7 @@ class Recoverable(msgspec.Struct, frozen=True):
     term: Term = 0
     #: The index of the last recoverable entry that is known to be committed.
     committed: Index = 0
-    #: The number of committed entries that the member has lost beyond its last recoverable entry.
+    #: The number of lost committed entries that come after the member's last recoverable entry.
     lost_entries: int = 0
     #: Whether the member's log is intact, the member is allowed to vote, and recovery does not depend on any file that
     #: was moved aside.

@@ -56,8 +56,8 @@ class CheckpointMarked(Message, frozen=True, tag=222):
 class CheckpointsKept(Message, frozen=True, tag=235):
     """snapshot → wal: indicates that the log entries after ``index`` may be needed for a restart.
 
-    Once the configured number of checkpoints have been created and marked, ``index`` is the index of the oldest
-    checkpoint. Until then it is 0, and the entire log must be retained.
+    Once the configured number of checkpoints have been created and recorded in the log, ``index`` is the index of the
+    oldest checkpoint. Until then, ``index`` is 0 and the entire log must be retained.
     """
 
     index: Index

@@ -211,9 +211,9 @@ class ReplayRequest(Message, frozen=True, tag=302):
     #: revision.
     compact_revision: Revision = 0
     users: ReplayedUsers | None = None
-    #: The sequence number of the cutover attempt. A mismatch during a hold means that the replicator's lease list may
-    #: be stale. In that case ``dropped`` is ignored, and ``leases`` is also ignored if the request contains no
-    #: revisions.
+    #: The sequence number of the cutover attempt. If this number does not match the current attempt while the cluster
+    #: is on hold, the replicator's lease list may be stale. In that case, ``dropped`` is ignored. If the request also
+    #: contains no revisions, ``leases`` is ignored too.
     attempt: int = 0
 
 

@@ -130,7 +130,7 @@ class StoreGrowth(msgspec.Struct, frozen=True):
 class SnapshotActorState(msgspec.Struct, frozen=True, tag="snapshot"):
     """The state of the snapshot actor. Timestamps are Unix times in seconds, with 0 meaning never."""
 
-    #: When the data on all members was last verified to be identical.
+    #: The time at which the data on all members was last verified to be identical.
     compared_time: float = 0.0
     #: For each `zetcd.messages.damage.Part`, the start time of the most recent scrub that found no damage.
     scrubbed_times: dict[str, float] = {}

@@ -57,9 +57,10 @@ class WatchResume(Message, frozen=True):
     #: from the request.
     create: WatchCreateRequest
     watch_id: WatchID
-    #: The first revision that has not been delivered yet. It is one greater than the revision in the header of the
-    #: watcher's latest event response, or of any later progress notification for the watcher or its stream. It is never
-    #: lower than ``create.start_revision``, which defaults to the revision following the ``created`` response.
+    #: The first revision that has not been delivered yet. It equals the header revision of the watcher's latest event
+    #: response, plus one. If the watcher or its stream has received a progress notification since then, that
+    #: notification's revision is used instead, again plus one. The value is never lower than ``create.start_revision``,
+    #: which defaults to the revision following the ``created`` response.
     next_revision: Revision
 
 

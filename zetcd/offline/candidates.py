@@ -31,8 +31,8 @@ class Candidate(msgspec.Struct, frozen=True):
     #: The data that can be recovered from the member, or None if unknown.
     recoverable: Recoverable | None = None
     is_running: bool = False
-    #: The member's directories. They are left empty if the information came through another member instead of from the
-    #: files themselves.
+    #: The member's directories. They are empty strings if this candidate was reported by another member instead of
+    #: being read from its own files.
     data_dir: str = ""
     wal_dir: str = ""
 

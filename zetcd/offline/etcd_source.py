@@ -30,9 +30,9 @@ def missing_writes(reader: BoltReader, directory: Path) -> str:
     if found.is_behind_snapshot or found.changes:
         what = "a newer snapshot" if found.is_behind_snapshot else f"{found.changes} more writes"
         return (
-            f"etcd's store only includes entries up to index {index}, but its WAL in {directory} continues to "
-            f"index {found.last_index} and contains {what}. Either etcd was killed, or it was stopped while "
-            "clients were still writing"
+            f"etcd's store only includes entries up to index {index}, but its WAL in {directory} ends at index "
+            f"{found.last_index} and contains {what}. Either etcd was killed, or it was stopped while clients "
+            "were still writing"
         )
     return ""
 

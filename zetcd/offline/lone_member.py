@@ -104,8 +104,8 @@ def make_lone(
 
     Raises:
         DataDirMismatch: the member is running, has been removed from the cluster, or has no data that can be trusted.
-        ForceRefused: enough peers are running to form a majority with this member, or its data ends before
-            ``min_index``.
+        ForceRefused: either enough peers are running to form a majority with this member, or this member's data ends
+            before ``min_index``.
         WalCorruption, NothingToRestore: the member's files are damaged. DiskFailed, OSError: a disk operation failed.
     """
     owned = _owned_file(paths)
@@ -266,7 +266,7 @@ def _write_checkpoint(survey: Survey, identity: Identity, store: LmdbBackend) ->
 
 
 def _forget_repairs(paths: MemberPaths) -> None:
-    """Clear the repair records so that the member does not wait for peers or give up because of past repairs."""
+    """Clear the repair records, so that past repairs do not make the member wait for peers or give up."""
     (paths.data_dir / DAMAGED_NAME / LEDGER_NAME).unlink(missing_ok=True)
     (paths.wal_dir / OTHERS_NAME).unlink(missing_ok=True)
 

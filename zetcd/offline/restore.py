@@ -106,8 +106,8 @@ def make_member(
 
     Raises:
         DataDirMismatch: one of the member's directories is unusable or not empty.
-        OSError: a disk operation failed. All newly created files are removed after this error or any exception from
-            ``fill``.
+        OSError: a disk operation failed. If this error occurs or ``fill`` raises any exception, all newly created files
+            are removed.
     """
     data_dir, wal_dir = Path(config.data_dir), Path(config.wal_dir)
     made = [each for each in (data_dir, wal_dir) if not each.exists()]
@@ -178,8 +178,8 @@ def founders_of(config: Config) -> tuple[Member, ...]:
 def restored_index(founders: tuple[Member, ...]) -> int:
     """Return the log index to assign to a restored store: the first index after the bootstrap entries.
 
-    A member that loses its disk recreates the bootstrap entries. Unless the restored store has a higher index than
-    those entries, such a member would not be sent a checkpoint.
+    A member that loses its disk recreates the bootstrap entries. Such a member is sent a checkpoint only if the
+    restored store has a higher index than those entries.
     """
     return len(founders) + 1
 

@@ -109,8 +109,8 @@ def defragment(paths: MemberPaths, progress: Progress = no_progress) -> tuple[in
         paths.save_store()
         if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.witness(paths.store_dir)):
             raise DataDirMismatch(
-                f"the store in {paths.store_dir} is missing or was not closed before the machine went down; it "
-                "will be rebuilt without free pages the next time the member starts"
+                f"the store in {paths.store_dir} is missing or was not closed before the machine went down. The "
+                "store will be rebuilt without free pages the next time the member starts"
             )
         if problem := probe(paths.store_dir, progress):
             raise _damaged(paths, problem)

@@ -50,8 +50,8 @@ def why_untrusted(paths: MemberPaths, progress: Progress = no_progress) -> str:
         return f"no store found in {paths.store_dir}"
     if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.witness(paths.store_dir)):
         return (
-            f"the store in {paths.store_dir} may be missing recent writes because it was not closed cleanly, and "
-            "the machine, disk or mount has changed since then"
+            f"the store in {paths.store_dir} may be missing recent writes: it was not closed cleanly, and the "
+            "machine, disk or mount has since changed"
         )
     return probe(paths.store_dir, progress)
 
@@ -240,7 +240,7 @@ class Survey:
 
 
 def _set_aside(parent: Path) -> list[Path]:
-    """Return the directories that repairs have moved files to, grouped by kind and sorted newest first."""
+    """Return the directories of files set aside by repairs, grouped by kind and sorted newest first."""
     return sorted(filter(Path.is_dir, (parent / DAMAGED_NAME).glob("*-*")), reverse=True)
 
 

@@ -47,7 +47,7 @@ class Replica(NamedTuple):
     def counts(self) -> bool:
         """Whether both the leader and the kubelet consider the member healthy.
 
-        Both are checked because each detects certain failures sooner than the other.
+        Both the leader and the kubelet are consulted, because each detects certain failures sooner than the other.
         """
         is_up = self.pod is not None and self.pod.is_ready and not self.pod.is_terminating
         return is_up and self.health is not None and self.health.counts

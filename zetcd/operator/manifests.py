@@ -68,9 +68,9 @@ _RESTORE_ONCE: Final = (
     f"cd {paths.VOLUME_PATH} && test -e restored || "
     f'{{ rm -rf {paths.DATA_PATH} && "$@" && sync && touch restored; }}'
 )
-#: A script that lists the most recently modified clusters in an archive with their modification times, limited to as
-#: many as fit in a termination message. It is compatible with 0.3.0 images. The arguments are the termination message
-#: file and the archive location.
+#: A script that lists an archive's most recently modified clusters and their modification times. It lists only as many
+#: clusters as fit in a termination message, and is compatible with 0.3.0 images. The arguments are the termination
+#: message file and the archive location.
 LIST_ARCHIVE: Final = """\
 import json, os, subprocess, sys
 _, result, place = sys.argv
@@ -319,7 +319,7 @@ class _Pod:
     def equip_backup(self, identity: SecretName | None, backup: Backup | None) -> None:
         """Configure the next container so that ``zetcd backup`` can open the archive without any flags.
 
-        This also applies to commands run with ``kubectl exec``.
+        The configuration also applies to commands that are run with ``kubectl exec``.
         """
         if backup and backup.metadata_credentials:
             self._variables["ZETCD_METADATA_CREDENTIALS"] = "1"

@@ -249,7 +249,7 @@ def _member(cluster: Cluster, replica: Replica) -> Json:
 
 
 def _kept_volumes(cluster: Cluster) -> list[Json]:
-    """List the earlier cluster incarnations whose volumes can still be restored, most recently used first."""
+    """List earlier cluster incarnations whose volumes can still be restored, starting with the last one used."""
     keep = parse_duration(cluster.spec.storage.keep_old_volumes)
     kept = [
         (name, max(each.superseded for each in claims), claims[0].owner == cluster.world.uid)

@@ -264,7 +264,7 @@ def versions_among(marks: Iterable[str]) -> list[str]:
 
 
 def version_conflict(version: str, others: Iterable[str]) -> str:
-    """Return why the cluster cannot move from ``others`` to ``version``, or an empty string if it can."""
+    """Return the reason that the cluster cannot move from ``others`` to ``version``, or "" if it can."""
     for other in versions_among(others):
         (major, minor), later = sorted([release_of(version), release_of(other)])
         if later not in ((major, minor), (major, minor + 1), (major + 1, 0)):

@@ -103,7 +103,7 @@ class Claim(Struct, frozen=True, kw_only=True):
     known_uid: str = ""
     #: The peer URL stored on the volume. It is empty for claims created by the 0.3.0 operator.
     peer_url: str = ""
-    #: A marker that is set before the incarnation that this claim belongs to starts serving clients.
+    #: A marker that is set before this claim's incarnation starts serving clients.
     served: str = ""
     #: The value of `Record.restores` when the claim was last in use, as a comma-separated list.
     restores: str = ""
@@ -163,12 +163,12 @@ class Pod(Struct, frozen=True, kw_only=True):
     #: Whether the pod's main container is running.
     is_running: bool = False
     is_ready: bool = False
-    #: When ``is_ready`` last changed.
+    #: The time at which ``is_ready`` last changed.
     since: float = 0
     is_terminating: bool = False
     #: Whether the pod has terminated and will not be restarted.
     is_finished: bool = False
-    #: Why the scheduler or the kubelet cannot start the pod.
+    #: The reason that the scheduler or the kubelet cannot start the pod.
     obstacle: str = ""
     restarts: int = 0
     #: The exit code from the main container's most recent run, and the last error that it logged.

@@ -184,8 +184,7 @@ class JwtTokens:
     def read(self, text: str, records: Records) -> Proof | None:
         """See `Tokens.read`.
 
-        If the password has changed since the token was issued, this is detected when the user's permissions are
-        checked.
+        A password change made after the token was issued is detected during the permission check.
         """
         now = self._wall_seconds()
         claims = self._verified(text)

@@ -206,7 +206,7 @@ class ZmqMailbox:
     def incarnation_of(self, neighbour: Address) -> int:
         """Return an actor's incarnation, or 0 if it has not sent `Hello` or is not a neighbour.
 
-        Log entries and peers may refer to actors that no longer exist if this node previously ran with more actors.
+        If this node previously ran with more actors, log entries and peers may refer to actors that no longer exist.
         """
         known = self._neighbours.get(neighbour)
         return 0 if known is None else known.incarnation

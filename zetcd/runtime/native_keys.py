@@ -86,8 +86,8 @@ class NativeKeys:
             if self._key_file.have_changed():
                 self.is_outdated = read_pair(*self._key_file.paths).public != self.pair.public
         except UnusableKeys as error:
-            # The file may be only partially written. It will be reloaded the next time it changes.
-            # The previous poll may have seen the same rewrite, so its result must not revoke any keys either.
+            # The file may be only partially written, and will be reloaded the next time it changes. The previous poll
+            # may also have read a partial file, so do not revoke any keys based on that poll.
             if error.path == self._client_keys_file:
                 self._listed = self._clients or {}
             log.warning("keys cannot be used, the old ones stay", error=str(error))

@@ -142,8 +142,8 @@ def why_unreachable(url: str, context: ssl.SSLContext) -> str:
     except OSError as error:
         if HostPort(address.host, address.port).is_loopback:
             return (
-                f"{error.strerror or error}. Start that member. Note that its address is reachable only from its "
-                "own machine"
+                f"{error.strerror or error}. Start the member at this endpoint. The endpoint is a loopback "
+                "address, so it is reachable only from that member's machine"
             )
         return f"{error.strerror or error}. Make sure that the member is running and port {address.port} is open"
     return ""

@@ -109,7 +109,7 @@ def assess(
         yield (
             "disk",
             Grade.WARNING,
-            f"{sync}, which will slow down writes; an SSD should take less than 10 ms",
+            f"{sync}, which will slow down writes; on an SSD, a sync should take less than 10 ms",
         )
     else:
         yield "disk", Grade.OK, sync

@@ -49,8 +49,8 @@ def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: f
     clients, members = secret.presented.clients, secret.presented.members
     served = _hosts(config.advertise_client_urls) | {"localhost", "127.0.0.1", "::1"}
     peer = Subject(config.name, sorted(_hosts(config.initial_advertise_peer_urls)))
-    # The server certificate must not be valid for client authentication, because the user that runs the member can read
-    # its private key.
+    # The server certificate must not be valid for client authentication, because its private key is readable by the
+    # user that runs the member.
     server = Subject("zetcd member", sorted(served), is_client=False)
     for name, issuer, subject, readers in (
         ("peer", members, peer, Readers.MEMBER),

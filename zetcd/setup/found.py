@@ -71,7 +71,7 @@ def init(host: Host, place: Place, url: str) -> None:
 
 
 def init_restored(host: Host, place: Place, order: Restore, progress: Progress) -> None:
-    """Set up the first member of a new cluster, restoring its data, users and keys from an archive."""
+    """Set up the first member of a new cluster, using data, users and keys restored from an archive."""
     secret, planned = install.earlier_secret(host), install.plan(host, place)
     config, url = planned.config, recovery.archive_named_in(order.recovery_file)
     recipient = Identities(order.recovery_file).recipients[0]
@@ -99,9 +99,9 @@ def init_restored(host: Host, place: Place, order: Restore, progress: Progress) 
 
 def _already_set_up(host: Host, secret: ClusterSecret) -> SetupError:
     return SetupError(
-        f"this machine already belongs to a cluster that is archived at {secret.archive.url}. To reuse the "
-        f"machine for a new or restored cluster, stop its services, then move {host.directory} and the data "
-        "directory aside",
+        f"this machine already belongs to a cluster whose archive is at {secret.archive.url}. To reuse the "
+        f"machine for a new or restored cluster, stop the machine's zetcd services, then move {host.directory} "
+        "and the data directory aside",
         ExitCode.DATA_DIR,
     )
 
@@ -201,7 +201,7 @@ def _plan_restore(
 def _find_point(archive: StoredArchive, order: Restore, there: list[catalog.Named]) -> RestorePoint:
     """Find the requested restore point.
 
-    If it is not in this cluster's archive, the error lists the other clusters that might contain it.
+    If the restore point is not in this cluster's archive, the error lists the other clusters that might contain it.
     """
     try:
         return find(archive, order.target(archive))
@@ -223,8 +223,8 @@ def _last_change(archive: StoredArchive) -> int:
 def _latest(there: list[catalog.Named], deposits: list[recovery.Deposit]) -> str:
     """Return the id of the cluster to restore by default.
 
-    The default is the most recently restored cluster, provided that it also has the most recent change. Otherwise,
-    return an empty string to make the user choose.
+    The default is the most recently restored cluster, provided that no other cluster has a newer change. If there is no
+    default, return an empty string so that the user has to choose.
     """
     changed = {e.archive.cluster_id: _last_change(e.archive) for e in there}
     known = [each.cluster_id for each in deposits if changed.get(each.cluster_id)]
@@ -272,6 +272,6 @@ def _conclude(host: Host, config: Config, recovery_file: Path) -> None:
         )
     join = "zetcd join join.secret" + ("" if host.is_system else " --dir DIRECTORY")
     say(
-        f"To add a machine to the cluster, copy {host.secret_file} to the new machine, then log in to it and "
-        f"run: {join}"
+        f"To add a machine to the cluster, copy {host.secret_file} to the new machine, then run this command "
+        f"there: {join}"
     )

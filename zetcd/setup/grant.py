@@ -84,8 +84,8 @@ def _check_name_is_free(client: Client, order: Grant, *, has_user: bool, has_rol
     name = order.name
     if has_role and not has_user:
         raise SetupError(
-            f"role {name} exists but has no matching user, so its access may have been revoked. Recreating the "
-            "user would make the old certificates valid again; choose a different name"
+            f"role {name} exists, but there is no user with that name, so the user's access may have been "
+            "revoked. Recreating the user would make the old certificates valid again; choose a different name"
         )
     if not has_user:
         return
@@ -139,7 +139,7 @@ def _conclude(order: Grant, members: Sequence[Member], expires: float) -> None:
     password = (
         "the password stored in the file 'password'"
         if has_password
-        else "the password from the original grant"
+        else "the password that was issued when access was first granted"
     )
     say(
         f"\nUser {order.name} can now {verb} keys with the prefix {order.prefix.decode(errors='replace')!r}. "

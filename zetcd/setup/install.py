@@ -23,7 +23,7 @@ from zetcd.setup.member_config import Place
 from zetcd.setup.report import SetupError, say
 from zetcd.setup.secret import ArchiveAccess, ClusterSecret, read_secret
 
-#: Files that indicate a manual installation if the same directory has no ``join.secret``.
+#: If a directory contains any of these files but no ``join.secret``, the member was installed manually.
 _OWN_FILES: Final = (
     "config.toml", "disk.keys", "archive.env", "root.*", "members.*", "token.*", "peer*", "server.*", "ca.*",
 )  # fmt: skip

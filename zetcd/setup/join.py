@@ -1,7 +1,8 @@
 """Implements ``zetcd join``, which adds this machine to a cluster as a learner and then promotes it.
 
-The command runs all of its checks before writing any file or removing any member. Until then, the only change is that
-the learner is added to the member list, and this is rolled back if the existing members cannot reach this machine.
+The command runs all of its checks before writing any file or removing any member. The only change that it makes during
+the checks is to add the learner to the member list. This change is rolled back if the existing members cannot reach
+this machine.
 """
 
 from __future__ import annotations
@@ -103,7 +104,7 @@ def _resumed(host: Host, config: Config, members: Sequence[Member]) -> Member | 
 def _enter(
     host: Host, secret: ClusterSecret, client: Client, config: Config, replaced: str
 ) -> Member:
-    """Run the preflight checks, remove the member being replaced, and return this machine's learner."""
+    """Run the preflight checks, remove the member being replaced, and return the learner for this machine."""
     members, health = client.member_list().members, client.call(HealthRequest(), HealthResponse)
     verdict = from_json(health.verdict)
     old = member_to_replace(config, replaced, verdict, members, health.removed)
@@ -178,14 +179,14 @@ def _check_archive(secret: ClusterSecret) -> None:
     found = recovery.deposits(recovery.opened(secret.archive), secret.cluster_id)
     if not found:
         raise SetupError(
-            f"as seen from this machine, {secret.archive.url} is empty or contains another cluster's archive; "
-            "all members must share the same archive",
+            f"this machine sees either nothing or another cluster's archive at {secret.archive.url}; all members "
+            "must share the same archive",
             ExitCode.DATA_DIR,
         )
     if found[-1] > recovery.Deposit.of(secret):
         text = (
-            "the join secret predates the latest zetcd rotate step; copy it again from a member that has "
-            "completed that step"
+            "the join secret predates the latest zetcd rotate step; get a new copy of the secret from a member "
+            "that has completed that step"
         )
         raise SetupError(text, ExitCode.JOIN)
 

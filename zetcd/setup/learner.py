@@ -39,7 +39,7 @@ def is_here(member: Member, config: Config) -> bool:
 
 
 def add(host: Host, client: Client, config: Config) -> Member:
-    """Add this machine as a learner. If another machine is joining, wait for it to finish first."""
+    """Add this machine as a learner, after waiting for any other machine to finish joining."""
     urls = config.initial_advertise_peer_urls
     if not host.will(f"add a learner at {urls[0]}"):
         return Member(0, is_learner=True)

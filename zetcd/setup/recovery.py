@@ -26,8 +26,8 @@ from zetcd.setup.secret import FILE_BYTES_MAX, ArchiveAccess, ClusterSecret, par
 
 FOLDER: Final = "setup/"
 _NAME: Final = re.compile(FOLDER + r"(\d+)-([0-9a-f]{16})-(\d+)-(\d)-([0-9a-f]{16})\.age")
-#: The suffix that marks an archived secret as abandoned. An administrator appends it to the file name if the only
-#: member that had the new keys is lost during a rotation.
+#: The suffix that marks an archived secret as abandoned. An administrator appends it to the file name after losing the
+#: only member that had a rotation's new keys.
 ABANDONED: Final = ".abandoned"
 _ENDPOINT: Final = ".endpoint"
 _ARCHIVE_LINE: Final = "# archive: "

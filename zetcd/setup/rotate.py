@@ -93,7 +93,7 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
 
 
 def at_stage(secret: ClusterSecret, stage: Stage, now: float) -> ClusterSecret:
-    """Return the secret for ``stage``, which must be this machine's current or next rotation stage."""
+    """Return the secret for ``stage``. The stage must be this machine's current or next rotation stage."""
     result = secret if stage is secret.stage else advanced(secret, now)
     if result.stage is not stage or result.newest.number == 1:
         due = advanced(secret, now).stage.name.lower()
@@ -117,9 +117,9 @@ def _require_one_rotation(wanted: ClusterSecret) -> None:
         if each.generation == own.generation and each.fingerprint != own.fingerprint:
             raise SetupError(
                 "another member has already started this rotation. Copy its join.secret to this machine and "
-                "run: zetcd rotate begin join.secret\nIf that member was lost before its join.secret was copied "
-                f"to any other member, rename {each} in the archive by appending {recovery.ABANDONED} to its "
-                "name. Do not delete the archived file, because a restore may need the disk key in it."
+                "run: zetcd rotate begin join.secret\nIf that member has been lost and no other member received "
+                f"its join.secret, find {each} in the archive and append {recovery.ABANDONED} to the file name. "
+                "Do not delete that file, because it contains a disk key that may be needed for a restore."
             )
 
 

@@ -54,8 +54,8 @@ class Generation(_Confidential, frozen=True):
     #: The key pair that members use for the native protocol. Each key is stored exactly as it appears in its key file.
     native_secret: str
     native_public: str
-    #: The signing key for auth tokens. It is used instead of the default key, which is kept in the store and cannot be
-    #: rotated.
+    #: The signing key for auth tokens. It replaces the default key, because the default key is kept in the store and
+    #: cannot be rotated.
     token_key: str
 
     @property

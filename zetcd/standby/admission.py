@@ -1,4 +1,4 @@
-"""Enables authentication on a standby as soon as it is enabled on the source.
+"""Enables authentication on a standby as soon as the source has authentication enabled.
 
 Copying the source's users takes time, and a replicator without credentials cannot copy them at all. To prevent
 unauthenticated access in the meantime, the standby enables authentication with whichever users it already has.

@@ -10,7 +10,7 @@ from zetcd.errors import NotConnected
 from zetcd.messages.standby import Outcome, StandbyQuery, StandbyStatus, SwitchRequest
 from zetcd.runtime.standby_socket import MemberSocket
 
-#: How long a command waits for the standby to elect a leader, or for the outcome of a cutover attempt to be resolved.
+#: How long a command waits for the standby to elect a leader, or for a cutover attempt's outcome to become known.
 PATIENCE_SECONDS: Final = 10.0
 AGAIN: Final = "Run this command again."
 

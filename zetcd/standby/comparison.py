@@ -88,7 +88,7 @@ _ADVISED: Final[_Rules] = {
 
 
 def of_settings(config: Config, etcd: Config) -> Iterator[Difference]:
-    """Yield each setting mismatch that would make the member behave differently from etcd for clients."""
+    """Yield each setting mismatch that would cause clients to see different behavior than with etcd."""
     has_tls = any(map(is_secure, etcd.listen_client_urls))
     for key, fits in {**_RULES, **(_TLS_RULES if has_tls else {}), **_ADVISED}.items():
         own, theirs = map(operator.attrgetter(key.replace("-", "_")), (config, etcd))
@@ -139,7 +139,7 @@ def demands_certificates(config: Config) -> bool:
 
 
 def open_ports(config: Config, *, has_users: bool) -> Iterator[Difference]:
-    """Report each port that skips client certificate checks and was not exposed by etcd."""
+    """Report each port that etcd did not expose and that does not check client certificates."""
     if not demands_certificates(config):
         return
     listeners = {

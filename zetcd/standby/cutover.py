@@ -11,7 +11,8 @@ crash at any point.
 
 Invariants
     - A fence is lifted only once the standby's log shows that the corresponding cutover attempt can no longer succeed.
-    - The attempt that promotes the standby reads the source's final revision only after fencing the source.
+    - A cutover attempt that promotes the standby always fences the source first, and only then reads the source's final
+      revision.
 
 ``tests/search/cutover.py`` explores every interleaving of the cutover steps.
 """
@@ -48,7 +49,7 @@ class Step(Enum):
 
     HOLD = "holding the clients"
     #: Poll the standby until all of its members have confirmed that they are holding client requests.
-    CONFIRM = "waiting for the members to confirm the hold"
+    CONFIRM = "waiting for the members to confirm that clients are paused"
     FENCE = "fencing the source"
     #: Poll the standby until it has replicated the source's final revision.
     DRAIN = "waiting for the last revisions"
@@ -67,8 +68,8 @@ class SourceState:
     revision: Revision
     #: The attempt number of each fence that this standby currently has on the source.
     fences: tuple[int, ...] = ()
-    #: Messages describing any other reasons why the source cannot serve clients: it has an active alarm, it is held by
-    #: another standby, or it is a standby itself.
+    #: Messages describing any other reasons why the source cannot serve clients. The source may have an active alarm,
+    #: be on hold for another standby, or be a standby itself.
     obstacles: tuple[str, ...] = ()
     #: The latest cutover attempt number, if the source is zetcd. `unconfirmed` lists the source members that have not
     #: confirmed the hold yet.
@@ -132,7 +133,7 @@ class Attempt:
         if state.obstacles:
             return self.failed("; ".join(state.obstacles))
         if self.number not in state.fences:
-            return self.failed("the fence is not in place")
+            return self.failed("this attempt's write fence is not in place on the source")
         if self.step is Step.FENCE:
             return replace(self._next(), last=state.revision)
         if state.revision != self.last:
@@ -156,8 +157,8 @@ def begin(record: StandbyRecord, source: SourceState) -> Attempt | None:
 
     Return None if another attempt is already in progress.
 
-    An attempt must not start while another attempt's fence is in place. Otherwise, it could get a higher number than
-    the attempt that promotes the standby, and would then put the new primary on hold.
+    An attempt must not start while another attempt's fence is in place. The new attempt could get a higher number than
+    the attempt that promotes the standby. It would then put the new primary on hold.
     """
     if not record.is_standby or record.phase is not Phase.OPEN or source.fences or source.obstacles:
         return None
@@ -189,7 +190,7 @@ def settle(
     Args:
         record: the standby's role record, which may be stale.
         fences: `SourceState.fences`, which may be stale.
-        overdue: the number of an attempt to abandon if it is still holding client requests.
+        overdue: the number of an overdue attempt. The attempt is abandoned if it is still holding client requests.
     """
     attempt = record.attempt
     if not record.is_standby:

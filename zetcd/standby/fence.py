@@ -128,7 +128,9 @@ class Fence:
         if answer.is_standby:
             obstacles += (f"the source is itself a standby of cluster {answer.peer:x}",)
         elif is_held and answer.peer != self._own:
-            obstacles += (f"the source is on hold for a cutover to cluster {answer.peer:x}",)
+            obstacles += (
+                f"the source has paused its clients for a cutover to cluster {answer.peer:x}",
+            )
         fences = (answer.attempt,) if is_held and answer.peer == self._own else ()
         revision = answer.header.revision
         return SourceState(

@@ -2,8 +2,9 @@
 
 Invariants
     - The buffer holds complete, consecutive revisions from a single cluster.
-    - Every watch starts at a revision that the replicator has already seen. That revision is only used for comparison
-      and is never replayed, because the source may omit some of its events if it has been compacted at that revision.
+    - Every watch starts at a revision that the replicator has already seen. That revision is used only for comparison
+      and is never replayed. If the source has been compacted at that revision, some of the revision's events may be
+      missing.
     - Nothing is proposed until the member's store has been checked against the events from the watch.
 """
 
@@ -172,7 +173,8 @@ class Follower:
         self._sample: tuple[Event, ...] = ()
         self._wants_sample = True
         self._stands_in = False
-        #: Revisions that the member has not applied yet, each paired with the time it was first seen on the source.
+        #: The revisions that the member has not applied yet. Each is paired with the time at which it was first seen on
+        #: the source.
         self._marks: deque[tuple[Revision, float]] = deque()
         self._heard_at = self._watched_at = now
         self._obstacles: dict[str, tuple[Obstructed, float]] = {}

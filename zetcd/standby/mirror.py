@@ -106,11 +106,12 @@ def copy_leases(
         member: the local standby member.
         all_ttls: whether to also fetch TTLs for leases that the standby already has, in case a lease id has been
             reused.
-        is_fenced: whether the source can no longer change and the connected source member has applied all entries.
+        is_fenced: whether the source can no longer change, and all entries have been applied on the connected source
+            member.
         seconds: the timeout for each call.
     """
-    # Read the standby's leases first, so that any lease missing from the source must have been revoked. Note that the
-    # source's lease list reflects the state of only one member.
+    # Read the standby's leases first. Any of them that the source then fails to list must have been revoked. Note that
+    # the source's lease list reflects the state of only one member.
     status = member.ask(StandbyQuery(wants_leases=True), seconds)
     if not is_fenced:
         revision_of(source, status, seconds)

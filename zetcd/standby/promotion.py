@@ -1,4 +1,4 @@
-"""Implements ``zetcd standby promote``, which makes a cluster the primary without involving the other one."""
+"""Implements ``zetcd standby promote``, which promotes one cluster without involving the other cluster."""
 
 from __future__ import annotations
 
@@ -66,7 +66,8 @@ def promote(config: Config, say: Say, *, loses_writes: bool, is_rehearsal: bool 
             say(f"This is a rehearsal. {_DOES_NOT_STOP}")
         elif not is_lost:
             say(
-                f"The source is still responding, or no replicator has reported it as unreachable. {_DOES_NOT_STOP}"
+                "Either the source is still responding, or no replicator has reported it as unreachable. "
+                f"{_DOES_NOT_STOP}"
             )
         else:
             _commit_claim(member, claim(status.record))
@@ -78,7 +79,7 @@ def promote(config: Config, say: Say, *, loses_writes: bool, is_rehearsal: bool 
 
 
 def _standby(config: Config, say: Say, *, waits: bool) -> Standby | None:
-    """Return the standby's health. If ``waits`` is set, first allow time for it to detect a source failure."""
+    """Return the standby's health. If ``waits`` is set, first give the standby time to detect a source failure."""
 
     def current() -> Standby | None:
         status = ask(config).status
@@ -101,12 +102,12 @@ def _staleness(standby: Standby | None) -> str:
         return "The age of that revision is unknown."
     if standby.is_following and not standby.is_source_lost:
         return (
-            f"It is {standby.lag_seconds:,.1f} s behind the source. The actual lag may be higher if the source "
-            f"failed in the last {_NOTICE_SECONDS:.0f} s, because that would not have been detected yet."
+            f"It is {standby.lag_seconds:,.1f} s behind the source. The actual lag may be higher, because a "
+            f"source failure in the last {_NOTICE_SECONDS:.0f} s would not have been detected yet."
         )
     return (
-        f"It was last known to be up to date {standby.lag_seconds:,.0f} s ago, but may be further behind if its "
-        "replicators have restarted."
+        f"This cluster was last known to be up to date {standby.lag_seconds:,.0f} s ago. The actual lag may be "
+        "higher if the replicators have restarted."
     )
 
 
@@ -137,8 +138,8 @@ def _ensure_administrator(config: Config, member: MemberSocket, say: Say) -> Non
     # Print the password before creating the user. If the response were lost, a rerun would find that the user exists
     # and never print the password.
     say(
-        "Authentication was enabled on the source before its users could be copied. Log in with --user "
-        f"{ROOT}:{password}, change that password, and recreate the other users."
+        "Authentication was enabled on the source, but the source's users had not yet been copied to this "
+        f"cluster. Log in with --user {ROOT}:{password}, change that password, and recreate the other users."
     )
     status = member.ask(ReplayRequest(record.peer, status.revision, users=users), PATIENCE_SECONDS)
     if status.outcome is not Outcome.DONE:
@@ -147,8 +148,8 @@ def _ensure_administrator(config: Config, member: MemberSocket, say: Say) -> Non
 
 def _force(member: MemberSocket, status: StandbyStatus) -> StandbyStatus:
     record = status.record
-    # If this cluster is a primary on hold for a cutover, demote it first, because its standby may have served clients
-    # before being lost.
+    # If this cluster is a primary that is on hold for a cutover, demote it first. Its standby has been lost, but may
+    # already have served clients.
     for action in [SwitchAction.DEMOTE] * (not record.is_standby) + [SwitchAction.FORCE]:
         request = SwitchRequest(action, record.attempt, record.peer, status.revision)
         status = member.ask(request, PATIENCE_SECONDS)
@@ -165,6 +166,6 @@ def _commit_claim(member: MemberSocket, request: SwitchRequest) -> None:
                 return
         sleep(0.1)
     raise NotDone(
-        "This cluster is now the primary, but it failed to record that it has replaced the other cluster. Make "
+        "This cluster is now the primary, but it could not record that it has replaced the other cluster. Make "
         "sure that the other cluster remains stopped."
     )

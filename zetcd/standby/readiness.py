@@ -43,18 +43,17 @@ _MIB: Final = 1024**2
 #: Messages describing what the readiness check cannot verify, keyed by code.
 _UNSEEN: Final = {
     "unseen-settings": (
-        "Could not read the source's settings, so revocation lists, tokens, the progress "
-        "notification interval and additional listeners were not compared. The settings can "
-        "be read only if the source is an etcd member behind pass-to and this command is run "
-        "as root."
+        "Could not read the source's settings, so the following were not compared: revocation lists, tokens, "
+        "the progress notification interval and additional listeners. The settings can be read only if you run "
+        "this command as root and [standby] pass-to points to the source etcd member."
     ),
     "unseen-machines": (
         "Only this machine's settings and connections were checked. Run the check on the "
         "other machines as well."
     ),
     "unseen-scripts": (
-        "Your own scripts were not checked. Any script that looks for member/snap/db will wrongly conclude that "
-        "a zetcd member has no data, and should look for the member/wal directory instead."
+        "Your own scripts were not checked. A script that looks for member/snap/db will wrongly conclude that a "
+        "zetcd member has no data. Change any such script to look for the member/wal directory instead."
     ),
 }
 
@@ -79,7 +78,7 @@ def of_standby(config: Config, status: StandbyStatus) -> Iterator[str]:
         if finding.severity is Severity.CRITICAL or finding.code in list(Obstacle):
             yield " ".join([finding.text, *(each.text for each in finding.steps[-1:])])
     if not status.record.peer:
-        yield "The standby has not connected to its source yet. Check the logs from zetcd standby run."
+        yield "The standby has not connected to its source yet. Check the logs of the replicator (zetcd standby run)."
 
 
 def of_source(fence: Fence, member: MemberSocket, status: StandbyStatus) -> Iterator[str]:
@@ -89,9 +88,9 @@ def of_source(fence: Fence, member: MemberSocket, status: StandbyStatus) -> Iter
         yield f"{each[0].upper()}{each[1:]}. Resolve this before cutting over."
     if state.fences:
         yield (
-            f"The source is still fenced by cutover attempt {state.fences[0]}. The replicators automatically "
-            f"lift fences from attempts up to {status.record.attempt}. A fence with a higher number was set by a "
-            "previous standby, which may be serving clients."
+            f"Writes to the source are still blocked by cutover attempt {state.fences[0]}. If that attempt "
+            f"number is {status.record.attempt} or lower, the replicators will unblock writes automatically. If "
+            "the number is higher, a previous standby blocked the writes and may now be serving clients."
         )
     elif state.revision < status.revision:
         detail = f"the source is at revision {state.revision}, but the standby is already at {status.revision}"
@@ -164,7 +163,7 @@ def of_machine(
 def lag(fence: Fence, member: MemberSocket) -> str:
     """Wait briefly for the standby to catch up.
 
-    Return an empty string as soon as the lag is acceptable, or a message describing the lag if the wait times out.
+    Return an empty string as soon as the lag is acceptable. If the wait times out, return a message describing the lag.
     """
     end = monotonic() + _LAG_PATIENCE_SECONDS
     while True:
@@ -223,9 +222,9 @@ class Entrances:
             for address in _addresses(tuple(member.clientURLs)):
                 if address not in ours:
                     yield (
-                        f"Clients that connect to {address} bypass the standby, because that address is "
+                        f"Clients that connect to {address} will bypass the standby, because that address is "
                         f"advertised by etcd member {member.name} but not by any standby member. Configure a "
-                        "standby member to listen on the address, add it to that member's "
+                        "standby member to listen on the address, add the address to that member's "
                         "advertise-client-urls, and set [standby] pass-to."
                     )
                     continue
@@ -250,8 +249,9 @@ class Entrances:
             if status.dbSize >= _NEAR_QUOTA * quota:
                 yield (
                     f"etcd {status.version} at {address} is using {status.dbSize // _MIB:,} MiB of its "
-                    f"{quota // _MIB:,} MiB quota. In this version, a NOSPACE alarm would override the fence. "
-                    "Compact and defragment etcd, or increase its --quota-backend-bytes."
+                    f"{quota // _MIB:,} MiB quota. A cutover sets a fence to block writes, but in this etcd "
+                    "version a NOSPACE alarm would override the fence. Compact and defragment etcd, or increase "
+                    "its --quota-backend-bytes."
                 )
 
     def _quota(self, address: WebAddress) -> int:
@@ -260,7 +260,7 @@ class Entrances:
         return int(float(found[1])) if found else _ETCD_DEFAULT_QUOTA
 
     def check_certificates(self, address: WebAddress) -> Iterator[str]:
-        """Check that clients and this member would accept each other's certificates.
+        """Check that this member and its clients would accept each other's certificates.
 
         No real client sees the member's certificate until the cutover.
         """
@@ -295,7 +295,10 @@ class Entrances:
         return listener.admission.refusal_of(server)
 
     def open_streams(self) -> None:
-        """Open a stream to each URL found by `check`, for `still_open` to monitor. May raise `SourceError`."""
+        """Open a stream to each URL that `check` found, so that `still_open` can monitor the streams.
+
+        May raise `SourceError`.
+        """
         for address, source in self._sources.items():
             source.call("Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
             request = pb.WatchRequest(progress_request=pb.WatchProgressRequest())
@@ -305,7 +308,8 @@ class Entrances:
     def still_open(self, seconds: float) -> list[str]:
         """Return the URLs whose streams are still open after waiting ``seconds``.
 
-        The standby closes every stream when it pauses clients, so these URLs must be bypassing it.
+        The standby closes every stream when it pauses clients, so a stream that stays open must be bypassing the
+        standby.
         """
         end, found = monotonic() + seconds, []
         for address, stream in self._streams.items():

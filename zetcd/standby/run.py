@@ -76,7 +76,7 @@ class Replicator:
         self._counterpart = CounterpartProbe(config)
 
     def run(self, notify_socket: str = "") -> bool:
-        """Run until SIGTERM or SIGINT is received. Return True in that case, or False if a thread crashes."""
+        """Run until SIGTERM or SIGINT is received, then return True. Return False if a thread crashes."""
         tasks: dict[str, tuple[Task, float]] = {
             "watch": (self._watch, _TICK_SECONDS),
             "replay": (self._replay, 0.0),
@@ -109,8 +109,9 @@ class Replicator:
         apply = status.states.apply if status is not None and status.state == "ready" else None
         with self._changed:
             if self._core.status is None and (status is None or apply is not None):
-                # Get the role from the supervisor, because the member's socket may not be open. A primary opens it only
-                # after the replicator's first report or, in version 0.4.0, only during a cutover.
+                # Get the role from the supervisor, because the member's socket may not be open. A primary opens the
+                # socket only after the replicator's first report. In version 0.4.0, a primary opens it only during a
+                # cutover.
                 is_primary = apply is not None and apply.standby_phase is None
                 self._core.role_is(is_primary=is_primary, now=monotonic())
         with suppress(OSError, ConfigError):

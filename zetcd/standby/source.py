@@ -68,7 +68,7 @@ class SourceOptions:
     password: str = field(default="", repr=False)
 
     def host_of(self, advertised: Sequence[str]) -> str:
-        """Return the host name to expect in the certificate of the source member at ``pass-to``.
+        """Return the host name that the source member at ``pass-to`` should have in its certificate.
 
         ``advertised`` contains the client URLs that the standby has taken over from that member.
         """

@@ -44,8 +44,8 @@ _SECOND: Final = (
 )
 _OUTDATED: Final = (
     "The source is a zetcd cluster whose version does not support pausing clients. Upgrade all of its members "
-    "to 0.4.0 or later or, if it is being downgraded, cancel the downgrade. The standby will keep replicating "
-    "in the meantime."
+    "to 0.4.0 or later. If the source is being downgraded, cancel the downgrade instead. The standby will keep "
+    "replicating in the meantime."
 )
 
 
@@ -87,7 +87,7 @@ class Cutover:
     def _direct(self, options: SourceOptions) -> SourceOptions:
         """Return options for connecting directly to the source.
 
-        A delayed alarm request sent to etcd's advertised URLs could otherwise reach the new primary.
+        Without a direct connection, a delayed alarm request sent to etcd's advertised URLs could reach the new primary.
         """
         record, pass_to = self._status.record, self._config.standby.pass_to
         if not pass_to or (record.is_standby and not passes_through(record)):
@@ -138,7 +138,7 @@ class Cutover:
                 raise NotDone(_SECOND) from None
 
     def _await_earlier_attempt(self) -> None:
-        """Wait for any earlier cutover attempt to finish, and abandon it if its command has died."""
+        """Wait for any earlier cutover attempt to finish, or abandon it if the process running it has died."""
         record, end = self._status.record, monotonic() + HOLD_SECONDS_MAX
         if not record.is_standby or not record.attempt:
             return
@@ -348,7 +348,7 @@ class Cutover:
             if not self._fence.is_zetcd():
                 rest = "Now stop etcd permanently on every machine."
             elif not (unsettled := self._settle(0)):
-                rest = "The source is now its standby."
+                rest = "The source is now this cluster's standby."
             self._refuse_two_primaries()
             self._prove_again(revision)
         except _FAILURES as error:
@@ -370,10 +370,10 @@ class Cutover:
             return
         if not state.has_stopped_at(self._status.record.revision):
             raise NotDone(
-                "This cluster is serving clients, but the source may be too. The source's fence was lifted "
-                f"after revision {self._status.record.revision}, and the source is now at revision "
-                f"{state.revision}. Stop the source immediately and keep its data, because its later writes are "
-                "missing from this cluster."
+                "This cluster is serving clients, but the source may also be serving them. Writes to the source "
+                f"were unblocked after revision {self._status.record.revision}, and the source is now at "
+                f"revision {state.revision}. Stop the source immediately and keep its data, because its later "
+                "writes are missing from this cluster."
             )
 
     def _compare_again(self, revision: int) -> proof.Comparison:
@@ -402,7 +402,11 @@ class Cutover:
 
 #: The progress message for each step.
 _SHOWN: Final = {
-    Step.FENCE: (3, "Hold", "clients are paused on all members for attempt {0.number}"),
+    Step.FENCE: (3, "Hold", "all members have paused their clients (attempt {0.number})"),
     Step.DRAIN: (4, "Fence", "the source's final revision is {0.last}"),
-    Step.PROMOTE: (5, "Drain", "the standby has caught up, including leases and users"),
+    Step.PROMOTE: (
+        5,
+        "Drain",
+        "the standby has caught up on all changes, including those to leases and users",
+    ),
 }

@@ -1,13 +1,13 @@
 """Detects conflicts between two clusters and decides whether one must step down. Performs no I/O.
 
 A forced promotion does not by itself stop either cluster, since it may only be a drill. If the source has been lost,
-the promoted cluster also commits a *claim* by raising its attempt number to its new revision, which is a billion higher
-than any number used by a cutover. The claim proves that the promoted cluster has replaced the source. The source is
-then paused and demoted, just as in a cutover.
+the promoted cluster also commits a *claim*: it sets its attempt number equal to its new revision. This value is a
+billion higher than any number used by a cutover. The claim proves that the promoted cluster has replaced the source.
+The source is then paused and demoted, just as in a cutover.
 
 Invariants
-    - A promoted cluster can stop only the cluster identified in its claim, and only if that cluster does not already
-      have the promoted cluster's new history.
+    - A promoted cluster can stop only the source identified in its claim, and only if that source does not already have
+      the promoted cluster's new history.
     - It is impossible for both clusters to stop each other.
 
 ``tests/search/disaster.py`` explores every possible ordering of these steps.
@@ -77,8 +77,8 @@ def own_step_down(
 ) -> SwitchRequest | None:
     """Like `step_down`, but for the replicator's own cluster, whose local socket is unauthenticated.
 
-    If the other cluster's identity has not been verified with a certificate, its claim is honored only when any client
-    could stop this cluster anyway.
+    A claim from the other cluster is honored only if that cluster's identity was verified with a certificate, or if any
+    client could stop this cluster anyway.
     """
     return step_down(own, other) if is_verified or not is_protected else None
 

@@ -15,8 +15,8 @@ from zetcd.standby.source import Source
 #: How long to wait for a replicator to retry and for its report to show up in the verdict.
 _PATIENCE_SECONDS: Final = 4.0
 UNSEEN: Final = (
-    "Reverse replication was not checked, because no replicator running 0.5.0 or later was detected on the "
-    "source. Without a replicator, the source will not replicate from this cluster."
+    "Reverse replication was not checked, because the source does not appear to have a replicator of version "
+    "0.5.0 or later. Without a replicator, the source will not replicate from this cluster."
 )
 _CAUSES: Final[dict[str, str]] = {
     Obstacle.UNREACHABLE: "cannot connect to this cluster",

@@ -51,8 +51,8 @@ class ControlServer:
         self._socket.bind(f"ipc://{runtime_dir}/{CONTROL_NAME}")
         _postdate_access(runtime_dir / CONTROL_NAME)
         if not (runtime_dir / SUPERVISOR_NAME).exists():
-            # `zetcd status` identifies a member by looking for both socket names in one directory, so bind the second
-            # name as well if the supervisor's inbox is located elsewhere.
+            # `zetcd status` recognizes a member by finding the control and supervisor sockets in the same directory. If
+            # the supervisor's inbox is elsewhere, bind the supervisor's socket name here as well.
             self._socket.bind(f"ipc://{runtime_dir}/{SUPERVISOR_NAME}")
 
     @property

@@ -86,7 +86,9 @@ class NodeHealth:
         *,
         traffic: tuple[bool, bytes] = (False, b""),
     ) -> NodeCondition | None:
-        """Store the raft actor's cluster view, and return the node's condition if the actor's copy is outdated.
+        """Store the cluster view.
+
+        Return the node's condition if the raft actor's copy of that condition is outdated.
 
         Args:
             view: the view that was just received.

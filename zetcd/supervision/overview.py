@@ -66,8 +66,8 @@ class NodeOverview:
     def viewed(self, view: ClusterView, now: float, *, is_ready: bool) -> tuple[bool, bytes]:
         """Record the raft actor's view of the cluster.
 
-        Return a tuple of (whether this member is requesting details from its peers, its own details if any member has
-        requested them).
+        Return a pair. The first item is whether this member is requesting details from its peers. The second contains
+        this member's own details, if any member has requested them.
         """
         self._view, self._viewed_at = view, now
         self._events.viewed(view, int(time.time()))

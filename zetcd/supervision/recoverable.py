@@ -48,7 +48,7 @@ class RecoverableWatch:
     def observe(
         self, states: ActorStates, repair: RepairCondition, now: float
     ) -> Recoverable | None:
-        """Return the recoverable data, or None if the member has a leader or the result is not known yet."""
+        """Return how much data is recoverable, or None if the member has a leader or the result is not known yet."""
         raft, apply = states.raft, states.apply
         if raft is not None and raft.leader and not raft.wants_snapshot:
             self._position = None

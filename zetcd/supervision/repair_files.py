@@ -213,7 +213,7 @@ class RepairFiles:
     ) -> bool:
         """Move a file into ``target`` and return whether it is gone from its original location.
 
-        If the move fails, the file is deleted, provided that its content can be restored.
+        If the move fails and the file's content can be restored, the file is deleted instead.
         """
         try:
             if name not in self._files.list_names(directory):

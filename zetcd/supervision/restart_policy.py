@@ -18,7 +18,7 @@ Busy and stuck actors
     to run in slices. An actor that is blocked on disk I/O is never killed, because it could not exit until the disk
     responded, its replacement would block too, and a failed sync would go unnoticed.
 
-When a crash stops the member
+Crashes that stop the member
     Clients must not be able to bring a member down deliberately, so an actor that handles untrusted input (`EXPOSED`)
     is always restarted as long as it had started successfully. If the apply actor dies while executing an entry, the
     crash is counted against that entry only. If the same entry fails too many times, the member shuts down and reports
@@ -74,7 +74,7 @@ EXPOSED: Final = frozenset(
     }
 )
 
-#: Roles that do not write files, so a fatal OS error must have come from a socket.
+#: Roles that do not write files. In these roles, a fatal OS error must have come from a socket.
 _WITHOUT_WRITES: Final = EXPOSED - {ActorRole.SNAPSHOT}
 
 #: Flooding the native port or the peer port can cause libzmq to abort the listening actor (SIGABRT). These crashes must
@@ -100,9 +100,9 @@ OWN_PAUSE_SECONDS_MIN: Final = 1.5
 _DOUBLINGS_MAX: Final = 32
 
 _WAY_OUT: Final = (
-    "If the member ran out of memory, allocate more memory and restart it. If the other members are still "
-    "serving clients, replace this one. If all members fail on this entry, restore a backup by running `zetcd "
-    "backup restore --to-revision` with the revision_before value logged by the apply actor"
+    "If the member ran out of memory, give it more memory and restart it. If the other members are still "
+    "serving clients, replace this member. If all members fail on this entry, restore a backup: find the "
+    "revision_before value logged by the apply actor, and pass it to `zetcd backup restore --to-revision`"
 )
 
 
@@ -146,13 +146,13 @@ class _Actor:
     phase: Phase = Phase.WAITING
     #: The time, in seconds, of the actor's latest report, or of its fork if it has not reported yet.
     heard_at: float = 0.0
-    #: The last time the kernel showed the actor as active while its report was overdue.
+    #: The last time the kernel showed that the actor was active. Updated while the actor's report is overdue.
     active_at: float = 0.0
     #: The first activity sample since the actor's last report, or None if none was taken.
     first_seen: Activity | None = None
     #: The most recent activity sample since the actor's last report.
     last_seen: Activity | None = None
-    #: Why the actor is being killed.
+    #: The reason that the actor is being killed.
     kill_reason: str = ""
     is_ready: bool = False
     #: The number of times that the actor has been started, minus one.
@@ -228,7 +228,7 @@ class RestartPolicy:
         """
         actor = self._actors[key]
         assert actor.phase is not Phase.WAITING, (
-            f"{_name(key)} was reported dead but had no process"
+            f"an exit was reported for {_name(key)}, which was not running"
         )
         phase, actor.phase = actor.phase, Phase.WAITING
         actor.is_ready = False
@@ -329,7 +329,7 @@ class RestartPolicy:
         return config.silent_seconds_max
 
     def hold(self, roles: frozenset[ActorRole]) -> None:
-        """Kill all actors with these roles, and keep them down until a later call no longer lists their role."""
+        """Kill all actors with these roles, and keep them stopped until a later call omits their role."""
         self._held = roles
         for key, actor in self._actors.items():
             if key[0] in roles and actor.phase in (Phase.STARTING, Phase.RUNNING):
@@ -385,7 +385,7 @@ class RestartPolicy:
             count = _note(group.counted, now, window)
             if count >= self._config.restarts_max:
                 names = _names(group.members)
-                reason = f"{_name(key)} {how} (failure {count} for {names} within {window:g} s)"
+                reason = f"{_name(key)} {how} (the failure count for {names} reached {count} within {window:g} s)"
                 self._decide_stop(ExitCode.GIVE_UP, reason)
                 return
         self._restart_later(key, now)
@@ -436,7 +436,7 @@ class RestartPolicy:
         return self._actors[key].phase
 
     def kill_reason(self, key: ActorKey) -> str:
-        """Return the reason for killing an actor that was listed by `ready`."""
+        """Return the reason for killing an actor that the `ready` method selected to be killed."""
         return self._actors[key].kill_reason
 
     def is_actor_ready(self, key: ActorKey) -> bool:

@@ -24,7 +24,8 @@ _WANTED_SECONDS: Final = 12.0
 _ROUND_SECONDS: Final = 2.0
 #: How long a gateway's traffic report remains valid.
 _FRESH_SECONDS: Final = 6.0
-#: How long a request waits for statistics from other members. It takes four health reports before they start to arrive.
+#: How long a request waits for statistics from other members. The first statistics arrive only after four health
+#: reports.
 _PATIENCE_SECONDS: Final = 4.0
 #: Other members' reports are ignored if the raft actor has not sent a cluster view for this long.
 _VIEW_SECONDS: Final = 3.0
@@ -63,8 +64,8 @@ class NodeTraffic:
     def viewed(self, view: ClusterView, now: float) -> tuple[bool, bytes]:
         """Record the raft actor's view of the cluster.
 
-        Return a tuple of (whether this member is requesting traffic statistics from its peers, its own statistics if
-        any peer has requested them).
+        Return a pair. The first item is whether this member is requesting traffic statistics from its peers. The second
+        contains this member's own statistics, if any peer has requested them.
         """
         self._view, self._viewed_at = view, now
         own = self._own(now) if self._is_wanted_elsewhere(now) else None

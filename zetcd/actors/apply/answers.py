@@ -81,7 +81,7 @@ class Answers:
         self._mailbox.send(WATCH, batch)
 
     def _send_results(self, due: ResultsDue) -> None:
-        """Send the results to the gateway that proposed the batch. Other actors read theirs from the store."""
+        """Send the results to the gateway that proposed the batch. Other actors read their results from the store."""
         if due.origin.role in GATEWAY_ROLES:
             self.send_to_origin(due.origin, due.results)
 

@@ -47,7 +47,7 @@ class Store(Backend, Protocol):
         ...
 
     def begin_defragmentation(self) -> None:
-        """Start copying the store into a new file that has no free pages."""
+        """Start copying the store into a new, compact file without free pages."""
 
     def defragment_step(self, pairs_max: int) -> str | None:
         """Copy the next slice of key-value pairs.

@@ -1,8 +1,8 @@
 """Records the index of a slow or failing log entry in a file, in case that entry crashes the apply actor.
 
 The supervisor reads the marker file to identify the entry and count the attempts to apply it. After a restart, the
-apply actor also reads the file, and applies the marked entry without building responses, in case they caused it to run
-out of memory. Nothing else depends on the file.
+apply actor also reads the file. It then applies the marked entry without building responses, because building them may
+have exhausted memory. Nothing else depends on the file.
 """
 
 from __future__ import annotations

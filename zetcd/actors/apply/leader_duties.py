@@ -79,7 +79,7 @@ class LeaderDuties:
             return
         self.propose_at = now + self._config.apply.lease_expiry_interval
         if applier.state.applied_term < self.info.term:
-            # An entry from a previous leader that has not been applied yet could still extend a lease.
+            # An unapplied entry from a previous leader could still extend a lease.
             return
         proposals = lease_proposals(
             applier.lessor, term=self.info.term, now=now, limits=self._limits

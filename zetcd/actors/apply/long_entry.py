@@ -17,7 +17,7 @@ from zetcd.messages.raft import LogEntry
 
 #: An entry is considered long-running once it has paused this many times. A normal batch pauses at most once.
 _LONG_PAUSES: Final = 4
-#: Once a transaction has paused this many times, LMDB may have allocated enough memory to be worth freeing.
+#: Once a transaction has paused this many times, LMDB may have allocated so much memory that freeing it is worthwhile.
 _LARGE_PAUSES: Final = 32
 _LOG_SECONDS: Final = 5.0
 
@@ -54,7 +54,7 @@ class LongEntry:
 
     @property
     def is_long(self) -> bool:
-        """Whether the entry has been running for several time slices."""
+        """Whether applying the entry has already taken several time slices."""
         return self.pauses >= _LONG_PAUSES
 
     @property

@@ -70,7 +70,7 @@ class ApplyMetrics:
         self._fenced += counts.fenced
 
     def did_slice(self, task: str, seconds: float) -> None:
-        """Record the duration of a slice of background work, during which batches have to wait."""
+        """Record the duration of a slice of background work. Batches have to wait while a slice runs."""
         histogram = self._slice_seconds.get(task)
         if histogram is None:
             histogram = self._slice_seconds[task] = Histogram.of(_SLICE_SECONDS)

@@ -12,8 +12,8 @@ from typing import Final
 
 #: The target duration of a slice. The fixed transaction overhead per slice is about a tenth of this.
 SLICE_SECONDS: Final = 0.001
-#: The maximum amount of lost time that a delayed task makes up for. The task catches up by running slices back to back,
-#: checking for client batches in between, and this cap keeps it from delaying other work.
+#: The maximum amount of lost time that a delayed task makes up for. To catch up, the task runs slices back to back and
+#: checks for client batches in between. This cap keeps the task from delaying other work.
 _MADE_UP_SECONDS: Final = 0.02
 #: Writes are blocked when a task's backlog exceeds this many records, which amounts to tens of milliseconds of work.
 OWED_MAX: Final = 4_096

@@ -25,7 +25,7 @@ from zetcd.runtime.mailbox import Address, Mailbox
 
 
 def answers_part(answers: Answers, applier: Applier, mailbox: Mailbox) -> Part:
-    """Return the part that tracks the responses that other actors are waiting for."""
+    """Return the part that tracks pending responses to other actors."""
 
     def started(neighbour: Address) -> None:
         if neighbour == WATCH:

@@ -47,7 +47,7 @@ _REQUESTS: Final = UnionDecoder(LocalRequest)
 _Response = ReplayResponse | SwitchResponse
 _RESPONSES: Final = UnionDecoder(_Response)
 _NEEDS: Final = Requirement(LOG_VERSION_STANDBY, first_release_with(LOG_VERSION_STANDBY))
-#: How often to repeat the proposal that confirms a cutover hold, in case it was lost.
+#: How often to resend the proposal confirming that this member is on hold for a cutover, in case the proposal was lost.
 _CONFIRM_RETRY_SECONDS: Final = 0.2
 #: The maximum number of pending proposals. Proposals whose clients have given up are dropped first.
 _WAITING_MAX: Final = 64
@@ -87,7 +87,8 @@ class StandbyDuties:
         self._waiting: dict[int, bytes] = {}
         #: Maps each gateway to the latest cutover attempt for which it has confirmed the hold.
         self._confirmed: dict[Address, int] = dict.fromkeys(gateway_addresses(config), 0)
-        #: The time at which to propose this member's confirmation of the cutover hold, if it is still missing.
+        #: The time at which this member should confirm that it is on hold for the cutover, if its confirmation is still
+        #: missing. The confirmation is sent as a proposal.
         self.confirm_at = 0.0
         self._logged = applier.role.record
 
@@ -203,9 +204,7 @@ class StandbyDuties:
             if len(self._waiting) > _WAITING_MAX:
                 self._give_up(next(iter(self._waiting)), "too many pending requests")
         else:
-            reason = (
-                "the raft process is not running, or the members have no encryption key in common"
-            )
+            reason = "either the raft process is not running or the members have no encryption key in common"
             self._answer(client, self._status(Outcome.UNKNOWN, reason))
 
     @property

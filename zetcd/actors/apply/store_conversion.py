@@ -1,4 +1,4 @@
-"""Converts the store to match the cluster's version by adding checksums, or removing them on a downgrade.
+"""Adds checksums to the store, or removes them on a downgrade, to match the cluster's version.
 
 A small store is converted in a single transaction. A larger store is copied to a new file in slices, as during
 defragmentation. An in-place conversion would split most pages as the values grow, and could push the store over its

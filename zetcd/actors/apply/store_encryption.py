@@ -5,8 +5,8 @@
 The store has to be copied to a new file because LMDB leaves old data behind in free pages.
 
 Invariants
-    - A key is listed in the store before it is used to encrypt anything, and remains listed for as long as the file
-      might contain data encrypted with it.
+    - The store lists a key before encrypting anything with it. The key remains listed for as long as the file might
+      contain data encrypted with that key.
     - An encrypted store is converted to an unencrypted one only if the key file contains the line ``clear``.
     - Data that was encrypted in the log is also encrypted in the store.
 """
@@ -96,7 +96,8 @@ class StoreEncryption:
             noted = [each for each in load_encryption_keys(transaction) if each != CLEAR]
         self.agreement = Agreement(noted[-1] if noted else CLEAR, CLEAR)
         keys.use(self.agreement.store_key)
-        #: The members that do not have the encryption key. Until they do, this member cannot encrypt its proposals.
+        #: The members that do not have the encryption key. This member cannot encrypt its proposals until they all have
+        #: the key.
         self.waits_for: tuple[str, ...] = ()
         self._has_key = False
         #: The tables that still have to be re-encrypted, and the current position within the first one.
@@ -187,7 +188,7 @@ class StoreEncryption:
             return
         self._is_replacing = False
         if failure:
-            # Replacing the file will be retried at the next startup.
+            # The next startup will try again to replace the file.
             self._log.warning(
                 "the store's file was not replaced: its free pages keep old content until the next start",
                 reason=failure,

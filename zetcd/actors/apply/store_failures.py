@@ -38,7 +38,7 @@ def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
 
 
 def retries_on_disk(config: Config, code: int) -> bool:
-    """Return whether to restart with the store on disk, because the exit code may indicate a full tmpfs."""
+    """Return whether to restart with the store on disk, based on whether the exit code suggests a full tmpfs."""
     if code != ExitCode.DISK or not note_refusal(config):
         return False
     structlog.get_logger().warning("the store in memory could not be written: it moves to the disk")

@@ -60,7 +60,7 @@ class StoreMoves:
         background: BackgroundWork,
         on_replaced: Callable[[], None],
     ) -> None:
-        """``on_replaced`` is called to notify the readers after the whole file has been copied at once."""
+        """``on_replaced`` is called to notify the readers if the whole file is copied in a single step."""
         self._store = store
         self._placement = placement
         self._background = background
@@ -68,8 +68,8 @@ class StoreMoves:
         self.is_in_memory = placement.places.is_in_memory()
         self.budget = placement.budget(placement.held_bytes())
         self._next_copy = 0.0
-        #: Whether to try moving the store back into memory. It might have been moved to disk only because there was not
-        #: enough memory for both the store and a copy.
+        #: Whether to try moving the store back into memory. The store may be on disk only because it did not fit in
+        #: memory together with a copy of itself.
         self._may_return = False
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 

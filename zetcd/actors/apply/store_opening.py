@@ -1,9 +1,9 @@
 """Opens the apply actor's store by reusing the existing file, restoring a checkpoint, or starting empty.
 
-- A trusted LMDB file is used as is. The file records its own applied index.
-- Otherwise the newest intact checkpoint is restored, or an empty store is created, and the log is replayed.
-- If the checkpoint must have a certain minimum index and none is recent enough, the best available one is restored, and
-  the raft actor requests a newer one from the leader (see `zetcd.core.raft.refill`).
+- If the LMDB file is marked as trusted, it is used as is. The file records its own applied index.
+- Otherwise, the newest intact checkpoint is restored or an empty store is created. The log is then replayed.
+- A minimum checkpoint index may be required. If no checkpoint is recent enough, the best available one is restored, and
+  the raft actor requests a newer checkpoint from the leader (see `zetcd.core.raft.refill`).
 
 A checkpoint can be ahead of the local log, just as the store can be when the process exits. In both cases, the leader
 sends the missing entries, and those that have already been applied are skipped.

@@ -13,7 +13,7 @@ from zetcd.telemetry.metrics import sample
 #: The advice to log when each limit is reached.
 _ADVICE: Final = {
     "connections": "increase gateway.connections-max, or gateway.sessions-max for native clients",
-    "flood": "look for a client that is not reading its responses or is repeatedly sending pings or resets",
+    "flood": "look for a client that either does not read its responses or repeatedly sends pings or resets",
     "request-memory": "increase gateway.request-memory-bytes-max",
     "requests": "see `zetcd manual limits`; native clients retry these requests",
     "slow-clients": "look for clients that are not reading their events or responses",

@@ -27,7 +27,7 @@ class ApplyFeed:
         self._awaited_ticks_max = int(_AWAITED_SECONDS / tick_seconds) + 1
         #: Whether a client has a watch on this member.
         self.is_watched = False
-        #: The number of ticks left before we stop assuming that a local client is waiting for a response.
+        #: The number of remaining ticks during which a local client is assumed to be waiting for a response.
         self._awaited_ticks = 0
         #: Committed entries that are being buffered because no client is waiting for them.
         self.batched: list[StorageApply] = []
@@ -56,8 +56,8 @@ class ApplyFeed:
         if not self.batched or self._mailbox.backlog(APPLY):
             return
         if self._mailbox.incarnation_of(APPLY) != self._batched_for:
-            # The apply actor has restarted and must report its applied index before it is sent any entries. Its `Hello`
-            # will be handled later in this event loop iteration.
+            # The apply actor has restarted. Do not send it any entries until it has reported its applied index. Its
+            # `Hello` will be handled later in this event loop iteration.
             return
         if len(self.batched) == 1:
             self._mailbox.send(APPLY, self.batched[0])

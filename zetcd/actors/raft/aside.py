@@ -58,7 +58,7 @@ class AsideCheck:
         self._observed_at, before = now, rule.reason
         rule.advance(self._observe(core, now, has_store=has_store), min(seconds, _STEP_SECONDS_MAX))
         self._health.set_lagging(is_lagging=bool(rule.lag))
-        # A stall makes this member unfit to lead, since all lease renewals depend on the leader's apply actor.
+        # A stalled member is not healthy enough to lead, since all lease renewals depend on the leader's apply actor.
         self._liveness.stall = STALLED if rule.reason == STALLED else ""
         if rule.reason != before:
             self._announce(rule.reason)

@@ -6,7 +6,7 @@ appended to the log or relayed to the new leader.
 
 Invariants
     - A proposal is appended or relayed at most once. Time spent in the queue is equivalent to a network delay.
-    - Proposals are only relayed by a member that was recently the leader, which prevents forwarding loops.
+    - To prevent forwarding loops, a member relays proposals only if it was recently the leader.
 """
 
 from __future__ import annotations

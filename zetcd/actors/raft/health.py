@@ -77,7 +77,7 @@ class HealthExchange:
         self._at_damage_limit: set[NodeID] = set()
         self._next_report = 0.0
         self._committed = Recent(_BEHIND_SECONDS)
-        #: The commit index, and the most recent time at which commits were not stalled.
+        #: The commit index, and the last time at which commits were known not to be stalled.
         self._progress: tuple[Index, float] = (0, 0.0)
         self._elections = Recent(_ELECTIONS_SECONDS)
         self._election_count = 0
@@ -306,7 +306,8 @@ def with_standing(info: LeaderInfo, core: RawNode) -> LeaderInfo:
 def with_store_kept(info: LeaderInfo, core: RawNode) -> LeaderInfo:
     """Adjust ``info`` after the apply actor restarts.
 
-    If the store was rebuilt, the member does not serve clients until the new store has caught up with the old one.
+    If the store was rebuilt, the member does not serve clients until the new store has reached the old store's applied
+    index.
     """
     if info.serves_from is None:
         return info

@@ -14,8 +14,8 @@ from zetcd.core.raft.raw_node import RawNode
 from zetcd.errors import ForeignHistory
 from zetcd.messages.raft import Greeting, History, HistoryOrigin
 
-#: How long to wait before logging a warning. To a lagging member, a new member running an old version can briefly
-#: appear to belong to a different cluster history.
+#: How long to wait before logging a warning. If a new member runs an old version, a lagging member may briefly conclude
+#: that the newcomer belongs to a different cluster history.
 _PATIENCE_SECONDS: Final = 2.0
 _INTERVAL_SECONDS: Final = 30.0
 _OUTDATED: Final = (
@@ -106,7 +106,7 @@ class HistoryLog:
             self._warn(core)
 
     def removed(self, core: RawNode, sender: Greeting | None) -> None:
-        """Warn if the cluster was forcibly recreated without this member and is missing its committed entries."""
+        """Warn if a forcibly recreated cluster excludes this member and lacks entries that this member committed."""
         if sender is None or sender.history.origin is not HistoryOrigin.FORCED:
             return
         is_left_behind = sender.history.id != core.history.history.id
@@ -129,8 +129,8 @@ class HistoryLog:
                 differs_at=found.index,
                 leader=f"{found.leader:016x}",
                 mend="stop this member and keep its data directory, which may contain the only copy of some "
-                "acknowledged writes (use zetcdutl export to save them). Then see 'An old disk' in "
-                "`zetcd manual troubleshooting`",
+                "acknowledged writes. Use zetcdutl export to save those writes, then see 'An old disk' "
+                "in `zetcd manual troubleshooting`",
             )
         for each in core.foreign():
             self._log.warning(

@@ -71,7 +71,7 @@ class LivenessCheck:
             self.apply.heard()
 
     def tick(self, core: RawNode) -> None:
-        """Probe any actors that have gone quiet, and tell the core whether this node is fit to lead."""
+        """Probe any actors that have gone quiet, and tell the core whether this node is healthy enough to lead."""
         questions = self._liveness.tick()
         if questions.wal:
             self._mailbox.send(WAL, LivenessQuery())

@@ -6,8 +6,7 @@
    segments that contain them.
 4. The raft core drops the deleted entries.
 
-This order ensures that a peer is never offered a snapshot when the entries that follow the snapshot are about to be
-deleted.
+This order ensures that a peer is never offered a snapshot if the entries after it are about to be deleted.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ class RaftLogRelease:
         self.tell(core)
 
     def compact(self, core: RawNode) -> None:
-        """Compact the core's log to match the log on disk, once the core knows the entries have been applied."""
+        """Compact the core's log to match the log on disk, but drop only entries known to have been applied."""
         if self._marked is None:
             return
         index = self._marked.first_index - 1

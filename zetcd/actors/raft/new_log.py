@@ -2,9 +2,9 @@
 
 These messages never recommend deleting data.
 
-A member with a new Raft log reports the explanation in its log output, and any member that has no leader shows it in
-``/readyz``. This module only provides the messages; `zetcd.core.raft.recovery` decides when a member with a new log
-counts toward the quorum.
+A member with a new Raft log writes the explanation to its log output. Any member that has no leader shows the
+explanation in ``/readyz``. This module only provides the messages; `zetcd.core.raft.recovery` decides when a member
+with a new log counts toward the quorum.
 """
 
 from __future__ import annotations
@@ -40,8 +40,9 @@ _FOUNDERS_ADVICE: Final = (
 )
 #: This advice is only given when the member's log contains no data.
 _JOIN_INSTEAD: Final = (
-    "If the other members have a leader, this member derived the wrong ids from an outdated initial-cluster "
-    "setting. In that case, move its empty data directory aside and start it with initial-cluster-state=existing"
+    "If the other members have a leader, then this member's initial-cluster setting is outdated and produced "
+    "the wrong ids. In that case, move this member's empty data directory aside and start the member with "
+    "initial-cluster-state=existing"
 )
 _OLDER_HISTORY: Final = (
     "this member's log is new, but a history that lists it exists already: it founds no second one. "
@@ -66,17 +67,18 @@ _RESTORED_ALONE: Final = (
 )
 _RESTORED_ALONE_ADVICE: Final = (
     "to roll back to the backup, stop the other members and restore the same file on each of them, using the "
-    "same options and new data directories. To keep their data instead, first confirm that they have a leader "
-    "(zetcdctl status), and only then move this member's data directory aside and restart it"
+    "same options and new data directories. To keep the other members' data instead, first confirm that they "
+    "have a leader (zetcdctl status), and only then move this member's data directory aside and restart this "
+    "member"
 )
 _RESTORED_DIFFERENTLY: Final = (
     "the members were not all restored from the same backup: they found no cluster, and take no writes. "
     "A restored member does not fill an empty one"
 )
 _RESTORED_DIFFERENTLY_ADVICE: Final = (
-    "stop the members that are empty or were restored from the wrong backup, and restore or import the same "
-    "file on each of them, using the same options and new data directories. Do not start a restored member "
-    "without its data, because the empty members would then bootstrap an empty cluster"
+    "stop the members that are empty or were restored from the wrong backup. On each of them, restore or import "
+    "the same file as on the other members, using the same options and a new data directory. Do not start a "
+    "restored member without its data, because the empty members would then bootstrap an empty cluster"
 )
 _NOT_ADMITTED: Final = (
     "this member's log is new, and the leader has not admitted it yet: it has no vote"
@@ -88,7 +90,7 @@ _NOT_ADMITTED_ADVICE: Final = (
 
 
 def _is_any_restored(core: RawNode, waiting: NewLog) -> bool:
-    """Return whether this log was rejected by a restored founding member that is still waiting for its peers."""
+    """Return whether this log was rejected by a founder that was restored and is still waiting for its peers."""
     heard = [each for each in map(core.greeting_of, waiting.refusing) if each is not None]
     return any(each.history.digest and not each.history.logs for each in heard)
 
@@ -135,7 +137,7 @@ class NewLogNotice:
                 its_history=describe(older.history),
                 its_commit_index=older.commit,
                 mend=f"{_NO_LEADER_ADVICE}. {_JOIN_INSTEAD}. To bootstrap an empty cluster anyway, stop both "
-                f"this member and the one identified in this warning, then run {dismiss}",
+                f"this member and the peer identified in this warning, then run {dismiss}",
             )
         elif waiting.refusing and (waiting.restored_revision or _is_any_restored(core, waiting)):
             self._explain_restore(core, waiting)
@@ -146,7 +148,7 @@ class NewLogNotice:
             self._log.warning(_NO_LEADER, missing=missing, mend=_NO_LEADER_ADVICE)
 
     def _explain_restore(self, core: RawNode, waiting: NewLog) -> None:
-        """Log why the members that were restored from a snapshot cannot form a cluster with the others.
+        """Log the reason that members restored from a snapshot cannot form a cluster with the others.
 
         A member can only join a cluster after that cluster has started serving.
         """
@@ -184,7 +186,7 @@ class NewLogNotice:
                 self._mailbox.send(gateway, info)
 
     def facts(self, core: RawNode) -> tuple[tuple[str, str], ...]:
-        """Return the `zetcd status` fields that list the peers that a member with a new log is waiting for."""
+        """Return the `zetcd status` fields that show which peers this member is waiting for while its log is new."""
         waiting = core.new_log()
         if waiting is None:
             return ()

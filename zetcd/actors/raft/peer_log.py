@@ -55,7 +55,7 @@ class PeerLog:
     def check_connections(
         self, members: Iterable[Member], is_connected: Callable[[NodeID], bool], now: float
     ) -> None:
-        """Warn once per peer if this member cannot connect to it even though `check` considers it active."""
+        """Warn once about each peer that `check` considers active but that this member cannot connect to."""
         before, self._warn_at = self._warn_at, {}
         for each in members:
             if each.id not in self._active or is_connected(each.id):

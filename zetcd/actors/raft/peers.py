@@ -133,7 +133,8 @@ class Peers:
     def await_core(self) -> None:
         """Suppress outgoing messages until `core_started` is called.
 
-        The core supplies the greeting, and peers assume that a member that sends no greeting is running an old version.
+        The greeting comes from the core. Without a greeting, peers would assume that this member is running an old
+        version.
         """
         self._awaits_core = True
 
@@ -159,7 +160,7 @@ class Peers:
         return not core.is_foreign(sender)
 
     def meet_other_cluster(self, frame: PeerFrame) -> None:
-        """Handle a control frame from a different cluster that has a member with the same id as this one."""
+        """Handle a control frame from a different cluster in which some member has the same id as this member."""
         try:
             message = _CONTROL_DECODER.decode(frame.body)
         except DECODE_ERRORS:
@@ -173,7 +174,7 @@ class Peers:
             addresses = self._addresses_of_stranger(urls, now)
             self._links.send_once(addresses, greeting.to, encode(greeting), kind=KIND_RAFT)
 
-    # --- members and addresses--------------------------------------------------------------------
+    # --- members and addresses -------------------------------------------------------------------
 
     def update(self, table: MemberTable, now: float) -> MemberTable:
         """Update the peers from the member table, and return their addresses for the wal actor."""
@@ -229,7 +230,7 @@ class Peers:
         return tuple(sorted(self._addresses.numeric(urls), key=lambda url: url != in_use))
 
     def supervisor_started(self) -> None:
-        """Request all host name lookups again, since any made before the supervisor's `Hello` were never sent."""
+        """Request all host name lookups again, because requests made before the supervisor's `Hello` were not sent."""
         self._addresses.ask_again()
         self._next_care = 0.0
 
@@ -286,8 +287,8 @@ class Peers:
     def notify_removed(self, now: float) -> None:
         """Resend the final commit update to removed members, so that they learn of their removal.
 
-        Raft sends the commit update only once, and it can be lost or arrive before the entry that it commits. If a
-        client had sent the removal request to the member being removed, it would then never learn the outcome.
+        Raft sends the commit update only once, and the update can be lost or arrive before the entry that it commits.
+        In that case, a client that asked the member to remove itself would never learn the outcome.
         """
         if not self._leaving or now < self._next_farewell:
             return
@@ -336,7 +337,7 @@ class Peers:
                 self._links.send(member.id, encode(introduction), kind=KIND_CONTROL)
 
     def _own_introduction(self) -> PeerIntroduction:
-        """Build an introduction from this member's configured URLs and, if different, those recorded in its log."""
+        """Build an introduction from this member's configured URLs, plus the URLs in its log if they differ."""
         configured = self._config.initial_advertise_peer_urls
         logged = self.table.logged_urls_of(self._node_id)
         if not logged or sorted(logged) == sorted(configured):
@@ -355,7 +356,7 @@ class Peers:
         )
         core = self._core
         if is_due and core is not None and (core.is_foreign(node_id) or core.new_log() is not None):
-            # The peer needs to know which history this member belongs to in order to report why it is being rejected.
+            # Tell the peer which history this member belongs to, so that the peer can report why it is being rejected.
             return True
         if not self._links.is_connected(node_id):
             self._greeted.discard(node_id)

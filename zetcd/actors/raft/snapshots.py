@@ -99,7 +99,7 @@ class Snapshots:
                 core.resume_apply(msgspec.structs.replace(self._unread, missing_index=0))
         elif core.has_no_source:
             raise NothingToRestore(
-                f"the log requires a checkpoint, but {self._config.snapshot_dir()} does not contain an intact "
-                'one and no other member can provide one. Restore from a backup; see "Damaged data" in `zetcd '
-                "manual troubleshooting`"
+                "the log requires a checkpoint, but there is no intact checkpoint in "
+                f"{self._config.snapshot_dir()}, and no other member can provide one. Restore from a backup; see "
+                '"Damaged data" in `zetcd manual troubleshooting`'
             )

@@ -19,8 +19,8 @@ from zetcd.runtime.peers.links import PeerFrame
 #: The maximum number of senders to track. A limit is needed because anyone can send frames. The oldest sender is
 #: evicted first.
 _SENDERS_MAX: Final = 64
-#: How often to remind the apply actor that a member is running 0.1.0, in case the actor's proposal to correct that
-#: member's published version was lost.
+#: How often to remind the apply actor that a member is running 0.1.0. The apply actor proposes a correction to that
+#: member's published version, but the proposal can be lost.
 _REMINDER_SECONDS: Final = 1.0
 _WARNING_SECONDS: Final = 10.0
 

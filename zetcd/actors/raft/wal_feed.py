@@ -1,7 +1,7 @@
 """Sends log writes to the wal actor in order, and buffers them while the disk is far behind.
 
-A write buffered here shares its entries with the core's log, whereas sending it down the pipe makes a copy. The core
-limits the number and total size of pending writes (`zetcd.core.raft.persistence`).
+A write that is buffered here shares its entries with the core's log. Sending the write down the pipe copies them. The
+core limits the number and total size of pending writes (`zetcd.core.raft.persistence`).
 """
 
 from __future__ import annotations

@@ -12,14 +12,14 @@ from zetcd.messages.damage import AdmitterHeard
 from zetcd.messages.raft import Heartbeat, PreVote, Vote
 from zetcd.runtime.mailbox import Mailbox
 
-#: A leader that remains active for this many election timeouts must have a quorum that does not include this member,
-#: because a leader without a quorum steps down within two timeouts.
+#: A leader without a quorum steps down within two election timeouts. If a leader remains active for this many timeouts,
+#: it must therefore have a quorum without this member.
 _PROOF_TIMEOUTS: Final = 3
 _INTERVAL_SECONDS: Final = 0.25
 
 
 class Admitters:
-    """Notifies the supervisor when a leader or candidate remains active without any response from this member."""
+    """Notifies the supervisor when a leader or candidate stays active even though this member is silent."""
 
     def __init__(self, mailbox: Mailbox, config: Config) -> None:
         self._mailbox = mailbox

@@ -63,7 +63,7 @@ class LogRepair:
         )
 
     def _on_damage(self, damage: DamageFound, now: float) -> None:
-        # The scrubber may have been reading a segment while a repair deleted it.
+        # A repair may have deleted the segment while the scrubber was reading it.
         if damage.file in dict(self._storage.segment_ends()):
             self._found(parse_segment_name(damage.file) or 0, damage.reason, now)
 

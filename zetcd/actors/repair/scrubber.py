@@ -200,8 +200,8 @@ class Scrubber:
             read = partial(verify_segment, self._files.filesystem, self._wal_dir, name, end)
             progress, missing = position / len(segments), f"segment {name} is missing"
             if (yield from self._verify(read, progress, missing, patience=0.0)):
-                # The read may have failed because the segment was released or its header rewritten. Wait for two
-                # reports from the wal actor before retrying, since the first may predate the read.
+                # The read may have failed because the segment was released or its header was rewritten. Wait for two
+                # reports from the wal actor before retrying, since the first report may predate the read.
                 known = self._log_sizes + 2
                 while self._log_sizes < known:
                     yield None
@@ -243,7 +243,7 @@ class Scrubber:
     # --- output ----------------------------------------------------------------------------------
 
     def intact_times(self) -> dict[str, float]:
-        """Return when the latest scrub that found no damage started, for the store, the checkpoints and the log."""
+        """Return the start time of the latest clean scrub of the store, of the checkpoints and of the log."""
         return {part.value: rounds.intact_at for part, rounds in self._rounds.items()}
 
     def store_progress(self) -> float:

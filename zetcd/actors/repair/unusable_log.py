@@ -1,11 +1,11 @@
-"""Replaces the wal actor while the log might be missing votes or entries that the member has acknowledged.
+"""Runs in place of the wal actor while the log might be missing acknowledged votes or entries.
 
 No log state is sent to the raft actor, so the member neither votes nor acknowledges entries. The log is left in place
 until one of the following events occurs, at which point the wal and raft actors restart:
 
 * The log can be opened again, because the read errors have stopped or an administrator has restored the files.
 * A checkpoint of the member's own store covers the gap in the log.
-* The supervisor replaces the log, because the other members are able to readmit this member with a new one.
+* The supervisor replaces the log, because the other members can readmit this member with a new log.
 """
 
 from __future__ import annotations

@@ -53,8 +53,8 @@ class AutoCompaction:
         self._compactor = _compactor_of(config, now)
         self._next_at = float("inf") if self._compactor is None else self._compactor.next_at
         self._is_leading = False
-        #: Batch ids do not have to be unique across the snapshot actor's components, because its proposals never get a
-        #: response.
+        #: The snapshot actor's proposals never get a response, so batch ids do not have to be unique across its
+        #: components.
         self._last_batch_id = 0
         self._proposed_count = 0
 

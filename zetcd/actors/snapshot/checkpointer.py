@@ -44,8 +44,8 @@ class CheckpointPauses(NamedTuple):
     poll: float = 1.0
     #: The minimum delay before retrying a failed checkpoint.
     after_failure: float = 30.0
-    #: How long to wait before resending an unacknowledged mark request. The log may not have reached the checkpoint's
-    #: index the first time.
+    #: How long to wait before resending an unacknowledged mark request. The first request may have arrived before the
+    #: log reached the checkpoint's index.
     mark_again: float = 5.0
 
 
@@ -351,9 +351,8 @@ class Checkpointer:
             return WAITING_SECONDS
         if history is not None and history.delays_compaction:
             return 0.0
-        # Copy quickly, because the store has to retain the state being copied until the copy is complete. However, use
-        # only half a CPU core, because all members create their checkpoints at the same index and often share a
-        # machine.
+        # Copy quickly, because the store must retain the old state until the copy is complete. However, use only half a
+        # CPU core, because all members create their checkpoints at the same index and often share a machine.
         return 2 * took if draft.is_copying else self._pause_seconds
 
     def _made(self, info: CheckpointInfo) -> None:
@@ -375,8 +374,8 @@ class Checkpointer:
         if self._kept_count(info) > 1 and not self._repair_index:
             self._offer(info)
         else:
-            # Verify the checkpoint first, because marking it will cause the only other checkpoint, or part of the log,
-            # to be deleted.
+            # Verify the checkpoint first, because marking it triggers the deletion of either the only other checkpoint
+            # or part of the log.
             self._read_back(info)
 
     def _drop_draft(self) -> None:
@@ -415,7 +414,7 @@ class Checkpointer:
     def _offer(self, info: CheckpointInfo) -> None:
         """Queue a checkpoint to be marked in the log.
 
-        The checkpoint is skipped if a newer one has already been marked, because it may have been deleted.
+        If a newer checkpoint has already been marked, this checkpoint may have been deleted, so it is skipped.
         """
         if info.snapshot.index < self._repair_index:
             # This checkpoint is too old to cover the gap in the log, so it can never be marked. Waiting for the mark

@@ -45,8 +45,8 @@ IDLE_SECONDS_MAX: Final = 60.0
 STORE_SECONDS_MAX: Final = 5.0
 #: The number of record bytes processed per step. A step of this size takes about half a millisecond.
 _STEP_BYTES: Final = 64 * 1024
-#: How much longer than requested a pause can last, given that actors sleep in whole milliseconds. The extra time is
-#: deducted from the next pause.
+#: The maximum time by which a pause can overrun, because actors sleep in whole milliseconds. The extra time is deducted
+#: from the next pause.
 _LATE_SECONDS: Final = 0.001
 
 

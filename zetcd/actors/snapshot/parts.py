@@ -1,4 +1,4 @@
-"""Connects each of the snapshot actor's jobs to the messages that it handles and to the store."""
+"""Connects each job in the snapshot actor to the store and to the messages that the job handles."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Feeds store measurements to `zetcd.health.quota.forecast`, and proposes disarming the NOSPACE alarm.
 
-This module is part of the snapshot actor. A measurement has to read the entire store, so one is only taken if the store
+This module is part of the snapshot actor. Measuring requires reading the entire store, so it is done only if the store
 is nearly full or growing quickly.
 """
 
@@ -32,8 +32,8 @@ _READ_SECONDS: Final = 2.0
 _REST_SECONDS_MIN: Final = 30.0
 #: The minimum interval between measurements, as a multiple of the CPU time used by the previous measurement.
 _REST_RATIO: Final = 50
-#: Used instead of `_REST_RATIO` while an alarm is active, because an administrator is waiting for the result. In that
-#: state, only deletions and compactions can change the result.
+#: Used instead of `_REST_RATIO` while an alarm is active, because an administrator is waiting for the measurement.
+#: During an alarm, only deletions and compactions can change the result.
 _REST_RATIO_IN_ALARM: Final = 2
 #: The pause after a slice, as a multiple of the slice's duration.
 _PAUSE_RATIO: Final = 2

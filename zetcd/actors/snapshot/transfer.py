@@ -83,7 +83,7 @@ def receiving_options(config: Config) -> ReceivingOptions:
 
 
 def listen_url(config: Config) -> str:
-    """Return the URL on which to listen for peers that do not fetch snapshots through the peer port.
+    """Return the listen URL for serving snapshots to peers that do not fetch them through the peer port.
 
     When TLS is enabled, all peers fetch snapshots through the peer port.
     """
@@ -237,7 +237,7 @@ class SnapshotTransfer:
 
     @staticmethod
     def _newer_offer(current: InstallSnapshot, offer: InstallSnapshot) -> InstallSnapshot:
-        """Choose which offer to respond to, given that the same snapshot can be offered again in a later term."""
+        """Choose which offer to respond to. The same snapshot can be offered again in a later term."""
         return offer if offer.snapshot == current.snapshot else current
 
     def _advance_fetch(self, receiver: Receiver, incoming: IncomingCheckpoint, now: float) -> None:

@@ -70,6 +70,7 @@ def _decompress(message: bytes, bytes_max: int, *, is_gzip: bool) -> bytes:
         )
     if not inflater.eof or inflater.unused_data:
         raise BadMessage(
-            Code.INTERNAL, "grpc: failed to decompress the received message: not one gzip member"
+            Code.INTERNAL,
+            "grpc: failed to decompress the received message: expected exactly one complete gzip stream",
         )
     return plain

@@ -184,8 +184,8 @@ class CloudStore:
             is_kept = False
         if not is_kept or name not in [each.name for each in self.listed(name[:-1])]:
             raise OSError(
-                f"{self._url}: the object store accepted {name}, but reading or listing it did not return what "
-                "was written: use a store with read-after-write consistency"
+                f"{self._url}: the object store accepted {name}, but a subsequent read or listing did not return "
+                "what was written: use a store with read-after-write consistency"
             )
 
     def _exists(self, name: str) -> bool:

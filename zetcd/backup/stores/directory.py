@@ -19,7 +19,7 @@ from zetcd.backup.stores.object_store import StoredObject
 from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
 
 _PARTIAL_SUFFIX: Final = ".partial"
-#: Number of bytes to write between syncs. If a member's log is on the same disk, each sync delays its writes.
+#: Number of bytes to write between syncs. If a member's log is on the same disk, each sync delays writes to that log.
 _SYNC_BYTES: Final = 4 * 1024 * 1024
 #: A partial file is considered abandoned if it has not been modified for this long.
 _LEFT_SECONDS: Final = 86_400.0
@@ -51,7 +51,7 @@ class DirectoryStore:
         ):
             raise OSError(
                 f"{self._root} is now on a different file system that does not contain the archive: remount the "
-                "original disk, or restart this process to start a new archive in that directory"
+                "original disk, or restart this process to start a new archive at the same path"
             )
         self._device = device
 
@@ -92,7 +92,7 @@ class DirectoryStore:
         return is_new
 
     def _give_to_owner(self, path: Path) -> None:
-        """If running as root, change the owner of ``path`` to match the cluster's folder.
+        """If running as root, give ``path`` the same owner as the cluster's folder.
 
         This allows the folder's owner to continue archiving.
         """

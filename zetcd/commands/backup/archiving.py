@@ -80,8 +80,8 @@ _WAL_DIR: Final = click.option(
 @click.option(
     "--base-every",
     metavar="DURATION",
-    help="Interval between base backups, such as 24h. By default, they are written daily if --keep is set, "
-    "and otherwise as needed.",
+    help="Interval between base backups, such as 24h. By default, base backups are written daily if --keep "
+    "is set, or as needed if it is not.",
 )
 @click.option(
     "--keep",
@@ -149,16 +149,16 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
 def end_command(config_file: Path | None, data_dir: Path | None, wal_dir: Path | None) -> None:
     """Stop archiving permanently. The existing archive is left unchanged.
 
-    Stop each archiver, and then run this command on the host of the member that it was archiving. If those hosts no
-    longer exist, run it on the host of any running member.
+    Stop all archivers, and then run this command on the host of each member that was being archived. If those hosts no
+    longer exist, run the command on the host of any running member.
     """
     from zetcd.backup.end import end_archiving  # noqa: PLC0415
 
     with refusing():
         end_archiving(_member(config_file, data_dir, wal_dir))
     click.echo(
-        "Archiving is now disabled for this member. Unless another member is still being archived, it is also "
-        "disabled for the cluster."
+        "Archiving is now disabled for this member. It is also disabled for the cluster, unless it is still "
+        "enabled for another member."
     )
 
 
@@ -167,10 +167,10 @@ def end_command(config_file: Path | None, data_dir: Path | None, wal_dir: Path |
 @click.argument("cluster")
 @METADATA
 def choose_command(url: str, cluster: str, *, may_ask_metadata: bool) -> None:
-    """Choose which copy of a cluster to restore by default.
+    """Choose whether restores default to a cluster or its clone.
 
-    CLUSTER is the name of the copy, as shown by zetcd backup list. Stop the archivers for the other copies first. This
-    command does not delete anything.
+    CLUSTER is the name that zetcd backup list shows for the original cluster or one of its clones. Before you choose
+    one, stop the archivers for all the others. This command does not delete anything.
     """
     from zetcd.backup.lines import choose  # noqa: PLC0415
 
@@ -221,9 +221,9 @@ def now_command(
 ) -> None:
     """Write a base backup of the latest archived state.
 
-    This command works directly on the archive at URL. It requires the archive's keys, but does not need access to a
-    member. Restores to later points start from the new base backup, which allows zetcd backup prune to remove older
-    files. To write base backups on a schedule, use zetcd backup run --base-every.
+    This command works directly on the archive at URL. It requires the archive's encryption keys, but does not need
+    access to a member. The new base backup is used when you restore to any later point, so zetcd backup prune can
+    remove older files. To write base backups on a schedule, use zetcd backup run --base-every.
     """
     from zetcd.backup.base_backup import current_recipients, write_base  # noqa: PLC0415
     from zetcd.backup.points import find  # noqa: PLC0415
@@ -254,8 +254,8 @@ def now_command(
 @click.option(
     "--wait",
     metavar="DURATION",
-    help="How long to wait for the marked revision to be archived, such as 30s. The command fails if the "
-    "wait times out.",
+    help="How long to wait (for example, 30s) for the marked revision to be archived. The command fails if "
+    "the wait times out.",
 )
 @METADATA
 def mark_command(
@@ -290,8 +290,8 @@ def mark_command(
             return
         if wait is not None:
             raise NotArchived(
-                f"the mark {name} was saved, but its revision was not archived within {wait}: check that zetcd "
-                "backup run is running"
+                f"the mark {name} was saved, but its revision was not archived within {wait}: check that the "
+                "archiver (zetcd backup run) is running"
             )
         note(
             f"{name} cannot be restored until its revision has been archived; use --wait 30s to wait for the archiver"
@@ -317,11 +317,11 @@ def prune_command(
 ) -> None:
     """Remove archive files that are no longer needed.
 
-    This command removes files that are only required for restore points you no longer retain. All clusters archived at
-    URL are pruned, unless you select one with --cluster.
+    This command removes files that are needed only for expired restore points. All clusters archived at URL are pruned,
+    unless you select one with --cluster.
 
-    The command exits with code 4 if a base backup that would be retained is damaged, or if the latest proof (trial
-    restore) failed. In that case, none of the affected cluster's files are removed.
+    The command exits with code 4 if the latest trial restore failed, or if one of the base backups to be retained is
+    damaged. In either case, none of the affected cluster's files are removed.
     """
     from zetcd.backup.prune import prune  # noqa: PLC0415
     from zetcd.common.go_text import size_text  # noqa: PLC0415
@@ -349,8 +349,8 @@ def prune_command(
             )
         if done.lacks_bases:
             click.echo(
-                f"{prefix}Older restore points cannot be removed until two base backups are old enough; to write "
-                "a base backup, run 'zetcd backup now'"
+                f"{prefix}Older restore points cannot be removed until at least two base backups predate the "
+                "retention period; to write a base backup, run 'zetcd backup now'"
             )
 
     for_each(source.archives(), prune_one)

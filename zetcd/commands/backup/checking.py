@@ -37,7 +37,7 @@ _HASH_SECONDS: Final = 600.0
 def list_command(url: str, *, is_json: bool, may_ask_metadata: bool) -> None:
     """List the archives at URL.
 
-    The output shows what can be restored from each archive and which keys are required.
+    The output shows what can be restored from each archive and which decryption keys are required.
     """
     import msgspec  # noqa: PLC0415
 
@@ -73,8 +73,8 @@ def verify_command(source: Source, scratch: Path | None) -> None:
             proved = verify(archive, scratch, progress)
         for each in proved:
             click.echo(
-                f"{prefix}Restored entries {each.first} to {each.last}, revision {each.revision}; checked "
-                f"against the member's recorded revision at {each.compared} points"
+                f"{prefix}Restored entries {each.first} to {each.last}, revision {each.revision}; the restored "
+                f"revision matched the member's at {each.compared} points in the log"
             )
         for first, last in gaps_between(proved):
             note(f"{prefix}the archive has a gap: entries {first} to {last} cannot be restored")
@@ -97,14 +97,14 @@ def verify_command(source: Source, scratch: Path | None) -> None:
     "--metrics",
     "file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Write the result to this metrics file for node_exporter, such as …/zetcd.prom.",
+    help="Write the result to this node_exporter metrics file (for example, …/zetcd.prom).",
 )
 @reading
 def prove_command(source: Source, scratch: Path | None, wait: str, file: Path | None) -> None:
     """Compare a trial restore with the running cluster.
 
-    This command restores the latest state from the archive at URL. It exits with code 0 if every revision written
-    before the command started has been archived and the restored keys match the cluster's. It exits with code 1 if the
+    This command restores the latest state from the archive at URL. It exits with code 0 if the restored keys match the
+    cluster's and the archive contains every revision written before the command started. It exits with code 1 if the
     archive is lagging behind, and with code 4 if the keys differ or the archive is damaged.
     """
     from zetcd.backup.mark import present_of  # noqa: PLC0415

@@ -109,7 +109,7 @@ class Source(NamedTuple):
     may_ask_metadata: bool = False
 
     def store(self, field: str = "URL") -> ObjectStore:
-        """Open the object store. ``field`` is the argument name that error messages use for the URL."""
+        """Open the object store. Error messages refer to the URL argument as ``field``."""
         from zetcd.backup.stores.opening import open_store  # noqa: PLC0415
 
         return open_store(self.url, field, may_ask_metadata=self.may_ask_metadata)
@@ -201,7 +201,7 @@ def duration_of(text: str | None, field: str) -> float:
 
 
 def retention_of(keep: str | None, daily: int, weekly: int) -> Retention | None:
-    """Parse ``--keep``, ``--keep-daily`` and ``--keep-weekly``. Return None if nothing should be pruned."""
+    """Parse ``--keep``, ``--keep-daily`` and ``--keep-weekly``. Return None if pruning is disabled."""
     from zetcd.core.archive.retention import Retention  # noqa: PLC0415
 
     if keep is None and (daily or weekly):

@@ -174,7 +174,9 @@ def _json(kv: KeyValue, **more: object) -> str:
     "exists, or restore them without a lease.",
 )
 @click.option(
-    "--yes", is_flag=True, help="Write the keys. Without this flag, the command only counts them."
+    "--yes",
+    is_flag=True,
+    help="Write the keys to the cluster. Without this flag, the command only counts them.",
 )
 @reading
 def revert_command(  # noqa: PLR0913 - one for each option
@@ -228,7 +230,9 @@ def _print_reverted(done: Reverted, *, is_written: bool) -> None:
     if done.skipped:
         click.echo(f"Keys skipped because they had a lease: {done.skipped}; see --leased-keys")
     if not any(done):
-        note("no matching key existed at that point: run zetcd backup log to see the key's history")
+        note(
+            "no matching key existed at the restore point: run zetcd backup log to see the key's history"
+        )
 
 
 @click.command("export")
@@ -287,8 +291,8 @@ def export_command(source: Source, file: Path, **points: int | str | None) -> No
 @click.option(
     "--above-archive",
     is_flag=True,
-    help="Apply --bump-revision repeatedly until the revision is higher than that of every cluster in the "
-    "archive.",
+    help="Repeat the --bump-revision increase until the restored cluster's revision is higher than that of "
+    "any cluster in the archive.",
 )
 @reading
 def restore_command(
@@ -348,7 +352,7 @@ def restore_command(
 
 
 def _to_restore(source: Source, *, is_above: bool) -> tuple[StoredArchive, Revision]:
-    """Return the selected archive and the revision that the restored cluster must exceed after the bump."""
+    """Return the selected archive and a revision threshold that the bumped revision must exceed."""
     from zetcd.backup import catalog  # noqa: PLC0415
 
     there = catalog.archives_in(source.store("--from"), source.keys())

@@ -28,7 +28,7 @@ Worked example
 
 Deliberate differences from etcd
     An unknown key in the configuration file produces a warning. As in etcd, self-signed certificates are stored in
-    ``<data-dir>/fixtures``, and the exit status of a process stopped by a signal identifies that signal.
+    ``<data-dir>/fixtures``. Also as in etcd, if a signal stops the process, the exit status identifies the signal.
 
 Limits
     ``etcd gateway``, ``etcd grpc-proxy`` and discovery are not supported. Unlike etcd, zetcd does not detect and

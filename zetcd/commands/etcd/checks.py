@@ -145,8 +145,8 @@ def _check_timings(settings: Settings) -> None:
 def _is_advertising_forgotten(settings: Settings) -> bool:
     """Return whether ``advertise-client-urls`` is missing.
 
-    The default for ``advertise-client-urls`` is cleared when ``listen-client-urls`` is set by a flag or environment
-    variable, but not when it is set in a configuration file.
+    Setting ``listen-client-urls`` with a flag or environment variable clears the default for ``advertise-client-urls``.
+    Setting it in a configuration file does not.
     """
     if not urls_of(settings, "advertise-client-urls"):
         return True

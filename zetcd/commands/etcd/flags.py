@@ -324,7 +324,7 @@ def _rest(table: _Table) -> None:
         "compact-hash-check-time",
         _DURATION,
         "1m0s",
-        "use corrupt-check-time, which compares the same hashes",
+        "use corrupt-check-time instead; the corruption check compares the same hashes",
     )
     table.acted("compaction-batch-limit", _INT, "0", note="0 = 1000")
     table.acted("compaction-sleep-interval", _DURATION, "0s", note="0 = 10ms")
@@ -348,7 +348,7 @@ def _rest(table: _Table) -> None:
         _BOOL,
         "false",
         key="",
-        note="takes effect only once, so leaving the flag set does not remove members that are added later",
+        note="takes effect only once, so leaving the flag set does not remove members that you add later",
     )
     table.acted("unsafe-no-fsync", _BOOL, "false")
     table.section = "Other"
@@ -371,7 +371,7 @@ def _rest(table: _Table) -> None:
         OWN_SETTINGS,
         Kind.STRINGS,
         key="",
-        note="sets any option that belongs to a configuration section (see configuration.md), for example "
+        note="sets options in any section of zetcd's configuration (see configuration.md), for example "
         "`gateway.streams-max=5000,supervisor.drain-seconds=10` (zetcd only)",
     )
 

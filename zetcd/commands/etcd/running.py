@@ -138,8 +138,8 @@ def _configure(
 def _default_data_dir(name: str) -> str:
     """Return the default data directory.
 
-    Prefer etcd's default directory. If it does not exist, but the default directory for zetcdutl and
-    ``zetcd supervise`` does, use that one instead.
+    Prefer etcd's default directory. If only zetcd's default directory exists, use that instead. zetcd's default is the
+    one used by zetcdutl and ``zetcd supervise``.
     """
     own = f"{name}.zetcd"
     return own if holds_log(f"{own}/wal") and not Path(f"{name}.etcd").exists() else f"{name}.etcd"

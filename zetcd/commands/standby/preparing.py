@@ -17,8 +17,8 @@ from zetcd.commands.standby.options import completed, source_of, with_credential
     "--restart",
     default="",
     metavar="UNIT",
-    help="After changing etcd's client port, use this option to restart etcd's systemd unit and take over "
-    "the old port.",
+    help="Restart etcd's systemd unit and take over etcd's old client port. Use this option after you have "
+    "moved etcd to a new client port.",
 )
 @click.option(
     "--port-offset",

@@ -21,9 +21,10 @@ if TYPE_CHECKING:
 def run_command(config: Config, source: SourceOptions) -> None:
     """Replicate changes from the source cluster to a standby.
 
-    Run this command alongside every member, and start it before you take the snapshot. The replicator buffers up to 1
-    GiB of changes until the member has been restored. If the member's cluster is currently the primary, replication
-    does not start until that cluster becomes a standby. The command runs until it receives SIGTERM or SIGINT.
+    Run this command alongside every member. Start it before you take the snapshot of the source cluster. The command
+    buffers up to 1 GiB of changes until the member has been restored from that snapshot. If the member's cluster is
+    currently the primary, replication does not start until that cluster becomes a standby. The command runs until it
+    receives SIGTERM or SIGINT.
     """
     from zetcd.standby.run import Replicator  # noqa: PLC0415 - `zetcd --help` must answer at once
     from zetcd.telemetry import log as telemetry  # noqa: PLC0415

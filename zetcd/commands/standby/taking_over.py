@@ -41,8 +41,9 @@ def cutover_command(config: Config, source: SourceOptions, *, check: bool) -> No
     cluster resumes serving requests. After a cutover, an etcd source remains fenced, while a zetcd source becomes the
     new standby.
 
-    Run this command on the host of one standby member. It is safe to kill and rerun at any point. The exit code is 0
-    once this cluster is the primary, and 1 if it is not the primary or its data differs from the source's.
+    Run this command on the host of one standby member. You can safely kill the command at any point and run it again.
+    The exit code is 0 once the standby has become the primary. The exit code is 1 if the standby has not become the
+    primary, or if its data differs from the source's.
     """
     from zetcd.commands.standby.etcd_process import etcd_behind  # noqa: PLC0415
     from zetcd.standby.takeover import Cutover  # noqa: PLC0415
@@ -73,10 +74,11 @@ def cutover_command(config: Config, source: SourceOptions, *, check: bool) -> No
 def promote_command(config_file: Path, *, lose_writes: bool, rehearsal: bool) -> None:
     """Promote a standby to primary after losing the source.
 
-    Any writes that the standby has not received are lost. All watchers must relist their keys, and all leases expire.
-    If the lost source is a zetcd cluster and later comes back online, the replicators stop it. A source that is still
-    reachable at the time of the promotion is never stopped. You can also use this command to unblock a primary whose
-    standby was lost during a cutover.
+    Any writes that the standby has not received will be lost. All watchers must relist their keys, and all leases
+    expire. If a lost zetcd source comes back online, the replicators (the zetcd standby run processes) stop it.
+    However, they never stop a source that was still reachable when you promoted the standby.
+
+    You can also use this command to unblock a primary whose standby was lost during a cutover.
     """
     from zetcd.config import load_config  # noqa: PLC0415
     from zetcd.standby.promotion import promote  # noqa: PLC0415

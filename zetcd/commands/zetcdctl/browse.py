@@ -29,8 +29,8 @@ from zetcd.messages import browse
 
 R = TypeVar("R", bound=browse.BrowseResponse)
 
-#: How many times to poll for details about the other members. These are not available until each member sends its next
-#: report.
+#: How many times to poll for details about the other members. A member's details are not available until it sends its
+#: next report.
 _DETAILS_POLLS: Final = 6
 _PAGE_ITEMS: Final = 500
 _CONSISTENCY: Final = click.option(
@@ -77,13 +77,13 @@ def _lines(lines: list[str]) -> bytes:
 
 
 @command(
-    "overview", short_help="Shows cluster health, member processes and activity over the last hour"
+    "overview", short_help="Shows cluster health, member processes and the last hour's activity"
 )
 @click.pass_obj
 def overview(cli: Cli) -> None:
     """Show the information from the console's main page.
 
-    This command works without a quorum, although logging in requires one.
+    The command itself does not require a quorum, but logging in does.
     """
     is_json = _is_json(cli)
     found = _overview(cli)

@@ -126,13 +126,13 @@ _GLOBALS: Final[tuple[tuple[str, object, str], ...]] = (
         "cert",
         str,
         (
-            "client certificate file for https:// endpoints, or optional client public key file for tcp:// endpoints"
+            "path to the client's certificate (for https:// endpoints) or public key (optional, for tcp:// endpoints)"
         ),
     ),
     (
         "key",
         str,
-        "client certificate key file for https:// endpoints, or client secret key file for tcp:// endpoints",
+        "path to the client's TLS private key (for https:// endpoints) or secret key (for tcp:// endpoints)",
     ),
     (
         "cacert",

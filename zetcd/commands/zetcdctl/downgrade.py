@@ -99,7 +99,7 @@ def _wait_until_ready(cli: Cli, seconds: float) -> str:
 def cancel(cli: Cli, arguments: tuple[str, ...]) -> None:
     """Cancel the downgrade and remain on the current release.
 
-    Earlier releases will no longer accept the cluster's data.
+    After you cancel, earlier releases will no longer accept the cluster's data.
     """
     _ask(cli, DowngradeAction.CANCEL, arguments)
     emit(b"Downgrade cancel success\n")

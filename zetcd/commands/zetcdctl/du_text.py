@@ -32,7 +32,7 @@ def size_text(size: int) -> str:
 def progress_text(total: ChildSize, keys_left: int) -> str:
     """Return a progress line showing how much data has been scanned so far."""
     percent = min(99, 100 * total.keys // max(1, total.keys + keys_left))
-    return f"{percent} %: {counted(total.keys, 'key', 'keys')}, {size_text(size_of(total))} so far"
+    return f"{percent}%: {counted(total.keys, 'key', 'keys')}, {size_text(size_of(total))} so far"
 
 
 def du_lines(largest: Largest, separator: bytes, program: str = "zetcdctl") -> list[str]:

@@ -64,7 +64,9 @@ def endpoints_of(cli: Cli, *, is_cluster: bool) -> tuple[str, ...]:
         )
     if not owners:
         other = "tcp://" if cli.is_web else "http:// or https://"
-        raise CtlError(f"no member advertises an endpoint for this protocol; try {other} endpoints")
+        raise CtlError(
+            f"no member advertises an endpoint for the protocol you are using; try {other} endpoints"
+        )
     return tuple(owners)
 
 
@@ -96,7 +98,7 @@ def _health(cli: Cli, url: str) -> Health:
     error = ""
     try:
         with cli.client_of(url) as client:
-            with suppress(PermissionDenied):  # A denial still shows that the cluster is up.
+            with suppress(PermissionDenied):  # "Permission denied" still means the cluster is up.
                 client.get(_HEALTH_KEY)
             took = time.monotonic() - begun
             error = _alarms(client)
@@ -145,7 +147,7 @@ def status(cli: Cli, *, cluster: bool) -> None:
 @command("hashkv", short_help="Prints the KV history hash for each endpoint")
 @click.option("--cluster", is_flag=True, help="use all endpoints from the cluster member list")
 @click.option(
-    "--rev", type=number, default=0, help="maximum revision to hash (0 hashes all revisions)"
+    "--rev", type=number, default=0, help="maximum revision to hash (use 0 for all revisions)"
 )
 @click.pass_obj
 def hashkv(cli: Cli, *, cluster: bool, rev: int) -> None:

@@ -12,8 +12,8 @@ from zetcd.commands.zetcdctl.exits import CtlError
 
 #: The maximum edit distance for an unknown command name to be considered a typo.
 _DISTANCE_MAX: Final = 2
-#: Newer commands that share a prefix with older ones. The shared prefix still resolves to the older command, so that
-#: existing scripts keep working.
+#: Newer commands whose names start with the same letters as older commands. An abbreviation that matches both still
+#: resolves to the older command, so that existing scripts keep working.
 _LATER: Final = (
     *(("zetcdctl", each) for each in ("status", "children", "history", "overview")),
     ("zetcdctl", "console"),

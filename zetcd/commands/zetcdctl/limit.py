@@ -27,7 +27,7 @@ _SIZES: Final = ("bytes", "write-rate", "response-bytes")
 def limit() -> None:
     """Manage resource limits for users and key prefixes.
 
-    A prefix limit applies to the combined usage of all users under that prefix.
+    A prefix limit applies to the total usage under that prefix and is shared by all users.
     """
 
 
@@ -55,7 +55,7 @@ def _number(flag: str, text: str | None) -> int:
     number = int(found[1]) * _UNITS[found[2] or ""] if found else 0
     if not number or (found and found[2] and flag not in _SIZES):
         example = "a positive integer" + (
-            (" with an optional unit, such as 500000 or 64MiB") if flag in _SIZES else ""
+            (" with an optional unit (for example, 500000 or 64MiB)") if flag in _SIZES else ""
         )
         raise bad_arguments(f"--{flag} must be {example}, got {text!r}")
     return number
@@ -64,14 +64,21 @@ def _number(flag: str, text: str | None) -> int:
 @command("set", short_help="Sets or replaces the limit for a user or prefix")
 @click.argument("arguments", nargs=-1, type=raw_bytes, metavar="{user NAME | prefix KEY}")
 @click.option(
-    "--requests", metavar="N", help="maximum number of requests per second on each gateway"
+    "--requests",
+    metavar="N",
+    help="maximum number of requests per second in each of a member's gateway processes",
 )
-@click.option("--watches", metavar="N", help="maximum number of open watches on each gateway")
+@click.option(
+    "--watches",
+    metavar="N",
+    help="maximum number of open watches in each of a member's gateway processes",
+)
 @click.option("--leases", metavar="N", help="maximum number of leases that the user can hold")
 @click.option(
     "--keys",
     metavar="N",
-    help="maximum number of keys under the prefix, or in the ranges that the user can write to",
+    help="maximum number of keys under the prefix (for a prefix limit) or in the user's writable ranges "
+    "(for a user limit)",
 )
 @click.option(
     "--bytes",
@@ -81,7 +88,7 @@ def _number(flag: str, text: str | None) -> int:
 @click.option(
     "--write-rate",
     metavar="SIZE",
-    help="maximum number of bytes written per second on each gateway",
+    help="maximum number of bytes written per second through each of a member's gateway processes",
 )
 @click.option(
     "--request-keys",
@@ -96,7 +103,7 @@ def _number(flag: str, text: str | None) -> int:
 @click.option(
     "--connections",
     metavar="N",
-    help="maximum number of connections that the user can have open on each gateway",
+    help="maximum number of connections that the user can have open to each of a member's gateway processes",
 )
 @click.pass_obj
 def set_limit(cli: Cli, /, arguments: tuple[bytes, ...], **flags: str | None) -> None:

@@ -165,11 +165,13 @@ def _id_of(cli: Cli, text: str, error_text: str) -> int:
             f"{each.id:x} at {quote(','.join(each.peer_urls))}" for each in unstarted
         )
         raise bad_arguments(
-            f"no member is named {quote(text)}. Members that have not started yet have no name and must be "
-            f"specified by ID: {listed}"
+            f"no member is named {quote(text)}. Members have no name until they first start, so specify "
+            f"unstarted members by ID: {listed}"
         )
     known = ", ".join(quote(each.name) if each.name else f"{each.id:x}" for each in members)
-    raise bad_arguments(f"{error_text} ({reason}), expecting ID in Hex or a name: {known}")
+    raise bad_arguments(
+        f"{error_text} ({reason}), expecting ID in Hex or a name from this list: {known}"
+    )
 
 
 def _is_at(unstarted: Member, name: str) -> bool:

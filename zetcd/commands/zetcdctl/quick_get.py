@@ -151,7 +151,7 @@ def _body(incoming: BinaryIO, kind: int) -> bytes:
 def _decoded(body: bytes, at: int) -> tuple[_Value, int]:
     """Decode a MessagePack value and return it with its end offset.
 
-    Larger integers are skipped, because the caller only needs the values of small ones.
+    Multibyte integers are skipped, because the caller only needs the values of single-byte integers.
     """
     first, at = body[at], at + 1
     if first < 0x80 or first >= 0xE0 or first in (0xC2, 0xC3):

@@ -40,7 +40,8 @@ from zetcd.messages.request_text import printable
 #: How long the proposed next step must remain unchanged before the command acts on it. After a member stops, it still
 #: appears to be running for one election timeout plus one report interval.
 _SETTLE_SECONDS: Final = 2.5
-#: How long to keep retrying if errors persist (for example, during an election) after a replacement has started.
+#: How long to keep retrying after errors, once a replacement has started. Errors can persist during an election, for
+#: example.
 _PATIENCE_SECONDS: Final = 30.0
 #: Errors indicating that the cluster has changed since the step was chosen. The next poll will pick up the new state.
 _OVERTAKEN: Final = (
@@ -206,7 +207,10 @@ class _Replacement:
         return now - self._found[1] >= _SETTLE_SECONDS
 
     def _bring_in(self, client: Client, move: Move, listed: MemberListResponse) -> bool:
-        """Add, wait for or promote the new member, and return whether the command is finished."""
+        """Take the next step for the new member, and return whether the command is finished.
+
+        The step is to add the member, wait for it or promote it.
+        """
         member, name = move.member, printable(move.member.name)
         if move.action is Action.ADD:
             self._has_added = True
@@ -288,7 +292,8 @@ class _Replacement:
 def why_unusable(verdict: Verdict) -> str:
     """Return a message explaining why none of the endpoints can be used.
 
-    Endpoints that belong to different clusters are rejected, because removing a member cannot be undone.
+    If the endpoints do not all belong to the same cluster, they are rejected, because removing a member cannot be
+    undone.
     """
     for each in verdict.findings:
         if each.code == "different-clusters":

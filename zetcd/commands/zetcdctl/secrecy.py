@@ -28,5 +28,8 @@ def keep_secrets(arguments: Sequence[str]) -> None:
 
 
 def _may_come_with_secret(argument: str) -> bool:
-    """Return whether an argument is a flag that takes a secret, or a possibly abbreviated ``user`` command."""
+    """Return whether an argument is either a flag that takes a secret or the ``user`` command.
+
+    The command may be abbreviated.
+    """
     return argument.partition("=")[0] in _SECRET_FLAGS or argument in ("u", "us", "use", "user")

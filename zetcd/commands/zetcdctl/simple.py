@@ -61,7 +61,7 @@ _CLIENT_PORT: Final = -1
 #: The conventional offset of the native port from the peer port.
 _NATIVE_PORT: Final = 2
 _EVERY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 - for a machine that is known by its name only
-#: The settings that have an etcd environment variable and must be guessed for a new member, because the cluster does
+#: The settings that must be guessed for a new member and that also have an etcd environment variable. The cluster does
 #: not know their values.
 _GUESSED_VARIABLES: Final = ("listen-peer-urls", "listen-client-urls", "advertise-client-urls")
 #: All of the settings that have to be guessed for a new member.
@@ -303,7 +303,7 @@ _WRITERS: Final = cast(
 def settings(added: MemberAdded) -> dict[str, str | list[str]]:
     """Return the new member's settings, keyed by their zetcd configuration names.
 
-    The client URLs are guessed by combining the host from the peer URLs with the scheme that the other members use.
+    The client URLs are guessed. They take their host from the peer URLs and their scheme from the other members.
     """
     peers = [urlsplit(url) for url in added.response.member.peer_urls]
     first = peers[0]
@@ -341,7 +341,7 @@ def lines(added: MemberAdded) -> Iterator[str]:
             yield f"ETCD_{name.upper().replace('-', '_')}={quote(','.join(chosen[name]))}"
     yield ""
     if has_guesses:
-        yield "# The listen URLs and client URLs were guessed from the peer URLs. Check them before use."
+        yield "# Check the listen URLs and client URLs before use. They were guessed from the peer URLs."
     mark = "" if added.is_for_people else "# "
     yield "# Settings for the zetcd configuration file:"
     for name, value in chosen.items():

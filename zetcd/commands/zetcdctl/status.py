@@ -1,4 +1,4 @@
-"""The ``status`` command, which shows the best-informed health verdict from all endpoints."""
+"""The ``status`` command, which queries all endpoints and shows the best-informed health verdict."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class EndpointAnswer(NamedTuple):
     """An endpoint's response to a health request."""
 
     endpoint: str
-    #: The endpoint's verdict, or None if it did not return one, in which case ``error`` contains the reason.
+    #: The endpoint's verdict. If the endpoint did not return one, this is None and ``error`` contains the reason.
     verdict: Verdict | None
     error: str = ""
 
@@ -63,7 +63,7 @@ def concluded(answers: list[EndpointAnswer]) -> Verdict:
         Finding(
             "no-verdict",
             Severity.NOTE,
-            f"Could not get a health verdict from {each.endpoint}: {each.error}",
+            f"Could not get a health report from {each.endpoint}: {each.error}",
         )
         for each in answers
         if each.verdict is None
@@ -76,9 +76,11 @@ def concluded(answers: list[EndpointAnswer]) -> Verdict:
             "For etcd or earlier versions of zetcd, run:", "zetcdctl endpoint status -w table"
         )
     else:
-        step = Step("Check --endpoints, or run this command on a member's host:", "zetcd status")
+        step = Step(
+            "Check --endpoints, or run the following command on a member's host:", "zetcd status"
+        )
     notes[-1] = msgspec.structs.replace(notes[-1], steps=(step,))
-    return unknown("None of the endpoints returned a health verdict.", notes)
+    return unknown("None of the endpoints returned a health report.", notes)
 
 
 def with_program(verdict: Verdict, program: str) -> Verdict:
@@ -97,7 +99,7 @@ def with_program(verdict: Verdict, program: str) -> Verdict:
     return msgspec.structs.replace(verdict, findings=findings)
 
 
-@command("status", short_help="Reports write availability, fault tolerance and recommended actions")
+@command("status", short_help="Shows write availability, fault tolerance and recommended actions")
 @click.option(
     "--check",
     is_flag=True,

@@ -28,8 +28,7 @@ from zetcd.messages.request_text import printable
 from zetcd.messages.top import TopRequest, TopResponse
 
 _REFRESH_SECONDS: Final = 2.0
-#: The request timeout. It allows for authentication plus the few seconds that the member may spend waiting for its
-#: peers.
+#: The request timeout. It leaves time for authentication, and for the member to wait a few seconds for its peers.
 _TIMEOUT_SECONDS: Final = 15.0
 _COLUMNS: Final = ("CALLS", "CALLS/S", "RECEIVED", "SENT", "WATCHERS", "BACKLOG", "BEHIND")
 #: The number of screen lines reserved for everything other than the rows of the three tables.
@@ -46,8 +45,8 @@ _CLEAR: Final = "\x1b[H\x1b[2J"
 def top(cli: Cli, *, once: bool) -> None:
     """Show cluster load by user, client address and key prefix.
 
-    The output includes call, byte and watcher counts across all members. If authentication is enabled, this command
-    requires administrator access.
+    The output includes the number of calls, bytes and watchers across all members. If authentication is enabled, this
+    command requires administrator access.
 
     On a terminal, the table is refreshed until you press Ctrl-C.
     """
@@ -139,7 +138,7 @@ def top_text(found: Top, rows_max: int = ROWS_MAX + 1) -> str:
         advice += textwrap.wrap(step.text, _TEXT_COLUMNS, break_on_hyphens=False)
         if step.command:
             advice.append(f"    {step.command}")
-    title = f"Activity in the last {found.seconds} s on {', '.join(found.members) or 'no member'}"
+    title = f"Activity in the last {found.seconds} s ({', '.join(found.members) or 'no member'})"
     parts = [[title], table(cells), notes, advice]
     # The text was received over the network, so escape it before printing.
     return "\n\n".join("\n".join(map(printable, lines)) for lines in parts if lines) + "\n"

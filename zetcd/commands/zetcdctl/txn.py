@@ -68,8 +68,8 @@ def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
     The input consists of three sections separated by blank lines: the comparisons, the requests to run on success, and
     the requests to run on failure.
 
-    For example, enter mod("key") > "0" in the first section, put key "new value" in the second, and get key in the
-    third.
+    For example, the first section could contain 'mod("key") > "0"', the second 'put key "new value"', and the third
+    'get key'.
     """
     cli.check()
     if arguments:

@@ -87,8 +87,8 @@ def watch(cli: Cli, **flags: Unpack[WatchFlags]) -> None:
 
     If RANGE_END is given, the watch covers the keys from KEY up to RANGE_END.
 
-    If a program is given after --, it is run for each event with the environment variables ETCD_WATCH_REVISION,
-    ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE set.
+    If a program is given after --, it is run for each event. The program receives the environment variables
+    ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE.
     """
     cli.check()
     if flags["interactive"]:

@@ -58,8 +58,8 @@ def opened(
         has_digest = size % SECTOR_BYTES == DIGEST_BYTES
         if needs_digest and not has_digest:
             raise CorruptSnapshot(
-                f"{path} has no trailing digest. It was either truncated or copied from a data directory (use "
-                "--skip-hash-check if it was copied)"
+                f"{path} has no trailing digest. Either the file was copied from a data directory, or it is "
+                "truncated (use --skip-hash-check if it was copied)"
             )
         data_bytes = size - DIGEST_BYTES if has_digest else size
         if verifies and has_digest:
@@ -105,7 +105,7 @@ def _open(path: Path, *, is_looked_up: bool) -> int:
 
 
 def _refuse_in_use(descriptor: int, path: Path) -> None:
-    """Reject a file that etcd is currently using, because it could change while being read."""
+    """Reject a file that etcd is currently using, because the file could change while being read."""
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:

@@ -58,8 +58,8 @@ _HELP: Final = "help"
 def as_click_wants(root: click.Group, arguments: list[str]) -> list[str]:
     """Normalize ``arguments`` for click by expanding command names and moving them to the front.
 
-    etcdutl is more lenient than click about argument order and syntax, so this conversion is needed to accept the same
-    command lines. The function has no side effects.
+    etcdutl is more lenient than click about argument order and syntax. This conversion lets zetcdutl accept the same
+    command lines as etcdutl. The function has no side effects.
 
     Flags may appear before the command, and command names may be shortened to any unambiguous prefix. ``help COMMAND``
     is equivalent to ``COMMAND --help``. Boolean flags may be written as ``--flag=true`` or ``--flag=false``.
@@ -185,7 +185,7 @@ def status(file: Path, write_out: str) -> None:
 def hashkv(file: Path, revision: int, write_out: str) -> None:
     """Compute etcd's HashKV for FILE, up to a given revision.
 
-    Note that zetcd members compute a different hash for the same key history.
+    The result differs from the hash that zetcd members compute for the same key history.
     """
     with opened(file, verifies=False, is_looked_up=True) as reader:
         found = hash_kv(reader, revision)
@@ -212,7 +212,7 @@ def hashkv(file: Path, revision: int, write_out: str) -> None:
 @click.option(
     "--standby",
     is_flag=True,
-    help="Restore as a standby that replicates the cluster from which FILE was taken.",
+    help="Restore as a standby of the cluster that FILE came from.",
 )
 def restore_command(file: Path, *, skip_hash_check: bool, standby: bool, **member: object) -> None:
     """Create a data directory from a snapshot file.
@@ -240,7 +240,7 @@ def restore_command(file: Path, *, skip_hash_check: bool, standby: bool, **membe
 @click.option(
     "--skip-wal-check",
     is_flag=True,
-    help="Import even if etcd's WAL contains writes that are missing from its store.",
+    help="Import even if etcd's WAL contains writes that are missing from etcd's store.",
 )
 def import_command(
     source: Path, etcd_wal_dir: Path | None, *, skip_wal_check: bool, **member: object
@@ -301,8 +301,8 @@ def _restore(
         if is_standby:
             state = restore_standby(config, reader)
             _say(
-                "the member was restored as a standby, and will replicate its source cluster as long as zetcd "
-                "standby run is running"
+                "the member was restored as a standby, and will replicate its source cluster as long as the "
+                "replicator (zetcd standby run) is running"
             )
         else:
             state = restore(config, reader, options, origin=origin)
@@ -329,8 +329,8 @@ _MIN_INDEX: Final = click.option(
     "--min-index",
     type=click.IntRange(0, 2**63 - 1),
     default=0,
-    help="Require all log entries up to this index (as reported by zetcd survivor) to be present, and "
-    "accept the loss of any later entries.",
+    help="Fail unless all log entries up to this index can be recovered, and accept the loss of any later "
+    "entries. To find the index, run zetcd survivor.",
 )
 
 
@@ -385,7 +385,7 @@ def defrag(data_dir: Path, wal_dir: Path | None) -> None:
     type=click.IntRange(0, BUMP_REVISION_MAX),
     default=BUMP_REVISION,
     show_default=True,
-    help="Increase the revision by this amount and compact up to the new revision. If set to 0, the "
+    help="Increase the revision by this amount and compact up to the new revision. If the amount is 0, the "
     "revision numbers of lost writes will be reused.",
 )
 @_MIN_INDEX
@@ -419,8 +419,8 @@ def force_new_cluster(
     )
     if bump_revision:
         _say(
-            f"the revision will increase by {bump_revision} and earlier revisions will be compacted, so watch "
-            "clients will need to list their keys again"
+            f"the revision will increase by {bump_revision} and earlier revisions will be compacted, so clients "
+            "with watches will need to list their keys again"
         )
 
 
@@ -435,8 +435,8 @@ def force_new_cluster(
 def dismiss_history(history_id: str, data_dir: Path, wal_dir: Path | None) -> None:
     """Make a stopped member ignore an older cluster history.
 
-    The member will permanently ignore the specified history, even though that history still includes it in its member
-    list.
+    Each bootstrap, restore or import starts a new cluster history. The member will permanently ignore the history that
+    you specify, even though the older cluster still lists this member.
 
     You can find the history ID in the member's log output. Use this command only if you intentionally bootstrapped the
     cluster again.

@@ -40,7 +40,7 @@ _OPTIONS: Final = (
         "--bump-revision",
         default=0,
         type=click.IntRange(0, 2**62),
-        help="Increase the latest revision by this amount, so that clients never see a revision number reused.",
+        help="Increase the latest revision by this amount, so that clients never see a reused revision number.",
     ),
     click.option(
         "--mark-compacted",
@@ -81,8 +81,8 @@ def member_of(options: dict[str, object]) -> Config:
         other = Path(f"{name}.etcd")
         if other.is_dir() and any(other.iterdir()):
             raise DataDirMismatch(
-                f"{other} already contains data, so the zetcd etcd command would use it instead of {data_dir}; "
-                f"move the existing directory elsewhere, or pass --data-dir {data_dir} explicitly"
+                f"{other} already contains data, so the zetcd etcd command would use that directory instead of "
+                f"{data_dir}; move the existing directory elsewhere, or pass --data-dir {data_dir} explicitly"
             )
     return founder_from_table(
         {
@@ -106,6 +106,6 @@ def how_to_start(config: Config, *, with_token: bool = False) -> str:
     flags = shlex.join(word for key, value in settings.items() for word in (f"--{key}", value))
     lines = ", ".join(f"{key} = {shown(value)}" for key, value in settings.items())
     return (
-        f"To start the member, run this command with the member's URL flags added: zetcd etcd {flags}\n"
-        f"To use a configuration file instead, run zetcd supervise FILE, where FILE sets {lines}\n"
+        f"To start the member, add its URL flags to the following command: zetcd etcd {flags}\nTo use a "
+        f"configuration file instead, run zetcd supervise FILE, where FILE sets {lines}\n"
     )

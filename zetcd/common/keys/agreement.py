@@ -46,7 +46,7 @@ def agree(
         keys: this member's keys.
         others: the key ids that the other members have published, keyed by member name.
         store_key: the key that the store is currently encrypted with.
-        is_caught_up: whether ``others`` is up to date, as opposed to an earlier state seen during log replay.
+        is_caught_up: whether ``others`` is up to date. During log replay, it reflects an earlier state.
         is_required: the value of ``encryption-required``.
     """
     common = keys.choice([each for each in keys.ids if all(each in ids for ids in others.values())])

@@ -41,15 +41,15 @@ if TYPE_CHECKING:
     # At run time, the cryptography package is only imported on members that have encryption keys.
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-#: The byte that marks the start of encrypted data. MessagePack never uses this byte, and revisions never grow large
-#: enough to start with it.
+#: The byte that marks the start of encrypted data. MessagePack never uses this byte, and no revision is ever large
+#: enough to have it as its first byte.
 MARK: Final = b"\xc1"
 #: The key id that denotes unencrypted data.
 CLEAR: Final = 0
 #: The ``place`` argument used when encrypting log entry data.
 LOG: Final = b"log"
-#: The environment variable that specifies the key file for ``zetcd etcd`` and for tools that read archives or a stopped
-#: member's data.
+#: The environment variable that specifies the key file. It is used by ``zetcd etcd`` and by tools that read archives or
+#: a stopped member's data.
 KEY_FILE_VARIABLE: Final = "ZETCD_ENCRYPTION_KEY_FILE"
 #: The environment variable that sets ``encryption-required`` for ``zetcd etcd``.
 REQUIRED_VARIABLE: Final = "ZETCD_ENCRYPTION_REQUIRED"
@@ -62,8 +62,8 @@ OVERHEAD_BYTES: Final = 49
 
 _SETTING: Final = "encryption-key-file"
 _ASK: Final = (
-    f"set {_SETTING} (for zetcd etcd and the command-line tools, set the {KEY_FILE_VARIABLE} environment "
-    "variable)"
+    f"set {_SETTING} (or the {KEY_FILE_VARIABLE} environment variable if you are using the zetcd etcd command or "
+    "the command-line tools)"
 )
 _HEAD: Final = struct.Struct(">cI16s")
 _SALT_BYTES: Final = 16
@@ -213,7 +213,8 @@ def read_keys(path: str, *, is_required: bool = False) -> EncryptionKeys | None:
     """Load the keys from a key file, or return None if ``path`` is empty.
 
     Raises:
-        ConfigError: the file is unreadable or invalid, or it contains a ``clear`` line and ``is_required`` is true.
+        ConfigError: the file is unreadable or invalid. Also raised if ``is_required`` is true and the file contains a
+            ``clear`` line.
     """
     if not path:
         return None

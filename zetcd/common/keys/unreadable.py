@@ -19,8 +19,5 @@ def advice_for(
     """Return a suggested fix for the error, falling back to ``otherwise`` if there is no specific one."""
     number = error.errno if isinstance(error, OSError) else None
     if number == errno.EACCES:
-        return (
-            f"use chown or chmod to give user {os.geteuid()} permission to read the file and access its parent "
-            "directories"
-        )
+        return f"use chown or chmod so that user {os.geteuid()} can read the file and access its parent directories"
     return _ADVICE.get(number or 0, otherwise)

@@ -60,8 +60,8 @@ _ORIGIN_DECODER: Final = decoder_of(Origin)
 #: Default capabilities for a member that has not published any.
 _NO_ABILITIES: Final = tables.Abilities()
 _NOT_HELD: Final = 2**63 - 1
-#: A reduced limit on an entry's total response size, used when no client is waiting for the responses or when the entry
-#: may have crashed a previous process.
+#: A reduced limit on an entry's total response size. It applies when no client is waiting for the responses, or when
+#: the entry may have caused a previous process to crash.
 _SPARE_RESPONSE_BYTES: Final = 16 * 1024 * 1024
 _FIELDS: Final = decoder_of(list[msgspec.Raw])
 _REQUESTS: Final = decoder_of(list[list[msgspec.Raw]])
@@ -161,20 +161,20 @@ class Applier:
 
     @property
     def without_users(self) -> tuple[NodeID, ...]:
-        """The sorted ids of the serving members that have not published support for users and roles."""
+        """The sorted ids of the serving members that have not announced support for users and roles."""
         return tuple(
             [each.id for each in self._serving() if not self.abilities_of(each.id).log_version]
         )
 
     @property
     def outdated(self) -> tuple[NodeID, ...]:
-        """The sorted ids of the serving members that have not published support for this member's log version."""
+        """The sorted ids of the serving members that have not announced support for this member's log version."""
         ids = [each.id for each in self._serving()]
         return tuple([each for each in ids if self.abilities_of(each).log_version < LOG_VERSION])
 
     @property
     def keys_of_others(self) -> dict[str, tuple[int, ...]]:
-        """The encryption key ids of every other serving member, keyed by member name and id."""
+        """The encryption key ids of all other serving members, keyed by member name and id."""
         return {
             f"{each.name} ({each.id:x})": self.abilities_of(each.id).encryption_keys
             for each in self._serving()
@@ -355,8 +355,8 @@ class Applier:
             return CompactionStep(is_finished=True, removed=0)
         revision = min(self.state.compact_revision, self._held_revision)
         if revision != self._removing_revision:
-            # Restart from sub-revision 0. If a history hold cut earlier steps short, they may have left tombstones in
-            # the last revision they processed.
+            # Restart from sub-revision 0. Earlier steps that were cut short by `hold_history` may have left tombstones
+            # in the last revision they processed.
             self._removing_revision, self.state.compact_next_sub = revision, 0
         with self._backend.write() as transaction:
             self._check_continuity(transaction)

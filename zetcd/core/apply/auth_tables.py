@@ -53,7 +53,10 @@ _KINDS: Final = {
 
 
 def encode_limit(limit: Limit) -> bytes:
-    """Encode a limit, producing identical bytes in every release that supports all of the fields it sets."""
+    """Encode a limit.
+
+    All releases that support the fields used by this limit produce identical bytes.
+    """
     if has_budget(limit):
         return encode(limit)
     return msgpack.encode(astuple(limit)[: 8 if limit.write_rate else 7])

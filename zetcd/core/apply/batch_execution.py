@@ -161,7 +161,9 @@ RESPONSE_GIVEN_UP: Final = error_body(UnknownError(_TOO_LARGE))
 FENCED_BODIES: Final = {
     FENCED: error_body(Fenced()),
     BELOW_FLOOR: error_body(
-        Fenced("the session predates the oldest record in the fence table; retry the request")
+        Fenced(
+            "the session is too old for the member to check whether the client canceled this write; retry the request"
+        )
     ),
 }
 
@@ -304,7 +306,7 @@ class BatchExecution:
         total = self._response_bytes + meter.response_bytes
         if self._response_bytes and meter.response_bytes and total > _ENTRY_RESPONSE_BYTES_MAX:
             raise LimitReached(
-                f"the responses to this request and others in the same batch total {total} bytes, which exceeds "
+                f"this request was batched with others, and their combined response size ({total} bytes) exceeds "
                 f"the limit of {_ENTRY_RESPONSE_BYTES_MAX}; send large requests one at a time"
             )
         self._response_bytes = total
@@ -575,7 +577,7 @@ class BatchExecution:
         self._writer.usage = self._limits.usage
 
     def end_entry(self) -> None:
-        """After each entry, continue the incremental count of keys that existed before their limit was set."""
+        """After each entry, count the next slice of keys that already existed when a limit was set on them."""
         if self._writer.usage is not None and self._writer.usage.is_counting:
             self._writer.usage.count_slice(self._writer.view, slicer=self._writer.slicer)
 

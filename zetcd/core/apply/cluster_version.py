@@ -45,7 +45,7 @@ class StoredVersion:
         return True
 
     def note_published(self, log_version: int) -> None:
-        """Record a rollback if the log version that a member published at startup indicates one."""
+        """Detect and record a rollback, based on the log version that a member published at startup."""
         if self.current.is_downgrade and log_version <= self.current.log_version:
             self.was_rolled_back = True
 

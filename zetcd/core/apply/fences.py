@@ -32,7 +32,8 @@ _STOP: Final = b"fence0"
 
 #: The write is rejected because its client has fenced it.
 FENCED: Final = 1
-#: The write is rejected because its index is below the fence table's floor, so an evicted fence may have applied to it.
+#: The write is rejected because its index is below the fence table's floor. A fence that has since been evicted might
+#: have blocked it.
 BELOW_FLOOR: Final = 2
 
 

@@ -435,9 +435,9 @@ class LeaseQueries:
             self._keys_room -= size
             if self._keys_room < 0:
                 raise LimitReached(
-                    "the keys attached to the requested leases total at least "
-                    f"{self._keys_bytes_max - self._keys_room} bytes, which exceeds the limit of "
-                    f"{self._keys_bytes_max}; retry without requesting the keys"
+                    f"the requested leases have at least {self._keys_bytes_max - self._keys_room} bytes of "
+                    f"attached keys, which exceeds the limit of {self._keys_bytes_max}; retry without requesting "
+                    "the keys"
                 )
             keys += some
         return keys

@@ -46,8 +46,8 @@ class Limits:
     def changed(self, tables: WritableAuthTables, *, is_extended: bool = False) -> None:
         """Reload the limits, users and roles after a change. Usage is recounted only for new or changed ranges.
 
-        ``is_extended`` indicates that the log entry has log version 2, so it is never executed by a member running an
-        earlier release.
+        ``is_extended`` indicates that the entry uses log version 2. Members running an earlier release never execute
+        such an entry.
         """
         known = {} if self.usage is None else {use.holder: use for use in self.usage.uses}
         self._take(tables, dict(known), is_extended=is_extended)

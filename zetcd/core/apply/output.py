@@ -35,7 +35,7 @@ class ChangeDue(NamedTuple):
 
 
 class AuthChanging(NamedTuple):
-    """A change that modifies users, roles, permissions or limits, or enables or disables authentication."""
+    """A change to users, roles, permissions or limits, or to whether authentication is enabled."""
 
     request: AuthChange | LimitSetRequest
     #: The user who made the change, or "" if authentication was disabled.

@@ -39,8 +39,8 @@ from zetcd.messages.node import HashAnswer, HashProgress
 STEP_ROWS: Final = 256
 #: Maximum number of bytes per step.
 STEP_BYTES: Final = 1024 * 1024
-#: Number of skipped keys that count as one row toward the per-step limit. Keys written after the digest started are
-#: skipped, and giving them less weight lets the scan advance faster than clients can add keys.
+#: Number of skipped keys that count as one row toward the per-step limit. The scan skips keys that were written after
+#: the digest started. Giving them less weight lets the scan advance faster than clients can add keys.
 _NEW_KEYS_PER_ROW: Final = 32
 #: The tables to add to the digest, in the order in which they are scanned.
 _TABLES: Final = (Table.MEMBER, Table.ALARM, Table.LEASE, Table.AUTH, Table.INDEX)

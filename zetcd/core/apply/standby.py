@@ -80,15 +80,15 @@ class StoredRole:
         return not self.is_restricted and (not last or revision > last)
 
     def check(self, request: Message, *, may_set_token_key: bool) -> None:
-        """Reject the request unless it is allowed while the cluster is a standby or on hold for a cutover."""
+        """Reject requests that are not allowed while the cluster is a standby or on hold for a cutover."""
         if isinstance(request, ClusterVersionRequest):
             # Reject downgrades, because the previous release would ignore the restriction and accept writes.
             is_allowed = not request.is_downgrade
         elif isinstance(request, AuthEnableRequest):
             is_allowed = may_set_token_key
         elif isinstance(request, RevisionBumpRequest):
-            # Allow a revision bump on a primary that is on hold for a cutover, because the surviving member may have
-            # missed the release of the hold and the writes that followed. A standby does not need a bump, because it
+            # Allow a revision bump on a primary that is on hold for a cutover. The hold may have been released, and
+            # more writes accepted, without the surviving member's knowledge. A standby does not need a bump, because it
             # refetches any missing revisions.
             is_allowed = not self.record.is_standby
         else:
@@ -108,7 +108,7 @@ def replay_refusal(record: StandbyRecord, request: ReplayRequest, revision: Revi
     if record.peer not in (0, request.source):
         return f"this standby follows cluster {record.peer:x}, not {request.source:x}"
     if request.revisions and request.after != revision:
-        return f"the store is at revision {revision}, expected {request.after}"
+        return f"the store is at revision {revision}, but revision {request.after} was expected"
     return ""
 
 
@@ -180,8 +180,8 @@ def _misfit(event: Event, revision: Revision, stored: tuple[int, int], lessor: L
         )
     if kv.create_revision != (created or revision) or kv.version != version + 1:
         return (
-            f"the source has version {kv.version} (created at revision {kv.create_revision}), but the standby "
-            f"would have version {version + 1} (created at revision {created or revision})"
+            f"the key has version {kv.version} on the source (created at revision {kv.create_revision}), but "
+            f"would have version {version + 1} on the standby (created at revision {created or revision})"
         )
     if kv.lease and kv.lease not in lessor.leases:
         return f"the key is attached to unknown lease {kv.lease:x}"

@@ -136,7 +136,8 @@ def adopt(backend: Backend, identity: Identity) -> None:
         ours = replace(given, member_id=identity.member_id)
         _check_identity(ours, identity)
         meta.put(IDENTITY_KEY, encode(ours))
-        # The former encryption keys are no longer needed, because the checkpoint was created after they were last used.
+        # The former encryption keys are no longer needed, because they were last used before the checkpoint was
+        # created.
         meta.delete(FORMER_KEYS_KEY)
 
 
@@ -356,7 +357,7 @@ def save_encryption_keys(transaction: WriteTransaction, ids: Collection[int]) ->
 
 
 def load_former_keys(transaction: ReadTransaction | WriteTransaction) -> dict[int, Index]:
-    """Return a map from each former encryption key id to the last index at which the store needed the key."""
+    """Map each former encryption key id to the last index at which the store needed that key."""
     packed = transaction.table(Table.META).get(FORMER_KEYS_KEY) or b""
     pairs = [each.split(b":") for each in packed.split()]
     return {int(pair[0], 16): int(pair[1]) for pair in pairs}

@@ -19,7 +19,7 @@ How it works
 Worked example
     Suppose entries 1 to 9 are archived in two segments, 1 to 5 and 6 to 9. Another member, which had seen only entries
     1 to 7, then takes over and writes 8 to 12. `cover.path_from` selects the segments 1 to 5, 6 to 9 and 8 to 12. The
-    reader verifies that entries 8 and 9 in the last segment produce the same digest as they did in the previous one.
+    reader verifies that entries 8 and 9 produce the same digest in both of the segments that contain them.
 
 Encryption
     Entries and base backups can be encrypted, and the archiver does not need a decryption key. Digests, timestamps and

@@ -1,10 +1,10 @@
 """Determines which entries in an on-disk log are committed.
 
 The commit index on disk lags behind, because it is not persisted until the next log write. A running member reports a
-more recent commit index, but that index refers to its in-memory log, and the disk may still contain an entry that
-another leader has since replaced. The reported index is therefore used only if the last entry on disk is from the
-reported term or a later one. The leader of that term had every committed entry, and finding one of its entries on disk
-proves that all preceding entries match its log.
+more recent commit index, but that index refers to its in-memory log. The disk may still contain an entry that another
+leader has since replaced. The reported index is therefore used only if the last entry on disk is from the reported term
+or a later one. The leader of that term had every committed entry. If an entry from that leader is on disk, all
+preceding entries must match that leader's log.
 
 If the member is stopped, entries that have been applied to its store also count as committed, provided that the log
 contains the last applied entry.

@@ -138,7 +138,7 @@ def is_broken(contents: Contents) -> bool:
 
 
 def whole_from(contents: Contents) -> Index:
-    """Return the index after which the archive is contiguous through its newest segment."""
+    """Return the index after which the archive has no gaps, up to and including its newest segment."""
     newest, at = contents.newest, 0
     if newest is None:
         return at

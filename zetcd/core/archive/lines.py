@@ -4,9 +4,9 @@ Each folder contains one *line*, meaning one lineage of the cluster's data. A re
 therefore a new line. A cloned disk keeps its history id, but becomes a separate line at the first entry that differs
 from the original.
 
-The most recently started line is the *current* one, and is assumed to have replaced the others. If another line is
-still being written, its archiver *disputes* the current line until an administrator chooses between them. Choices and
-disputes are recorded in object names::
+The most recently started lineage (*line*) is the *current* one, and is assumed to have replaced the others. If another
+line is still being written, its archiver *disputes* the current line until an administrator chooses between them.
+Choices and disputes are recorded in object names::
 
     lines/chosen-<rank>      this folder now has the given rank
     lines/disputes-<rank>    this line was active while the folder with the given rank was current

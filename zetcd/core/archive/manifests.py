@@ -46,7 +46,7 @@ class HistoryRecord(msgspec.Struct, frozen=True):
 class KeySet(msgspec.Struct, frozen=True):
     """The keys used to encrypt a file."""
 
-    #: The sorted ids of the keys used from ``encryption-key-file``. Decryption requires all of them.
+    #: The sorted ids of the ``encryption-key-file`` keys that were used. Decryption requires all of them.
     disk_keys: tuple[str, ...] = ()
     #: The sorted public keys used for ``age`` encryption, or empty if ``age`` is not used. Any one of the matching
     #: secret keys can decrypt the file.

@@ -1,7 +1,7 @@
 """Tracks whether the cluster is being archived, so that every member can detect a missing archiver.
 
-Members exchange an `ArchiveRecord` in their health reports, and each member keeps the newest one. An archiving period
-can be started only by a member that retains its log for an archive, and ended only by an administrator.
+Members exchange an `ArchiveRecord` in their health reports, and each member keeps the newest record. Only a member that
+retains its log for an archive can start an archiving period. Only an administrator can end the period.
 """
 
 from __future__ import annotations

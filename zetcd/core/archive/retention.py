@@ -3,7 +3,7 @@
     base 100 ─── segments ─── base 400 ─── segments ─── base 700 ─── segments
     └──── removed ────┘       └─ kept: one more ─────────┘    ▲ every point from here on is kept
 
-In case the oldest required base backup is damaged, the one before it is also retained, along with the segments between
+The oldest required base backup might be damaged, so the previous one is also retained, along with the segments between
 the two. Among older base backups, the newest from each day or week can optionally be retained, without any segments.
 """
 
@@ -16,7 +16,7 @@ from zetcd.common.scalars import Index
 from zetcd.core.archive.cover import Contents
 from zetcd.core.archive.object_names import BaseName
 
-#: Number of base backups to keep from before the retention window.
+#: Number of base backups to keep among those older than the retention window.
 BASES_KEPT: Final = 2
 
 _DAY_MS: Final = 86_400_000
@@ -29,9 +29,10 @@ class Retention(NamedTuple):
 
     #: Length of the retention window. Every point within this many seconds of the present must be restorable.
     seconds: float
-    #: Number of daily base backups to keep from before the retention window. Days without a backup are not counted.
+    #: Number of daily base backups to keep among those older than the retention window. Days without a backup are not
+    #: counted.
     daily: int = 0
-    #: Number of weekly base backups to keep from before the retention window.
+    #: Number of weekly base backups to keep among those older than the retention window.
     weekly: int = 0
 
 

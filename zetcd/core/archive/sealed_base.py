@@ -78,13 +78,15 @@ def index_bytes(trailer: bytes) -> int:
         ArchiveMismatch: the file was written by an incompatible version of zetcd.
     """
     if len(trailer) != TRAILER_BYTES or trailer[: len(MAGIC)] != MAGIC:
-        raise CorruptArchive("the file does not end with an encrypted base backup trailer")
+        raise CorruptArchive(
+            "the file does not end with the trailer expected for an encrypted base backup"
+        )
     if _CRC.unpack_from(trailer, _TRAILER.size) != (google_crc32c.value(trailer[: _TRAILER.size]),):
         raise CorruptArchive("the trailer checksum does not match")
     _, version, size, _ = _TRAILER.unpack_from(trailer)
     if version != FORMAT_VERSION:
         raise ArchiveMismatch(
-            f"encrypted base backup format version {version} is not supported (expected version "
+            f"the encrypted base backup uses unsupported format version {version} (expected version "
             f"{FORMAT_VERSION}); use the version of zetcd that wrote the backup, or a later one"
         )
     return int(size)

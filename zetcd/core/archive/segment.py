@@ -185,11 +185,11 @@ def decode_description(beginning: bytes, name: SegmentName, cluster_id: int) -> 
     packed = beginning[HEAD_BYTES:end]
     (crc,) = _CRC.unpack_from(beginning, _HEAD.size)
     if crc != google_crc32c.value(beginning[: _HEAD.size] + packed):
-        raise CorruptArchive(f"{name}: the description checksum does not match")
+        raise CorruptArchive(f"{name}: the segment metadata does not match its checksum")
     try:
         description = _decode_description(packed)
     except DECODE_ERRORS as error:
-        raise CorruptArchive(f"{name}: cannot decode the description: {error}") from None
+        raise CorruptArchive(f"{name}: cannot decode the segment metadata: {error}") from None
     if description.name != name or description.cluster_id != cluster_id:
         raise CorruptArchive(
             f"{name} was renamed: its contents identify it as {description.name} from cluster "

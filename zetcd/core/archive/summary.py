@@ -28,8 +28,8 @@ class Summary(msgspec.Struct, frozen=True):
     gaps: int = 0
     #: Time of the most recent proof (test restore), or 0 if none has been run.
     proof_time: int = 0
-    #: The revision at which the archive was verified against the cluster, or 0 if the most recent proof failed or none
-    #: has been run.
+    #: The revision at which the archive was verified against the cluster. This is 0 if the most recent test restore
+    #: failed or none has been run.
     proved_revision: Revision = 0
     #: The archiver tasks that failed on their most recent attempt, such as ``base backup``.
     failing: tuple[str, ...] = ()
@@ -53,7 +53,7 @@ class Summary(msgspec.Struct, frozen=True):
 
     @property
     def proof_text(self) -> str:
-        """A human-readable description of the most recent proof."""
+        """A human-readable description of the most recent proof (test restore)."""
         if not self.proof_time:
             return "never proved"
         when = time_text(self.proof_time * 1000)
@@ -63,18 +63,18 @@ class Summary(msgspec.Struct, frozen=True):
 
 
 def proof_name(wall_ms: int, revision: Revision) -> str:
-    """Return the name of the object that records a proof. Revision 0 indicates that the proof failed."""
+    """Return the name of the object that records a test restore. Revision 0 indicates that the test failed."""
     return f"proofs/{wall_ms:016x}-{revision:016x}"
 
 
 def last_proof(names: Iterable[str]) -> tuple[int, Revision]:
-    """Return the time (in seconds) and revision of the newest proof in ``names``, or (0, 0) if there is none."""
+    """Return the time (in seconds) and revision of the newest test restore in ``names``, or (0, 0) if none."""
     found = filter(None, map(_PROOF.fullmatch, names))
     wall_ms, revision = max(((int(e[1], 16), int(e[2], 16)) for e in found), default=(0, 0))
     return wall_ms // 1000, revision
 
 
 def proofs_before(names: Iterable[str], wall_ms: int) -> list[str]:
-    """Return the proofs in ``names`` that are older than ``wall_ms``, always excluding the newest proof."""
+    """Return the test restore records in ``names`` that are older than ``wall_ms``, except the newest record."""
     found = sorted((int(e[1], 16), e[0]) for e in filter(None, map(_PROOF.fullmatch, names)))
     return [name for time_ms, name in found[:-1] if time_ms < wall_ms]

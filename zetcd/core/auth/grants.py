@@ -19,7 +19,7 @@ class Grants:
     __slots__ = ("_reads", "_writes", "is_admin", "name", "roles", "since")
 
     def __init__(self, user: User, roles: Sequence[Role]) -> None:
-        """Merge the permissions from ``roles``, the roles granted to ``user`` (excluding nonexistent ones)."""
+        """Merge the permissions in ``roles``, which lists the existing roles granted to ``user``."""
         self.name = user.name
         self.roles = user.roles
         #: Credentials issued before this auth revision are invalid.

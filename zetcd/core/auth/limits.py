@@ -1,7 +1,7 @@
 """Validates, sets and removes per-user and per-prefix limits.
 
 Users and prefixes support the same limits, except that lease limits, connection limits and budgets apply only to users.
-Keys do not have owners, so a user's usage includes every key that the user's roles grant write access to.
+Keys do not have owners, so a key counts toward a user's usage whenever that user's roles allow writing to it.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def is_extended(limit: Limit) -> bool:
 def limit_of(request: LimitSetRequest) -> Limit:
     """Return the limit that a log entry sets.
 
-    Fields that were introduced after the request type are ignored, so that every release computes the same result.
+    Fields that are newer than this request type are ignored, so that every release computes the same result.
 
     Raises:
         InvalidArgument: a member running an earlier release proposed a per-user limit on keys or bytes.
@@ -93,7 +93,7 @@ def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
     if limit.user and records.user(limit.user) is None:
         raise UserNotFound
     if before is None and sum(1 for _ in records.limits()) >= LIMITS_MAX:
-        raise InvalidArgument(f"the maximum of {LIMITS_MAX} limits has been reached")
+        raise InvalidArgument(f"no more than {LIMITS_MAX} limits can be defined")
     if limit != before:
         records.save_limit(limit)
         step(records)

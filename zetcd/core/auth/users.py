@@ -82,7 +82,7 @@ def change(records: WritableRecords, request: AuthChange) -> None:
     """Execute ``request`` without checking permissions.
 
     Raises:
-        ZetcdError: the request was rejected with the same error as in etcd. Nothing was changed.
+        ZetcdError: the request was rejected, and nothing was changed. The error is the same as in etcd.
     """
     _CHANGES[type(request)](records, request)
 

@@ -16,8 +16,8 @@ Worked example for one member with ``snapshot-count = 10000``
         index    1 ......... 5000 ......... 10000 ..... 10240 ...
         log      [ segment 0     ][ segment 1     ][ segment 2      segment being written
                                    the copy begins ▲       ▲ mark of checkpoint 10000 becomes durable
-        After the checkpoint at index 20000, segments that end at or below 10000 minus snapshot-catchup-entries are
-        deleted, because a small store retains two checkpoints and the log from the older one onward.
+        A small store retains two checkpoints, plus the log since the older checkpoint. After the checkpoint at index
+        20000, segments are therefore deleted if they end at or below index (10000 minus snapshot-catchup-entries).
 
     A checkpoint becomes valid once its mark has been durably written to the log. Log entries before the oldest retained
     checkpoint (see ``checkpoints-kept``) may be deleted, unless they are needed by an archive or by a member that is

@@ -1,8 +1,8 @@
 """Decides when the next checkpoint is due. This module does not write checkpoints.
 
 A checkpoint copies the entire store, no matter how little has changed. To justify that cost, a checkpoint is not due
-until the log has grown by a quarter of the amount of data to be copied. This rule also bounds the log size and the
-amount of log to replay after a crash.
+until the log has grown by a quarter of the copy's size. This rule also bounds the log size and the amount of log to
+replay after a crash.
 
 Only applied entries count toward log growth, because a checkpoint taken during log replay covers only the entries
 applied so far.

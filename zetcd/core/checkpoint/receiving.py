@@ -7,10 +7,10 @@ order, any chunk other than the next expected one is discarded (go-back-N)::
     received        0 ──────────► 3 MiB                    requested, pending  ──► 5 MiB        total 9 MiB
     chunk at        3 MiB: write it, request another       4 MiB: discard it, it will be resent
 
-Only complete chunks count as progress, so the chunk size adapts to the link speed. It starts small, doubles as long as
-chunks arrive quickly, and shrinks when they are late. This way, each chunk arrives well within the timeout even on a
-slow link. An overloaded member also delays chunks, but in that case they arrive in bursts, whereas on a slow link they
-are evenly spaced.
+Only complete chunks count as progress, so the chunk size adapts to the link speed. The size starts small, doubles as
+long as chunks arrive quickly, and shrinks when they are late. This way, each chunk arrives well within the timeout even
+on a slow link. An overloaded member also delays chunks, but they then arrive in bursts. On a slow link, they are evenly
+spaced.
 
 Partially received data is useful only if the rest comes from the same file. Every chunk therefore carries the file's
 digest, and the transfer restarts if the digest changes. The completed file is verified against that digest, which
@@ -200,8 +200,8 @@ class Receiver:
         """Handle a digest mismatch in the completed file by restarting the transfer, at most once.
 
         The first mismatch may be caused by corruption on this member. A second mismatch means that the sender's file is
-        corrupt. Fetching it again would only delay the transfer of any newer checkpoint that the leader has created in
-        the meantime.
+        corrupt. The leader may have created a newer checkpoint in the meantime, and fetching the corrupt file again
+        would only delay that transfer.
         """
         self._complete = b""
         self._restart()

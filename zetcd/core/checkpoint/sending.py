@@ -137,7 +137,7 @@ class Sender:
             self._turns.remove(receiver)
 
     def wake_at(self) -> float:
-        """Return when `ready` or `take_idle` should next be called, or infinity if nothing is pending."""
+        """Return the time at which to call `ready` or `take_idle` next, or infinity if nothing is pending."""
         if self._turns:
             request = self._receivers[self._turns[0]].requests[0]
             length = max(1, min(request.length_max, self._options.chunk_bytes))

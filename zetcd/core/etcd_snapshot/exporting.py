@@ -47,8 +47,8 @@ class Export:
     ) -> None:
         """Prepare to export from ``transaction``, which must remain open until the export is complete.
 
-        If ``slices`` supplies the records and ``state`` is the matching store state, the transaction may be closed
-        immediately.
+        The transaction may be closed immediately if ``slices`` supplies the records and ``state`` is the store state
+        that corresponds to those records.
         """
         self._transaction = transaction
         self._writer = BoltWriter(pwrite)

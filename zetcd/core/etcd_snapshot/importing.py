@@ -1,4 +1,4 @@
-"""Imports etcd's buckets into zetcd's tables. The input file may be damaged, or not an etcd store at all."""
+"""Imports etcd's buckets into zetcd's tables. The input might be damaged or might not be an etcd store."""
 
 from __future__ import annotations
 

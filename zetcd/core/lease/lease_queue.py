@@ -1,4 +1,4 @@
-"""A priority queue for finding leases that are due, efficient as long as most leases are renewed in time.
+"""A priority queue for finding leases that are due. It is efficient if most leases are renewed in time.
 
 The queue is a heap of (time, id) items with lazy deletion. When a lease is postponed, for example by a keep-alive, the
 new time is recorded but the heap is not updated. The stale item is reinserted when it reaches the top of the heap.

@@ -67,7 +67,7 @@ class Lease:
 
     @property
     def assured_ttl(self) -> int:
-        """The TTL that the lease is guaranteed after a leader change, whether or not pending checkpoints commit."""
+        """The lease's guaranteed TTL after a leader change, whether or not pending checkpoints commit."""
         return least_ttl(self.ttl_after_promotion, self.checkpointing_ttl)
 
 
@@ -90,7 +90,7 @@ class LessorOptions:
     ttl_seconds_min: int = 2
     #: Interval between checkpoints of a lease's remaining TTL (etcd: five minutes).
     checkpoint_interval_seconds: float = 300.0
-    #: Time to wait before proposing a revocation again if it has not taken effect.
+    #: Time to wait for a proposed revocation to take effect before proposing it again.
     expire_retry_seconds: float = 3.0
     #: Maximum number of leases that may expire per second after a leader change (1000 in etcd). Any further expirations
     #: are postponed.
@@ -102,9 +102,9 @@ class Renewal(NamedTuple):
 
     #: The lease's new TTL in seconds, or 0 if it is expired, expiring or unknown.
     ttl: int
-    #: Whether the response must be delayed until a checkpoint of 0, which clears the previous one, has been replicated.
-    #: Otherwise, a new leader would resume from the old checkpoint and expire the lease sooner than the response
-    #: promised.
+    #: Whether the response must wait until the lease's checkpoint has been cleared by replicating a checkpoint of 0.
+    #: Without this wait, a new leader would resume from the old checkpoint and expire the lease sooner than the
+    #: response promised.
     needs_checkpoint: bool = False
 
 
@@ -136,7 +136,7 @@ class _Seconds:
 
 
 class Lessor:
-    """Tracks all of the cluster's leases on one member.
+    """One member's record of all the leases in the cluster.
 
     Invariants:
         - ``leases`` contains exactly the leases that have been granted and not revoked as of the applied index.

@@ -65,7 +65,7 @@ class AddressBook:
         self._hosts = {name: self._hosts.get(name) or _Host() for name in sorted(names)}
 
     def keep_stranger(self, urls: Iterable[str], now: float) -> None:
-        """Track a non-member's host names, but only for a limited time, because they could come from anyone."""
+        """Track a non-member's host names. Anyone could have sent them, so they are kept only for a limited time."""
         self._forget_strangers(now)
         for name in filter(None, map(_name_in, urls)):
             if name not in self._hosts and len(self._strangers) < _STRANGERS_MAX:

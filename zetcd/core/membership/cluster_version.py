@@ -4,9 +4,9 @@
                                                         ▲                                          │
                                                         └── cancel, or all are upgraded again ─────┘
 
-Each version change is a log entry that older releases cannot execute. A cluster is therefore not ready to be downgraded
-until every member has discarded its log up to and including that entry (`zetcd.actors.downgrade`). This module treats
-releases with identical formats as the same version.
+Each version change is a log entry that older releases cannot execute. A cluster is therefore not ready for a downgrade
+until every member has discarded its log up to and including that entry (`zetcd.actors.downgrade`). If two releases have
+identical formats, this module treats them as the same version.
 """
 
 from __future__ import annotations
@@ -41,8 +41,8 @@ def after_request(
 ) -> ClusterVersion:
     """Return the cluster version that results from applying a version request.
 
-    An outdated version request updates only the index and term, which determine how much of the log must be discarded
-    before a downgrade.
+    If the request is outdated, only the index and term are updated. They determine how much of the log must be
+    discarded before a downgrade.
     """
     wanted = request if request.after is None or request.after == current.index else current
     return ClusterVersion(wanted.log_version, wanted.is_downgrade, index, term)
@@ -74,7 +74,7 @@ def proposal_for(request: DowngradeRequest, table: MemberTable) -> ClusterVersio
         return None
     if not table.versions:
         raise Unhealthy(
-            "this member does not know which versions the other members are running yet; try another member"
+            "this member does not yet know which versions the other members are running; try another member"
         )
     current, earlier = table.cluster_version, older_than(LOG_VERSION, table.versions)
     if request.action is DowngradeAction.ENABLE:

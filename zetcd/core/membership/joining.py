@@ -93,7 +93,7 @@ def identify(
 
 
 def is_own_cluster(answer: MembersAnswer, cluster_id: int, token: str) -> bool:
-    """Return whether the cluster that this node would bootstrap already exists and has served clients.
+    """Return whether this node would bootstrap a cluster that already exists and has served clients.
 
     Args:
         answer: The response from a running member.

@@ -1,11 +1,11 @@
 """Tracks the peer URLs of the other members and records which members have been removed.
 
 The authoritative source of peer URLs is the member table, which the apply actor builds from the log. However, a lagging
-member's table may be missing the leader or contain its old address. That member could not respond to the leader and
-would never catch up. To prevent this, a member that receives no responses sends an introduction containing its URLs,
-and the recipient uses them until its log provides newer ones. An introduction can also be wrong if the sender's
-configuration or log is out of date. If messages arrive from a member but no connection can be made to it, each of its
-known URLs is therefore tried in turn.
+member's table may omit the leader or list an old address for it. Such a member would be unable to respond to the leader
+and would never catch up. To prevent this, a member that receives no responses sends an introduction containing its
+URLs. The recipient uses these URLs until its own log provides newer ones. An introduction can also be wrong if the
+sender's configuration or log is out of date. Therefore, if messages arrive from a member but connections to it fail,
+each of its known URLs is tried in turn.
 
 Invariant: `members` never includes a removed member.
 """
@@ -20,8 +20,8 @@ from zetcd.common.scalars import NodeID
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import MemberTable, PeerIntroduction
 
-#: Maximum number of members to track that have introduced themselves but are not in the member table. The limit is
-#: larger than any real cluster.
+#: Maximum number of members that can be tracked from their introductions alone, without an entry in the member table.
+#: The limit exceeds the size of any real cluster.
 _INTRODUCED_MAX: Final = 64
 #: Number of introduction messages to receive from an unreachable member before trying its next set of URLs.
 #: Introductions are sent once per second. The threshold doubles after each switch to allow for slow name resolution.

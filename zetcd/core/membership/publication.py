@@ -3,11 +3,11 @@
 A member does not serve clients or report that it is ready until these attributes are published. At that point, it has
 confirmed its membership and completed a round trip to the leader.
 
-Each member also publishes its log version. Release 0.1.0 does not store log versions, so a member that was upgraded
-from it does not know those of its peers. A member that is missing a peer's version requests it in its own proposal,
-once per startup, and the other members respond by publishing their versions. A member may miss this request if it was
-down or caught up from a snapshot. In a multi-member cluster, every member therefore publishes once per startup even if
-it has seen no request.
+Each member also publishes its log version. Release 0.1.0 does not store log versions, so a member upgraded from that
+release does not know its peers' versions. If a peer's version is missing, the member includes a request for it in its
+own proposal, once per startup. The other members respond by publishing their versions. A member may miss this request
+if it was down or if it caught up from a snapshot. In a multi-member cluster, every member therefore publishes once per
+startup even if it has seen no request.
 
 Invariant: a proposal is due only if the member is in the member table, has a leader, and has not finished publishing.
 """
@@ -22,7 +22,7 @@ from zetcd.common.version import LOG_VERSION
 from zetcd.messages.cluster import Member, PublishRequest
 
 #: Initial delay before retrying a proposal. The delay doubles with each retry. The first proposal is the most likely to
-#: be lost, because a member may learn of the leader before it has connected to it.
+#: be lost, because a member may learn who the leader is before connecting to the leader.
 _RETRY_SECONDS_MIN: Final = 0.1
 _RETRY_SECONDS_MAX: Final = 2.0
 

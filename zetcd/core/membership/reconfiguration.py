@@ -170,7 +170,8 @@ def _require_started(started: int, voters_count: int) -> None:
     quorum = _quorum(voters_count)
     if started < quorum:
         raise MemberNotEnoughStarted(
-            f"only {started} of {voters_count} voting members would be started, but a quorum requires {quorum}"
+            f"after this change, only {started} of {voters_count} voting members would count as started, but a "
+            f"quorum requires {quorum}"
         )
 
 

@@ -83,8 +83,8 @@ class ReadTable(Protocol):
         The values are sufficient for counting keys, and fetching them alone costs a third as much as `scan`.
 
         Returns:
-            A pair consisting of a list with the first value of each key, and the next key in the range (None if the
-            range is exhausted).
+            A pair. The first item is a list of each key's first value. The second is the next key in the range, or None
+            if the range is exhausted.
         """
 
     def first_items(

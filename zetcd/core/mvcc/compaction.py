@@ -153,7 +153,7 @@ def _slice(rev: WriteTable, start: bytes, stop: bytes, records_max: int) -> _Sli
 def _remove_superseded(
     rev: WriteTable, index: WriteTable, item: tuple[bytes, bytes], revision: Revision
 ) -> int:
-    """Remove the change that a record supersedes, and the record itself if it is an old tombstone."""
+    """Remove the change that a record supersedes. Also remove the record itself if it is an old tombstone."""
     record_key, record = item[0], head_of(item[1])
     main, sub = unpack_key(record_key)
     place = index_key(key_of(record))

@@ -37,7 +37,7 @@ def is_compressed(record: bytes) -> bool:
 
 
 def compressed(record: bytes) -> bytes:
-    """Compress a record if it is worthwhile.
+    """Compress a record if compression is worthwhile.
 
     The record is returned unchanged if compression would save less than an eighth of its size, or if the compression
     ratio would exceed `RATIO_MAX`.

@@ -46,7 +46,7 @@ class EncodedKeys:
         self.held_bytes = 0
 
     def read(self, reading: Reading, found: list[Found], bytes_max: int) -> tuple[list[bytes], int]:
-        """Encode as many leading items of ``found`` as fit, and return the encoded pairs and their total size.
+        """Encode items from the start of ``found`` up to the size limit. Return the pairs and their total size.
 
         The result is limited to ``bytes_max``, but always contains at least one pair.
         """

@@ -2,9 +2,9 @@
 
 Records are immutable, so every later transaction sees the same records up to a given revision until a compaction
 removes them. The reader asks the apply actor to finish compacting up to the reader's compact revision and to hold
-compaction there (`zetcd.core.apply.Applier.hold_history`). It waits for that to happen, and then checks in every slice
-that the hold is still in place. If the hold request was lost, the reader fails instead of returning an incomplete
-history.
+compaction there (`zetcd.core.apply.Applier.hold_history`). The reader waits for the hold to take effect, and then
+checks in every slice that it is still in place. If the hold request was lost, the reader fails instead of returning an
+incomplete history.
 
 To avoid propagating damaged data, the reader checks each record against its index entry and verifies the record count.
 """
@@ -57,7 +57,7 @@ class HistoryReader:
         self.state = state
         self._is_written = is_written
         self._decompresses = decompresses
-        #: Whether the reader is waiting for the apply actor to remove compacted history, as of the latest step.
+        #: Whether the latest step left the reader waiting for the apply actor to remove compacted history.
         self.is_waiting = False
         #: Whether this reader is blocking a newer compaction.
         self.delays_compaction = False

@@ -10,9 +10,9 @@ For example, if blocks start at keys a, f and m, the range [c, z) is counted as 
     now             scan from c to f, add the stored count of block f, then scan from m to z
     at revision 8   the same, but block f is also scanned if it changed at revision 9
 
-`KeyCounts` (`zetcd.core.mvcc.key_count`) maintains the counts, and records the last log entry that they reflect in the
-META table. Version 0.1.0 does not maintain the counts. If the recorded entry is not the last one applied, that version
-has since written to the store, and the counts are ignored.
+`KeyCounts` (`zetcd.core.mvcc.key_count`) maintains the counts. It also records, in the META table, the last log entry
+that the counts reflect. Version 0.1.0 does not maintain the counts. If the recorded entry is not the last one applied,
+version 0.1.0 has since written to the store, and the counts are ignored.
 """
 
 from __future__ import annotations

@@ -55,10 +55,10 @@ def deciding_keys(
     lease: LeaseID,
     ranges: Sequence[tuple[bytes, bytes | None]],
 ) -> list[bytes]:
-    """Return a sample of a lease's keys that is sufficient to check whether all of them are within ``ranges``.
+    """Return enough of a lease's keys to determine whether every attached key is within ``ranges``.
 
-    The sample consists of the lease's first key, plus the first of its keys after each range. If any of the lease's
-    keys falls into a gap between the ranges, one of the sampled keys does too. The cost therefore depends on the number
+    The sample consists of the lease's first key, plus the first attached key that follows each range. If any attached
+    key falls into a gap between the ranges, so does one of the sampled keys. The cost therefore depends on the number
     of ranges, not on the number of attached keys.
 
     Args:

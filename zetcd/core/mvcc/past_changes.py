@@ -34,8 +34,8 @@ def read_past_changes(
 ) -> ChangesSlice:
     """Return a slice of changes starting at ``start_revision``, without splitting any revision.
 
-    When a limit is reached, the revision being read is still completed, so the slice contains at least one revision if
-    any is available. Revisions whose changes have all been compacted are omitted.
+    If a limit is reached partway through a revision, the rest of that revision is still read. The slice therefore
+    contains at least one revision if any is available. Revisions whose changes have all been compacted are omitted.
 
     Args:
         view: An up-to-date view of the store.

@@ -1,8 +1,8 @@
 """Executes a `RangeRequest` (etcd's KV.Range), either all at once or in steps with limited work and memory.
 
-A range read finds the live keys in the index, applies the revision filters, sorts the keys and applies the limit.
-Values are read only after that. Keys beyond the limit are counted from the stored block counts instead of being
-scanned.
+A range read finds the live keys in the index, applies the revision filters, sorts the keys and applies the limit. Only
+then does it read the values. To count the keys beyond the limit, it uses the stored per-block totals instead of
+scanning.
 """
 
 from __future__ import annotations
@@ -37,10 +37,10 @@ from zetcd.messages.kv import (
     SortTarget,
 )
 
-#: Maximum number of keys that a `RangeCursor` visits per step once it is only counting the remaining keys.
+#: Maximum number of keys that a `RangeCursor` visits per step when all that remains is to count keys.
 COUNT_STEP_KEYS_MAX: Final = 10_000
-#: Maximum number of keys to scan for the total count during the step that returns the final keys. This is enough to
-#: cover the partial blocks at both ends of the range.
+#: Maximum number of keys that may be scanned to compute the total count in the same step that returns the final keys.
+#: This is enough to cover the partial blocks at both ends of the range.
 _EDGE_KEYS_MAX: Final = 4 * BLOCK_KEYS
 #: Maximum number of work units to spend searching for keys in one step.
 _SEARCH_WORK_MAX: Final = 512

@@ -1,7 +1,7 @@
 """Collects the key-value pairs for responses built during a write transaction, using limited memory.
 
-If a request has a budget and its response would be too large, it is rejected before it modifies the store. A request
-without a budget must always be executed, so an oversized response is dropped instead.
+A request with a budget is rejected before it modifies the store if the response would be too large. A request without a
+budget must always be executed, so an oversized response is dropped instead.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Defines the record in which every write transaction saves the store's applied index and revisions.
+"""Defines the record that holds the store's applied index and revisions. Every write transaction saves this record.
 
 The state record is stored in the META table under `STATE_KEY`. This ensures that the consistent index is committed
 atomically with the changes that it covers, and that the current revision does not depend on which keys survive

@@ -207,7 +207,7 @@ def _has_two_writes(request: TxnRequest) -> bool:
     return False
 
 
-#: The keys that a list of operations puts, and the ranges that it deletes.
+#: The keys written and the ranges deleted by a list of operations.
 _Writes: TypeAlias = tuple[set[bytes], IntervalSet]
 
 

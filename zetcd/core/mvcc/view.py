@@ -75,7 +75,8 @@ class View:
     ) -> None:
         """Create a view of ``transaction``. If ``state`` is omitted, it is loaded from the transaction.
 
-        Pass ``blocks`` to reuse the block counts from another view of the store. Only the writer passes ``recent``.
+        Pass ``blocks`` to reuse the per-block key counts of another view of the store. Only the writer passes
+        ``recent``.
         """
         self._transaction = transaction
         self._blocks = blocks

@@ -1,4 +1,4 @@
-"""Sends each committed entry to the apply actor once, in order, and tracks how far it has progressed."""
+"""Sends each committed entry to the apply actor once, in order, and tracks that actor's progress."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Applying:
         self.wanted_snapshot: Index = 0
 
     def forget_batches(self) -> None:
-        """Discard the outstanding batches after the apply process that received them has exited."""
+        """Discard the outstanding batches, because the apply process that received them has exited."""
         self.sizes.clear()
         self.bytes_total = 0
         self.forget_read()
@@ -153,7 +153,7 @@ def resume(r: Raft, state: ApplyState) -> None:
     log.applied = state.applied_index
     log.applying = state.applied_index
     if state.applied_index < log.snapshot_index:
-        # The entries that the store is missing have been compacted out of the log, so it must load a snapshot.
+        # The store needs entries that have been compacted out of the log, so the store must load a snapshot.
         assert r.snapshot is not None, "the log was compacted, but there is no snapshot"
         refill.load_or_ask(r, r.snapshot, state.missing_index)
     elif state.applied_index > max(handed, r.conf_index):

@@ -56,7 +56,7 @@ def awaits_own_vote(r: Raft) -> bool:
     """Return whether this candidate is still waiting for its own vote to be persisted.
 
     No vote requests are sent until the candidate's own vote is durable. Restarting the election before then would queue
-    another write, and that vote would also be obsolete by the time it reached the disk. If writes took longer than the
+    a write for a new vote, which would also be obsolete by the time it reached the disk. If writes took longer than the
     election timeout, no leader would ever be elected.
     """
     return r.role is Role.CANDIDATE and r.node_id not in r.votes
@@ -65,10 +65,10 @@ def awaits_own_vote(r: Raft) -> bool:
 def _own_vote_is_durable(r: Raft) -> None:
     """Extend the election timeout by the time that it took to persist this candidate's own vote.
 
-    The other voters' disks may be as slow as this member's. If the timeout expired before they could persist their
-    votes, every election would be superseded by the next one. For the same reason, a member that has granted a vote
-    does not campaign until the vote is durable (`persistence.Persistence.is_state_durable`), since campaigning would
-    withdraw it.
+    The other voters' disks may be as slow as this member's. If the timeout expired before those voters could persist
+    their votes, every election would be superseded by the next one. For the same reason, a member that has granted a
+    vote does not campaign until the vote is durable (`persistence.Persistence.is_state_durable`). Campaigning would
+    withdraw the vote.
     """
     r.election_elapsed = -r.election_elapsed
 
@@ -77,11 +77,11 @@ def _leave_to_better_log(r: Raft) -> None:
     """Delay the next campaign by one election timeout, because another member's log is more up to date.
 
     If this member campaigned first, it would vote for itself, although the member with the more up-to-date log may need
-    that vote. Without pre-vote, two members with different views of the membership, where one does not even request the
-    other's vote, could block each other until their random timeouts happened to expire in the right order. A member
-    that is missing a committed entry cannot win anyway (Raft §5.4.1). openraft uses the same delay
-    (`smaller_log_timeout`), and it has been proposed for etcd's raft (etcd-io/raft#169). With pre-vote (thesis §9.6),
-    only a potential winner increments the term, so a rejected pre-vote has no effect.
+    that vote. Two members can have different views of the membership, so that one does not even request the other's
+    vote. Without pre-vote, they could block each other until their random timeouts happened to expire in the right
+    order. A member that is missing a committed entry cannot win anyway (Raft §5.4.1). openraft uses the same delay
+    (`smaller_log_timeout`), and the delay has been proposed for etcd's raft (etcd-io/raft#169). With pre-vote (thesis
+    §9.6), only a potential winner increments the term, so a rejected pre-vote has no effect.
 
     The delay lasts only until the next campaign or term change, because the member with the more up-to-date log may be
     down or unable to reach enough voters. Preferring one candidate must not prevent the others from campaigning, which
@@ -216,9 +216,9 @@ def _committed(r: Raft) -> tuple[Index, Term]:
 def _learn_commit(r: Raft, m: PreVoteResp | VoteResp) -> None:
     """Adopt the commit index from a vote rejection if the local log matches at that index (Raft §5.3).
 
-    In a cluster with two voters, one of them may know that it has been removed and must not become leader. If its log
-    is longer, the other voter cannot win until it learns that the removal is committed, but there is no leader to
-    inform it. raft-rs uses the same solution, whereas etcd's raft gets stuck.
+    In a cluster with two voters, one voter may know that it has been removed and must not become leader. If the removed
+    voter's log is longer, the remaining voter cannot win until it learns that the removal is committed. However, there
+    is no leader to tell it so. raft-rs uses the same solution, whereas etcd's raft gets stuck.
     """
     log = r.log
     if r.role is Role.LEADER or m.commit <= log.committed:
@@ -285,8 +285,8 @@ def _result(r: Raft) -> VoteResult:
         return VoteResult.WON if r.votes.get(r.node_id) else VoteResult.PENDING
     result = quorum.vote_result(r.conf.voters, r.votes)
     if result is VoteResult.WON:
-        # If a pending removal would leave two voters, require votes from both. Otherwise, the one that did not vote
-        # might already know that the removal is committed, and later win the same term on its own.
+        # If a pending removal would leave two voters, require votes from both. Otherwise, a voter that did not vote
+        # might already know that the removal is committed, and could later win the same term on its own.
         pair = membership.future_pair(r)
         if any(not r.votes.get(each) and each != r.answers.recovering_voter for each in pair):
             return VoteResult.PENDING
@@ -336,8 +336,8 @@ def tick_leader_period(r: Raft) -> None:
 def _hears_quorum(r: Raft) -> bool:
     """Return whether a quorum of voters has responded since the last call.
 
-    If a recovering voter has responded, a majority of the remaining voters is sufficient, because they can admit that
-    voter.
+    If a recovering voter has responded, a majority of the other voters is sufficient, because that majority can admit
+    the recovering voter to the quorum.
     """
     counting = {r.node_id}
     recovering = 0
@@ -384,8 +384,8 @@ def _best_successor(r: Raft) -> NodeID:
     candidates = [
         (progress.is_fit, priority.of_peer(r, progress), progress.match_index, -peer)
         for peer, progress in r.progress.items()
-        # Each quorum check resets `recent_active`, so also consider peers with a nonzero priority, which indicates that
-        # they are keeping up.
+        # Each quorum check resets `recent_active`, so also consider peers with a nonzero priority. A peer's priority is
+        # nonzero only while the peer is keeping up.
         if (progress.recent_active or priority.of_peer(r, progress)) and not progress.is_learner
     ]
     return -max(candidates)[3] if candidates else 0

@@ -4,10 +4,10 @@ Consensus requires only a quorum of working disks, so a leader whose own disk or
 commit entries through its followers. However, its clients receive no responses, and unsynced entries accumulate in its
 memory without limit. A member that is unfit to lead therefore behaves as follows:
 
-* As leader, it transfers leadership if another voter is fit and a majority of voters have working disks
+* As leader, it transfers leadership if another voter is fit to lead and a majority of voters have working disks
   (`election.hand_over_if_due`).
 * As a follower, it skips its first chances to campaign so that another member can win.
-* It reports that it is unfit in every heartbeat response, so that leadership is not transferred to it.
+* In every heartbeat response, it reports that it is unfit to lead, so that leadership is not transferred to it.
 
 A leader never steps down just because it is unfit. If no member is fit, the leader continues on a best-effort basis.
 The `priority` module chooses among the members that are fit.
@@ -34,10 +34,10 @@ if TYPE_CHECKING:
     from zetcd.common.scalars import Index, Ticks
     from zetcd.core.raft.raft import Raft
 
-#: After a disk stall, a member remains unfit for this multiple of `unstable_ticks_max`. This prevents leadership from
-#: flapping when a disk stalls intermittently.
+#: After a disk stall, a member remains unfit to lead for `unstable_ticks_max` multiplied by this factor. This prevents
+#: leadership from flapping when a disk stalls intermittently.
 _RECOVERY_FACTOR: Final = 3
-#: Number of election timeouts during which an unfit member does not campaign, so that another member can win.
+#: A member that is unfit to lead does not campaign for this many election timeouts, so that another member can win.
 _HELD_BACK_MAX: Final = 2
 
 
@@ -76,7 +76,7 @@ class Fitness:
         #: Whether the most recently confirmed write took more than half an election timeout. A slow write alone does
         #: not trigger a leadership transfer.
         self.was_write_slow = False
-        #: The tick until which the member is considered unfit after a disk stall.
+        #: After a disk stall, the member is considered unfit to lead until this tick.
         self.unfit_until: Ticks = 0
         #: Number of ticks for which the backlog of unapplied entries has exceeded its limit.
         self.lagging_ticks: Ticks = 0
@@ -157,18 +157,18 @@ def _is_fit_apart_from_disk(r: Raft) -> bool:
 def reason(r: Raft) -> str:
     """Return the reason why the Raft core considers this member unfit to lead, or "" if there is none."""
     if r.applying.wanted_snapshot:
-        return "it has no store, and waits for a snapshot"
+        return "it has no store and is waiting for a snapshot"
     if r.fitness.now < r.fitness.unfit_until:
-        return "too many writes wait for the log's disk"
+        return "too many log writes are waiting for the disk"
     if r.fitness.lagging_ticks >= r.options.election_ticks:
-        return "too many entries wait for apply"
+        return "too many entries are waiting to be applied"
     if r.life.is_mute:
-        return "its log is new, and the other members have not admitted it yet"
+        return "it has a new log and is waiting to be admitted by the other members"
     return ""
 
 
 def holds_back(r: Raft) -> bool:
-    """Return whether to skip this campaign because the member is unfit. Call this once per election timeout."""
+    """Return whether to skip this campaign because the member is unfit to lead. Call this once per election timeout."""
     if is_fit(r) or r.is_alone or r.fitness.held_back >= _HELD_BACK_MAX:
         return False
     r.fitness.held_back += 1

@@ -59,7 +59,7 @@ T = TypeVar("T")
 UNSTAMPED: Final = frozenset({FounderQuery, FounderAnswer, Greeting, StorageAppendResp})
 #: Maximum number of senders to track. The limit is larger than any real cluster.
 _SENDERS_MAX: Final = 64
-#: Number of election timeouts without a message after which a member from another history is no longer tracked.
+#: A member from another history is no longer tracked once it has been silent for this many election timeouts.
 _FOREIGN_TIMEOUTS: Final = 10
 
 
@@ -316,7 +316,8 @@ def _is_unknown(history: History) -> bool:
 def _is_renamed(own: Greeting, theirs: Greeting) -> bool:
     """Return whether a later leader has assigned a different id to this member's history.
 
-    A history gets a second id only if the leader that assigned the first one failed before any other member stored it.
+    A history gets a second id only if the leader that assigned the first id failed before any other member had stored
+    that id.
     """
     first, second = own.history, theirs.history
     return (
@@ -388,7 +389,7 @@ def meet_foreign(r: Raft, theirs: Greeting) -> None:
 
 
 def _is_surely_no_member(r: Raft, foreign: Foreign) -> bool:
-    """Return whether the member list is recent enough to be sure that the sender is not a newly added member."""
+    """Return whether the member list is recent enough to rule out that the sender is a newly added member."""
     has_waited = foreign.last_tick - foreign.first_tick >= r.options.election_ticks
     return has_waited and r.is_leader and max(r.conf_index, r.pending_conf_index) <= r.log.applied
 
@@ -396,7 +397,8 @@ def _is_surely_no_member(r: Raft, foreign: Foreign) -> bool:
 def _note_older(r: Raft, theirs: Greeting) -> None:
     """Prevent a member with an empty log from bootstrapping if an older cluster history exists.
 
-    No action is needed if the sender is one of the founders, because it will reject this member's unknown log anyway.
+    No action is needed if the sender is one of the founding members, because the sender will reject this member's
+    unknown log anyway.
     """
     if not r.leader and theirs.sender not in r.conf.voters:
         _yield_to(r, theirs)
@@ -429,7 +431,7 @@ def found(r: Raft) -> None:
 def name_if_all_have_answered(r: Raft) -> None:
     """On the leader, assign the history id once all members have responded.
 
-    Their responses prove that no member already has a different id.
+    The responses prove that no member already has a different history id.
     """
     known = r.histories
     if not known.stamp or not all(known.answers.get(peer) for peer in r.progress):

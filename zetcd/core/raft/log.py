@@ -91,8 +91,7 @@ class RaftLog:
         self.committed: Index = self._initial_commit(start)
         self.applying: Index = start.applied_index
         if start.applied_index < self.snapshot_index:
-            # The entries that the store is missing have been compacted out of the log, so the snapshot must be loaded
-            # first.
+            # The store needs entries that have been compacted out of the log, so the snapshot must be loaded first.
             self.applying = start.snapshot.index
         self.applied: Index = start.applied_index
         #: The index up to which this follower's log matches the leader's, including entries that are not durable yet,
@@ -325,13 +324,13 @@ class RaftLog:
         assert bool(runs.firsts) == (self.last_index > self.snapshot_index)
         if runs.firsts:
             assert runs.firsts[0] == self.first_index, (
-                "the first term run must start at the log's first index"
+                "the first run of same-term entries must start at the log's first index"
             )
             assert runs.firsts[-1] <= self.last_index
             assert runs.terms[0] >= self.snapshot_term
             assert runs.terms[-1] == self.last_term
         for entry in self.tail.slice(self.tail.first_index, self.tail.next_index):
             assert entry.term == self.term_at(entry.index), (
-                "the term of an in-memory entry does not match the term runs"
+                "the term of an in-memory entry does not match the term recorded for its index"
             )
         self.tail.check()

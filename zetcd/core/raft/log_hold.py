@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def release_index(r: Raft) -> Index:
-    """Return the index up to which entries can be deleted because a snapshot covers them and no peer needs them."""
+    """Return the index up to which entries can be deleted. A snapshot covers these entries, and no peer needs them."""
     if r.snapshot is None:
         return 0
     held = [each.held_index for each in r.progress.values() if each.held_index]

@@ -109,8 +109,8 @@ def _lacks_votes(r: Raft, change: ConfChange) -> bool:
     """Return whether ``change`` would leave too few members that are able to vote.
 
     A new voter cannot vote until this leader has admitted it (`recovery`). In the meantime, the other voters must be
-    able to elect a leader without it, so they must be reachable and must have acknowledged entries to this leader. A
-    two-voter cluster is exempt, provided that no other voter change is in progress.
+    able to elect a leader without the new voter. They must therefore be reachable and must have acknowledged entries to
+    this leader. A two-voter cluster is exempt, provided that no other voter change is in progress.
     """
     conf = r.conf
     counting = {

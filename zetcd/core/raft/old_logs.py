@@ -14,8 +14,8 @@ superseded or rolled back, keeps its entries. Like a member with a new log, it r
 it (`recovery`).
 
 The ``admitted`` record is exact. The leader attaches it to every append until the peer has an entry that is newer than
-the record, and admits a log only once a majority of the other members have such an entry. The ``acknowledged`` record
-is only a hint and may be stale. See docs/decisions/0134-old-disks.md for the correctness argument.
+the record. The leader admits a log only once a majority of the other members have such an entry. The ``acknowledged``
+record is only a hint and may be stale. See docs/decisions/0134-old-disks.md for the correctness argument.
 """
 
 from __future__ import annotations
@@ -177,7 +177,7 @@ def hears_candidate(r: Raft, m: PreVote | Vote) -> bool:
     """Merge a candidate's `KnownLogs`, and return whether to respond to its vote request.
 
     If the candidate has lost entries that it previously acknowledged, do not respond to the vote request. Instead, send
-    a greeting that informs it of the loss.
+    a greeting that informs the candidate of the loss.
     """
     if m.known is None:
         return True

@@ -12,8 +12,8 @@ The following four rules determine when state is persisted and when messages are
    heartbeat response and `ForwardReadIndex` (which acts as a response). These messages make no guarantees about the
    log, and any vote that contradicts them is persisted first.
 4. When a membership change is committed, the commit index is persisted immediately, although nothing waits for that
-   write. Otherwise, if one of two voters were removed and shut down, the other would have no way to learn of the commit
-   after a restart.
+   write. Without the write, if one of two voters were removed and shut down, the remaining voter would have no way to
+   learn of the commit after a restart.
 
 The wal actor persists each `StorageAppend` in order and then sends the responses attached to it. Any number of these
 messages may be in flight. Each one that modifies state includes a `StorageAppendResp` addressed to this core, and the

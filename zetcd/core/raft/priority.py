@@ -2,7 +2,7 @@
 
 Each follower reports its priority in its heartbeat responses. Only the leader acts on priorities, by transferring
 leadership (`election.hand_over_if_due`). Proposals are blocked during a transfer, so a member's priority is considered
-only while the member is fit and up to date.
+only while the member is up to date and fit to lead.
 
 For example, suppose that the election timeout is 1 s, member A has priority 1, and members B and C have priority 0. A
 crashes and B is elected. Once A has restarted and remained caught up for 10 s, B transfers leadership to it. If B is
@@ -23,15 +23,14 @@ if TYPE_CHECKING:
     from zetcd.core.raft.progress import Progress
     from zetcd.core.raft.raft import Raft
 
-#: Number of election timeouts for which a higher-priority member must remain up to date before leadership is
-#: transferred to it.
+#: A higher-priority member must remain up to date for this many election timeouts before it is given leadership.
 _STEADY_TIMEOUTS: Final = 10
 #: Maximum number of times that the `_STEADY_TIMEOUTS` delay can double. A leader doubles it after each priority-based
 #: transfer.
 _DOUBLINGS_MAX: Final = 6
-#: Number of election timeouts without a priority-based transfer after which the transfer backoff is reset.
+#: The transfer backoff is reset after this many election timeouts without a priority-based transfer.
 _FORGET_TIMEOUTS: Final = 1800
-#: Number of election timeouts for which priorities are ignored after an administrator has chosen the leader.
+#: After an administrator has chosen the leader, priorities are ignored for this many election timeouts.
 _CHOSEN_TIMEOUTS: Final = 600
 
 
@@ -63,7 +62,7 @@ class Preference:
 
 
 def offered(r: Raft) -> int:
-    """Return the priority that this follower advertises, or 0 if it is unfit or its last write was slow."""
+    """Return this follower's advertised priority, or 0 if it is unfit to lead or its last write was slow."""
     return r.options.priority if fitness.is_fit(r) and not r.fitness.was_write_slow else 0
 
 

@@ -106,14 +106,14 @@ class Progress:
         #: The priority that the peer advertises. The next four fields are maintained only while it is nonzero (see
         #: `priority`).
         self.priority = 0
-        #: The latest tick for which the peer is known to have all of the leader's entries, or None if the peer has not
-        #: caught up yet.
+        #: The peer is known to have every entry that the leader had at this tick. The value is the latest such tick, or
+        #: None if the peer has not caught up yet.
         self.caught_up_at: Ticks | None = None
         #: The index that the peer must reach for ``caught_up_at`` to advance.
         self.goal_index: Index = 0
         #: The tick at which ``goal_index`` was the leader's last index.
         self.goal_at: Ticks = 0
-        #: The tick at which the peer's current streak of being fit to lead and up to date began.
+        #: The tick since which the peer has been continuously up to date and fit to lead.
         self.steady_since: Ticks = 0
         self.is_learner = is_learner
         #: The peer's log id while it is recovering, or 0 once it counts toward quorums (`zetcd.core.raft.recovery`).
@@ -137,11 +137,11 @@ class Progress:
         self.wanted_snapshot: Index = 0
         #: The snapshot most recently offered to the peer.
         self.offered: SnapshotMetadata | None = None
-        #: The index after which entries are retained while the peer catches up from a snapshot, or 0 if none are being
-        #: retained.
+        #: While the peer catches up from a snapshot, the entries after this index are retained. The value is 0 if no
+        #: entries are being retained.
         self.held_index: Index = 0
-        #: The index that the peer must reach by the end of the current election timeout to be considered caught up, or
-        #: 0 if not set yet.
+        #: The peer is considered caught up if it reaches this index by the end of the current election timeout. The
+        #: value is 0 if it has not been set yet.
         self.held_goal: Index = 0
         #: Number of consecutive election timeouts without a response from the peer while entries are being retained for
         #: it.

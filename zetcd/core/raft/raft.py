@@ -162,7 +162,8 @@ class Raft:
         self.open_changes: list[Index] = []
 
         # --- clock ---
-        #: Ticks since the last leader contact or granted vote (on the leader, the last quorum check or transfer).
+        #: Ticks since this member last heard from the leader or granted a vote. On the leader, ticks since the last
+        #: quorum check or leadership transfer.
         self.election_elapsed: Ticks = options.initial_election_elapsed
         self.heartbeat_elapsed: Ticks = 0
         #: The election timeout, randomized on every role or term change to avoid repeated split votes (§5.2).
@@ -186,7 +187,8 @@ class Raft:
         self._load_what_apply_lacks(start)
         self.read_only = ReadOnly(options.read_round_seed)
         self.fitness = Fitness()
-        #: Whether this node has clients waiting on every commit. Sent to the leader in each heartbeat response.
+        #: Whether this node has clients that are waiting to be notified of every commit. This flag is sent to the
+        #: leader in each heartbeat response.
         self.is_awaited = False
 
         # --- outboxes, emptied by RawNode.ready ---
@@ -336,7 +338,7 @@ class Raft:
             self.options.election_ticks <= self.election_timeout < 2 * self.options.election_ticks
         )
         assert self.deference == 0 or self.leader == 0, (
-            "deference must be 0 while a leader is known"
+            "the extra election delay (deference) must be 0 while a leader is known"
         )
         self.applying.check()
         assert not set(self.conf.voters) & set(self.conf.learners), (

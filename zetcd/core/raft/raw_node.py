@@ -119,9 +119,9 @@ class RawNode:
         election.request_transfer(self._raft, target)
 
     def set_awaited(self, *, is_awaited: bool) -> None:
-        """Set whether this node has clients waiting on every commit.
+        """Set whether this node has clients that are waiting to be notified of every commit.
 
-        If it does, the leader sends commit index updates to this node immediately.
+        If there are such clients, the leader sends commit index updates to this node immediately.
         """
         self._raft.is_awaited = is_awaited
 
@@ -342,7 +342,7 @@ class RawNode:
 
     @property
     def history(self) -> HistoryState:
-        """This member's cluster history state, including any older history in which it was found to be a member."""
+        """This member's cluster history state, including any older history known to list it as a member."""
         return self._raft.histories.state
 
     @property

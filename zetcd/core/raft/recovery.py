@@ -101,8 +101,8 @@ def new_log(r: Raft) -> NewLog | None:
 def is_founding(r: Raft) -> bool:
     """Return whether this member is waiting to bootstrap a cluster.
 
-    The member must be recovering, its log must contain only the initial member list, and it must not be known to belong
-    to an existing cluster history.
+    This is true only if the member is recovering, has only the initial member list in its log, and is not known to
+    belong to an existing cluster history.
     """
     log = r.log
     return (
@@ -215,7 +215,7 @@ def note_log_id(r: Raft, m: HeartbeatResp, progress: Progress) -> Progress:
 
 
 def note_refusal(m: AppendResp, progress: Progress) -> None:
-    """Reset a recovering peer's match index if it rejects that index, since its log must have been replaced.
+    """Reset a recovering peer's match index if the peer rejects it, which means that its log was replaced.
 
     The peer's lost disk may have been reattached, or a message about that disk may have been delayed. Resetting the
     match index is safe because it never counted toward a quorum.
@@ -229,8 +229,8 @@ def note_refusal(m: AppendResp, progress: Progress) -> None:
 def supersede_if_due(r: Raft, peer: NodeID, progress: Progress) -> None:
     """Mark the peer's older logs as superseded once its new log has caught up and is ready for admission.
 
-    The older logs must not be superseded any sooner, because the old disk could come back and be needed while the new
-    log is catching up or while other members are down.
+    The older logs must not be superseded any sooner, because the old disk could be reattached. The cluster might need
+    that disk while the new log is catching up or while other members are down.
     """
     has_caught_up = progress.match_index >= progress.admission_index
     if not progress.is_recorded and has_caught_up and _is_secured(r, peer, progress):
@@ -250,8 +250,8 @@ def admission(r: Raft, peer: NodeID, progress: Progress) -> tuple[int, Index]:
 def _is_secured(r: Raft, peer: NodeID, progress: Progress) -> bool:
     """Return whether a majority of the *other* voters have persisted the admission entry for ``peer``.
 
-    With an even number of voters, admission requires one fewer voter than a commit. With two voters, the leader alone
-    is enough.
+    With an even number of voters, admitting a log requires one fewer voter than committing an entry does. With two
+    voters, the leader alone is enough.
     """
     indexes = [counted_index(r, voter) for voter in r.conf.voters if voter != peer]
     return quorum.committed_index(indexes) >= progress.admission_index
@@ -296,9 +296,9 @@ def handle_admission(r: Raft, m: Heartbeat) -> None:
 def is_taken_for_recovering(r: Raft, m: Heartbeat) -> bool:
     """Return whether the leader still treats this member as recovering even though it has been admitted.
 
-    A delayed response from before the admission can cause the leader to start admitting this log again. The leader
-    ignores this member's acknowledgments in the meantime, so the member must report its progress as if it were still
-    recovering.
+    A delayed response, sent before this log was admitted, can cause the leader to restart the admission process. The
+    leader ignores this member's acknowledgments until that process finishes, so the member must report its progress as
+    if it were still recovering.
     """
     return (
         m.admitted_life != 0 and m.admitted_life == r.life.id and r.log.durable < m.admitted_index

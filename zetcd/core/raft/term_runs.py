@@ -91,6 +91,6 @@ class TermRuns:
         """Assert the invariants."""
         assert len(self.firsts) == len(self.terms)
         assert self.firsts == sorted(set(self.firsts)), (
-            "the start indexes of the runs must be strictly increasing"
+            "the runs of same-term entries must have strictly increasing start indexes"
         )
         assert self.terms == sorted(set(self.terms)), "terms must be strictly increasing"

@@ -113,8 +113,8 @@ class Seen(NamedTuple):
     is_scrubbed: bool = False
     #: Whether another voter is serving clients, and can therefore supply all the data.
     has_peer_source: bool = False
-    #: Whether a majority would still be available without this member and any others that are about to give up on
-    #: repairs.
+    #: Whether a majority would remain available after losing both this member and any other members that are about to
+    #: give up on repairs.
     can_be_spared: bool = False
     #: See `AdmitterHeard`.
     hears_leader: bool = False
@@ -223,7 +223,7 @@ class RepairPolicy:
         is_rebuilt = any(began > now - _REBUILT_SECONDS for began in rebuilds)
         if is_rebuilt or before < now - _SECOND_FAILURE_SECONDS:
             return None
-        reason = f"readers of the store keep failing, most recently {name}"
+        reason = f"processes that read the store keep failing (most recent: {name})"
         return Found(DamageFound(Part.STORE, reason), is_certain=False)
 
     def observe(self, seen: Seen, now: float) -> tuple[Repair, ...]:
@@ -234,8 +234,8 @@ class RepairPolicy:
         if seen.other_voters is not None:
             if seen.serves:
                 self.confirmed_voters = seen.other_voters
-            # Ignore a report of zero other voters during a rebuild, because the store may date from when this was the
-            # only member.
+            # During a rebuild, ignore a report that there are no other voters. The store may date from a time when this
+            # member was the only one in the cluster.
             if seen.other_voters or (seen.applied and not self.is_open(Part.STORE)):
                 self._guessed_voters = seen.other_voters
         if seen.is_scrubbed and not self._is_pending(Part.STORE):
@@ -289,8 +289,8 @@ class RepairPolicy:
     def _move(self, found: Found, began: float) -> Move:
         seen = self._seen
         is_back = sum(each.is_unproven for each in self.ledger.repairs) > 1
-        # If damage is only suspected, the store may be intact, and the member may need it in order to keep voting if
-        # the log is also damaged. Peer reports can be several seconds out of date, so rely on them only after repeated
+        # If damage is only suspected, the store may be intact. Should the log also be damaged, the member may need that
+        # store to keep voting. Peer reports can be several seconds out of date, so rely on them only after repeated
         # failures.
         may_risk_vote = seen.can_be_spared and self._has_store_failed_before(began)
         has_source = seen.has_peer_source if found.is_certain else may_risk_vote
@@ -322,8 +322,8 @@ class RepairPolicy:
         if ledger.gave_up and not self._is_pending(Part.STORE):
             return (
                 f"damage was found more than {REPAIRS_MAX} times in a day, so this member is giving up on "
-                "repairs. Its disk or memory is faulty, unless the damage predates an upgrade. Most recent "
-                f"damage: {ledger.gave_up}"
+                "repairs. Unless the damage occurred before an upgrade, the member's disk or memory is faulty. "
+                f"Most recent damage: {ledger.gave_up}"
             )
         lost = self._lost_log()
         if lost is not None and not lost.is_unreadable and not self.other_voters:

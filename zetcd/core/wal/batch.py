@@ -234,7 +234,7 @@ _ZERO_HEADER: Final = bytes(BATCH_ALIGNMENT_BYTES)
 def continuation_error(header: BatchHeader, cursor: Cursor, segment: SegmentHeader) -> str:
     """Return an error message if an intact ``header`` does not belong at ``cursor``, or "" if it does."""
     if header.offset != cursor.offset:
-        return f"the batch belongs at offset {header.offset}"
+        return f"according to its header, the batch should be at offset {header.offset}"
     if header.sequence != cursor.sequence:
         return f"batch {cursor.sequence} is missing; found batch {header.sequence} instead"
     if header.previous_chain != cursor.chain:

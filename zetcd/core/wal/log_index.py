@@ -263,7 +263,7 @@ class LogIndex:
         return Location(self._position_segments[at], self._position_offsets[at])
 
     def tail_index(self, bytes_max: int, ends: dict[int, int]) -> Index:
-        """Return the log index of the first indexed position that is within ``bytes_max`` of the end of the log.
+        """Return the log index of the first recorded position in the last ``bytes_max`` bytes of the log.
 
         Args:
             bytes_max: the maximum distance from the end of the log, in bytes.

@@ -64,7 +64,7 @@ class EntriesRecord(NamedTuple):
             entries = _decode_entries(self.payload)
         except DECODE_ERRORS as error:
             raise WalCorruption(
-                f"entries from index {self.first_index} do not decode: {error}"
+                f"cannot decode the entries starting at index {self.first_index}: {error}"
             ) from None
         if len(entries) != self.entries_count or any(
             entry.index != self.first_index + position or entry.term != self.term

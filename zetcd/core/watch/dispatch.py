@@ -117,9 +117,9 @@ def matches(
     """Find the events that match each span in ``group``, preserving their order.
 
     Returns:
-        The matching events for each span, and the number of revisions processed. No new revision is started after
-        `MATCHES_MAX` matches. The number of revisions is 0 if the match count reaches ``give_up_at`` in the middle of a
-        revision.
+        The matching events for each span, and the number of revisions processed. Processing stops at the first revision
+        boundary after `MATCHES_MAX` matches. If the match count reaches ``give_up_at`` partway through a revision, the
+        returned number is 0.
     """
     hits: dict[Span, list[PreparedEvent]] = {}
     if not len(group):

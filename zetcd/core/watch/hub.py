@@ -103,14 +103,14 @@ class Hub:
     Invariants
         - Every watcher on a stream belongs to exactly one group, as indicated by its state (see `Watcher`).
         - ``queue`` contains exactly the revisions in the range (``revision``, ``queue_revision``].
-        - A stream with unsynced watchers is either in ``runnable`` or ``woken``, or is blocked. A blocked stream is
+        - A stream with unsynced watchers is in ``runnable`` or ``woken`` unless it is blocked. A blocked stream is
           woken when it receives credit (`WatchCredit`) or when its gateway has room again (`Gateway.waiting`).
     """
 
     def __init__(self, history: PastRevisions, rng: RandomSource, options: WatchOptions) -> None:
         """Initialize the hub at revision 0 with no watchers.
 
-        Call `resynchronise` to advance it to the store's revision.
+        Call `resynchronise` to advance the hub to the store's revision.
         """
         self.history = history
         self.rng = rng

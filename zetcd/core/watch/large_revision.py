@@ -222,7 +222,7 @@ class LargeRevisions:
         return total
 
     def _overflow(self, hub: Hub, transfer: Transfer) -> None:
-        """Send a full response as a fragment, or restart the transfer in fragmented mode."""
+        """Handle a response that has filled up: send it as a fragment, or restart in fragmented mode."""
         watcher = transfer.watcher
         if transfer.is_fragmented:
             _send(hub, transfer, is_last=False)

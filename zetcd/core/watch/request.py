@@ -152,8 +152,8 @@ def _create(hub: Hub, stream: Stream, request: WatchCreateRequest, now: float) -
     _answer(hub, stream, WatchResponse(header, 0, watch_id, created=True))
     if stream.is_closed:
         return
-    # By default, start after the store's revision, which may be ahead of the batches received so far. Once a put has
-    # been acknowledged, it must not appear on a watch that the client creates afterward.
+    # By default, start after the store's revision, which may be ahead of the batches received so far. A watch must not
+    # deliver a put that was acknowledged before the client created the watch.
     first = request.start_revision or current_revision + 1
     _add(hub, Watcher(stream, watch_id, request, first), now)
 

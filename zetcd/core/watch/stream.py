@@ -215,8 +215,8 @@ class Stream:
 def is_complete_at(watcher: Watcher, revision: Revision) -> bool:
     """Return whether a progress notification at ``revision`` would be correct for a synced watcher.
 
-    A notification would be incorrect for a watcher that starts at a future revision, because a client that resumed from
-    it would receive events that it never requested (etcd issue 20221). A notification would also be incorrect for a
-    watcher that has already read later revisions from the store.
+    A notification would be incorrect for a watcher that starts at a future revision. A client resuming from the
+    notification's revision would receive events that it never requested (etcd issue 20221). A notification would also
+    be incorrect for a watcher that has already read later revisions from the store.
     """
     return watcher.start_revision <= revision and watcher.next_revision <= revision + 1

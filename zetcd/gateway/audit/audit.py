@@ -34,8 +34,8 @@ from zetcd.messages.watch import WatchCreateRequest
 _OMITTED_SECONDS: Final = 10.0
 #: Error codes indicating that a proposed request may or may not have been executed.
 _UNKNOWN_OUTCOMES: Final = (Code.CANCELED, Code.DEADLINE_EXCEEDED, Code.UNAVAILABLE, Code.UNKNOWN)
-#: Requests that are served even if the audit log is required and cannot be written. An audit log failure must not cause
-#: leases to expire or prevent administrators from checking the status.
+#: Requests that are served even when a required audit log cannot be written. An audit log failure must not cause leases
+#: to expire or prevent administrators from checking the status.
 _NEVER_REFUSED: Final = frozenset({LeaseKeepAliveRequest, StatusRequest, HealthRequest})
 _BLOCKED: Final = "audit.required is set, but writes to audit.file are failing or are too slow"
 

@@ -1,8 +1,8 @@
 """Buffers a gateway's audit lines and sends them to the audit actor one batch at a time.
 
-Each class of audit line has its own buffer space, so a flood of rejected requests or reads cannot crowd out the lines
-that record changes. Lines for rejected requests are also rate-limited, because otherwise anyone who can connect could
-force all earlier lines to be rotated out of the log.
+Each class of audit line has its own buffer space, so a flood of reads or rejected requests cannot crowd out the lines
+that record changes. Lines for rejected requests are also rate-limited. Otherwise, anyone who can connect could force
+all earlier lines to be rotated out of the log.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class Backlog:
         self.omitted_count = 0
 
     def probe(self) -> None:
-        """If auditing is required, verify that the file is writable by sending the next batch even if it is empty."""
+        """If auditing is required, send the next batch even if it is empty, to check that the file is writable."""
         self._must_probe = self._is_required
 
     def reserve(self, kind: LineClass) -> bool:

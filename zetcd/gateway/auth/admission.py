@@ -141,7 +141,7 @@ class Admission:
             then(unconfirmed(refusal))
 
     def ask_again(self, pending: Pending) -> None:
-        """Resubmit a request that the apply actor rejected because it had no user.
+        """Resubmit a request that had no user and was therefore rejected by the apply actor.
 
         Authentication may have been enabled just before the request was applied.
         """

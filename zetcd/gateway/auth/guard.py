@@ -6,8 +6,8 @@
     keep-alive, time-to-live   authorized by the leader, who knows the keys of a lease
     all else                   authorized here, by what this member has applied
 
-The gateway rejects requests that have no user. Because this member may be lagging, a rejection becomes final only after
-the member has applied everything that was committed when the request arrived.
+The gateway rejects requests that have no user. This member may be lagging, so a rejection is not final until the member
+has applied every entry committed before the request arrived.
 """
 
 from __future__ import annotations
@@ -129,7 +129,7 @@ class Guard:
         then: CallerCallback,
         is_confirmed: bool,
     ) -> None:
-        """Recheck a rejected request after applying everything that was committed when it arrived."""
+        """Recheck a rejected request after applying every entry committed before the request arrived."""
         credentials, request, now = asked
         verdict: Caller | ZetcdError
         if is_confirmed:

@@ -17,13 +17,12 @@ REFUSAL_SECONDS: Final = 0.1
 REFUSAL_SECONDS_MAX: Final = 1.0
 #: The default burst size. The actual burst size is clamped to between 10% and 100% of the per-second limit.
 BURST_REQUESTS: Final = 100
-#: The burst size for resumed watches. This allows a session to resume all of its watches when the member it was
-#: connected to stops.
+#: The burst size for resumed watches. It lets a session resume all of its watches after its previous member stops.
 BURST_RESUMED_WATCHES: Final = 10_000
 #: The burst allowance for written bytes, expressed in seconds at the allowed rate.
 BURST_WRITE_SECONDS: Final = 1.0
-#: Each lease can be renewed once per interval without counting against the rate limit. Even a lease with the shortest
-#: TTL needs to be renewed only about half as often.
+#: Each lease can be renewed once per interval without counting against the rate limit. This allows about twice the
+#: renewal rate needed for the shortest TTL.
 RENEWAL_SECONDS: Final = 0.25
 #: Used for jitter, because the fractional parts of its multiples are evenly distributed between 0 and 1.
 _GOLDEN_RATIO: Final = 1.618033988749895

@@ -182,7 +182,7 @@ class Limits:
     def admit_write(self, pending: Pending) -> bool:
         """Return whether an authorized write is within its write rate limits.
 
-        If it is not, reject it after a short delay.
+        If the write exceeds a limit, reject it after a short delay.
         """
         request, now = pending.request, pending.started
         self.written.forget_ended(now)

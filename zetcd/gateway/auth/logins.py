@@ -38,8 +38,8 @@ from zetcd.messages.node import PasswordCheck, PasswordChecked, PasswordHash, Pa
 
 #: bcrypt ignores any password bytes beyond this length.
 PASSWORD_BYTES_MAX: Final = 72
-#: The maximum time that a login can wait in the queue. As in etcd, the normal request timeout does not apply, because
-#: all clients log in at once after an outage.
+#: The maximum time that a login can wait in the queue. Logins are exempt from the normal request timeout, as in etcd,
+#: because all clients log in at once after an outage.
 LOGIN_SECONDS_MAX: Final = 60.0
 
 
@@ -90,7 +90,7 @@ class Logins:
         self.failure_count = 0
 
     def authenticate(self, pending: Pending) -> None:
-        """Handle an `AuthenticateRequest` once this member has applied everything committed before it arrived.
+        """Handle an `AuthenticateRequest` once all entries committed before its arrival are applied locally.
 
         Raises:
             AuthNotEnabled: authentication is disabled.

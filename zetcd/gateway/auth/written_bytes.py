@@ -33,8 +33,8 @@ from zetcd.messages.kv import (
 from zetcd.messages.node import ApplyResults
 from zetcd.messages.standby import SwitchResponse
 
-#: A proposed write that has no result yet is considered in flight for at least this long, even if the client gives up
-#: sooner.
+#: How long, at minimum, a proposed write counts as in flight while awaiting its result. This applies even if the client
+#: gives up sooner.
 RESULT_SECONDS: Final = 5.0
 _RESPONSE_DECODER: Final = UnionDecoder(UnaryResponse | SwitchResponse)
 
@@ -106,7 +106,7 @@ class WrittenBytes:
                     rate.take(self.size(pending.request, prefix, revision) - size, now)
 
     def forget_ended(self, now: float) -> None:
-        """Stop tracking the oldest writes that finished without a result, refunding any that were never proposed."""
+        """Stop tracking writes that ended without a result, oldest first. Refund any that were never proposed."""
         while self._paid:
             pending = next(iter(self._paid))
             if pending.is_open or (pending.is_proposed and now < pending.started + RESULT_SECONDS):

@@ -34,9 +34,9 @@ Slow clients
     reading its keep-alive requests.
 
 Failure handling
-    Failures are handled the same way as in the native gateway. Client streams survive a restart of the watch actor
-    unless they are partway through a revision. In that case they are closed with UNAVAILABLE, and etcd clients resume
-    them automatically.
+    Failures are handled the same way as in the native gateway. A client stream survives a restart of the watch actor
+    unless only some of a revision's events have been sent. In that case, the stream is closed with UNAVAILABLE, and
+    etcd clients resume it automatically.
 
 Limits
     Hash returns a hash of the key history, just like HashKV. As in etcd, RangeStream does not support sorting. Errors

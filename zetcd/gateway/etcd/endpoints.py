@@ -156,7 +156,7 @@ def _health_problem(request: Request, member: Probed) -> _Reading:
 
 
 def _verdict_answer(node: NodeFigures) -> HttpAnswer:
-    """Return the cluster's health verdict, with HTTP status 200 if it can accept writes and 503 otherwise."""
+    """Return the health verdict, with HTTP status 200 if the cluster can accept writes and 503 otherwise."""
     writes = msgspec.json.decode(node.verdict, type=Verdict).writes
     return HttpAnswer(200 if writes is Writes.WORK else 503, JSON, node.verdict + b"\n", NO_SNIFF)
 

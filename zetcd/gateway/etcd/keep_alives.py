@@ -27,7 +27,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.kv import RangeResponse
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
 
-#: The gateway stops reading from a stream once it has this many outstanding requests.
+#: Once a stream has this many outstanding requests, the gateway stops reading from it.
 _WAITING_MAX: Final = 4096
 #: Maximum number of outstanding requests across all streams, chosen to leave capacity for other calls. Each stream may
 #: still have one request in flight when this limit is reached.
@@ -95,7 +95,7 @@ class KeepAlives:
             self._read_on(call)
 
     def _read_on(self, call: _KeepAliveCall) -> None:
-        """Submit buffered requests as long as there is capacity for their responses, and otherwise pause the stream."""
+        """Submit buffered requests while there is room for their responses. Pause the stream when room runs out."""
         if call.is_reading:
             return
         call.is_reading = True

@@ -8,8 +8,8 @@ Calls that use the same lease share a single key, even if they run on different 
 each other.
 
 Invariants
-    - An abandoned call deletes its key only if an older key still exists. In that case, no other call can have returned
-      the key as the lock owner (see `leave_queue`).
+    - An abandoned call deletes its key only if an older key still exists. The older key proves that no other call has
+      reported the abandoned call's key as the lock owner (see `leave_queue`).
     - A call returns a key only after seeing it at the front of the queue. If the key is deleted before it reaches the
       front, the call rejoins the queue. If the key is deleted after reaching the front, the lock has been released and
       the call fails.
@@ -86,7 +86,7 @@ def is_created_at(key: bytes, revision: Revision) -> Compare:
 
 
 def leave_queue(prefix: bytes, key: bytes, revision: Revision) -> TxnRequest:
-    """Build a transaction that deletes the key created at ``revision``, unless it is at the front of the queue."""
+    """Build a transaction that deletes the key created at ``revision``, unless that key is first in the queue."""
     none_is_older = Compare(
         CompareResult.GREATER, CompareTarget.CREATE, prefix, revision - 1, prefix_end(prefix)
     )

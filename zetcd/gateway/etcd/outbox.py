@@ -3,8 +3,9 @@
 The transport rejects a message if the stream's queue is full. A message that is slow to encode is queued as a *job*.
 Jobs run in short steps, interleaved with the jobs of other calls, and only make progress while the client is reading.
 
-Producers limit how much each call can queue: watches use credit, and ranges check for space before sending. To limit
-the total, the outbox terminates the calls whose clients have gone the longest without reading.
+Each producer of messages limits its own call's queue. Watches use flow-control credit, and range reads check for space
+before sending. To limit the total across all calls, the outbox terminates the calls whose clients have gone the longest
+without reading.
 """
 
 from __future__ import annotations

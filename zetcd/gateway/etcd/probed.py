@@ -70,7 +70,7 @@ class Probed:
         return self._clock() + _METRICS_SECONDS
 
     def own_metrics(self) -> tuple[Figure, ...]:
-        """Return the metrics that are reported by only one gateway per member."""
+        """Return the member-wide metrics. Only one gateway per member reports them."""
         options = self._options
         identity = identity_metrics(
             options.server_version,

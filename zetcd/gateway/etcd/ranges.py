@@ -5,9 +5,10 @@ gRPC messages are length-prefixed, so a range response cannot be sent until its 
 and the second pass reads at the same revision and sends each part as it goes. As a result, a range of any size only
 needs enough memory for one part and one queue.
 
-The revision may be compacted during the second pass. With gRPC, the message is then padded to its declared length so
-that the client can read the error status that follows. With HTTP, the status comes first, so the second pass builds the
-entire response before sending anything, as is done for transactions.
+The revision may be compacted during the second pass. If that happens on a gRPC call, the message is padded to its
+declared length so that the client can read the error status that follows. HTTP sends the status before the body, so for
+HTTP calls the second pass builds the entire response before sending anything. Transaction responses are built the same
+way.
 
 RangeStream does not need a second pass, because it sends each part as a separate message.
 """
@@ -203,7 +204,8 @@ class SecondReading(TakesEncodedRanges):
     def failed(self, pending: Pending, error: ZetcdError) -> None:
         """Fail the call. The message is padded first so that a gRPC client can read the status that follows it."""
         token = pending.request_id
-        # Do not pad for other errors, since they mean that the client is not reading or the member cannot wait for it.
+        # Do not pad the message after other errors. They mean that either the client is not reading or the member
+        # cannot wait for the client.
         if token < HTTP_TOKENS and isinstance(error, (Compacted, PermissionDenied)):
             self._outbox.answer_later(token, filler(self._left), 0)
         self._outbox.finish(token, status_of(error))
@@ -213,7 +215,8 @@ def filler(size: int) -> Job:
     """Yield a padding field of ``size`` bytes that clients will ignore. The minimum field size is two bytes."""
     if size < 2:
         return
-    # Pad the length field to the width of ``size`` as a varint. Protobuf allows leading zeros in a varint.
+    # Pad the length field to the number of bytes needed to encode ``size`` as a varint. Protobuf allows leading zeros
+    # in a varint.
     width = len(varint(size))
     left = size - 1 - width
     digits = [left >> 7 * place & 0x7F for place in range(width)]

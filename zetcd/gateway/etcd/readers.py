@@ -77,7 +77,10 @@ def _each(convert: Callable[..., object], values: Iterable[object]) -> tuple[obj
 
 
 def _user_add(message: pb.AuthUserAddRequest) -> UserAddRequest:
-    """Convert a UserAdd request. A client-supplied hash is dropped, as is the password if ``no_password`` is set."""
+    """Convert a UserAdd request, dropping any client-supplied hash.
+
+    If ``no_password`` is set, drop the password too.
+    """
     if message.options.no_password:
         return UserAddRequest(message.name, no_password=True)
     return UserAddRequest(message.name, message.password)

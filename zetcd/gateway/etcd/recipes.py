@@ -11,8 +11,8 @@ Invariants
     - A recipe waits on only one step at a time.
     - From its first `Await` until it finishes, a recipe counts as one of the client's watchers for the purposes of
       limits and permissions.
-    - If the call is canceled or fails before the recipe finishes, ``undo`` is proposed once. If the recipe has a write
-      in flight at that point, it first receives the write's result and may update ``undo``.
+    - If the call is canceled or fails before the recipe finishes, ``undo`` is proposed once. If a write is in flight at
+      that point, the recipe first receives the write's result and may update ``undo``.
 """
 
 from __future__ import annotations
@@ -47,8 +47,8 @@ _RENEW_SHARE: Final = 1 / 3
 #: Delay before retrying a renewal that received no response.
 _RENEW_RETRY_SECONDS: Final = 1.0
 _RENEWALS_PER_TURN_MAX: Final = 1_000
-#: Maximum size of the TTL cache. A limit is needed because the entry for a lock that is acquired immediately is never
-#: read or removed.
+#: Maximum size of the TTL cache. If a lock is acquired immediately, its cache entry is never read or removed, so the
+#: cache needs a limit.
 _TTLS_MAX: Final = 50_000
 
 
@@ -110,7 +110,7 @@ class _Run:
     is_abandoned: bool = False
     #: The most recently renewed lease.
     renewed: LeaseID = 0
-    #: When the lease's next renewal is due.
+    #: The time at which the lease's next renewal is due.
     renew_at: float = field(default=float("inf"))
 
 
@@ -364,7 +364,7 @@ class _Renewals:
         self._ttls: dict[LeaseID, int] = {}
 
     def due_of(self, lease: LeaseID, now: float) -> float:
-        """Return when a lease should next be renewed, given that it is being renewed now."""
+        """Return the next renewal time for a lease that is being renewed now."""
         ttl = self._ttls.pop(lease, 0)
         return now + (max(ttl * _RENEW_SHARE, 0.5) if ttl else _RENEW_RETRY_SECONDS)
 

@@ -33,7 +33,7 @@ class TurningAway:
     def __init__(self, grpc: Transport, http: HttpTransport) -> None:
         self._grpc = grpc
         self._http = http
-        #: When the cluster last became a standby.
+        #: The time at which the cluster last became a standby.
         self.demoted_at = float("-inf")
 
     def leave(self, token: int, head: Head, now: float) -> None:

@@ -1,8 +1,8 @@
 """Serves etcd watch streams. Rejecting a watcher does not close the stream that it belongs to.
 
-Each call is a separate session with a single stream. Native clients grant credit themselves, but for etcd clients the
-gateway grants it as long as the transport keeps accepting responses. A client with many queued requests stops receiving
-flow-control window updates.
+Each call is a separate session with a single stream. Native clients grant flow-control credit themselves. For etcd
+clients, the gateway grants the credit, provided that the transport keeps accepting responses. A client with many queued
+requests stops receiving flow-control window updates.
 
 Invariants
     - If a client stops reading, its outstanding credit is at most `_CREDIT_MESSAGES` and `_CREDIT_BYTES`.
@@ -44,8 +44,8 @@ from zetcd.messages.watch import WatchCancelRequest, WatchProgressRequest
 STREAM: Final = 1
 #: Backpressure is applied to a call whose queued requests exceed this size.
 HOLD_BYTES: Final = 64 * 1024
-#: Number of responses that the watch actor may send before the transport has accepted them. This is enough to deliver
-#: one event to each of thousands of watchers on the same stream.
+#: Number of responses that the watch actor may send without waiting for the transport to accept them. This is enough to
+#: deliver one event to each of thousands of watchers on the same stream.
 _CREDIT_MESSAGES: Final = 16_384
 _CREDIT_BYTES: Final = WATCH_CREDIT_INITIAL[1]
 #: Credit is replenished in increments of a quarter of the total, to reduce the overhead of granting it.
@@ -202,7 +202,7 @@ class _Call(WatchSession):
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
         """Send the response that etcd uses to reject a watcher.
 
-        Rejections are not subject to credit, so this method returns False while the client's queue is full.
+        Flow-control credit does not limit rejections, so this method returns False while the client's queue is full.
         """
         if isinstance(error, NotSupportedForLearner):
             self.fail(error)

@@ -81,8 +81,9 @@ _FAREWELL_SECONDS: Final = 30.0
 _FAREWELLS_MAX: Final = 1_024
 #: How long clients are told to wait before reconnecting when the member stops. Clients add their own jitter.
 RECONNECT_AFTER_STOP_MS: Final = 500
-#: How long a stopping member must be idle before it sends GOAWAY. Clients older than 0.4.0 do not support
-#: `first_unread_id`, so they cannot determine the outcome of a write that is in transit at the same time as the GOAWAY.
+#: How long a member that is shutting down must be idle before it sends GOAWAY. Clients older than 0.4.0 do not support
+#: `first_unread_id`. If a write is in transit at the same time as the GOAWAY, those clients cannot determine the
+#: write's outcome.
 _QUIET_SECONDS: Final = 0.05
 #: How long a redirected session remains open so that its status calls can complete.
 _LEAVE_SECONDS: Final = 0.25
@@ -145,7 +146,7 @@ class NativeGateway(Gateway):
         #: Deadlines of the sessions that are about to be redirected to another member.
         self._leaving: dict[bytes, float] = {}
         self._liveness_at = now
-        #: The last time during shutdown that a request was rejected or was still outstanding.
+        #: The most recent time during shutdown at which a request was either rejected or still outstanding.
         self._busy_at = 0.0
         #: These counters are reported in the gateway's status.
         self.frames_count = 0
@@ -456,7 +457,7 @@ class NativeGateway(Gateway):
                 self._withdraw_fence()
 
     def _withdraw_fence(self) -> None:
-        """Close the sessions that use fencing, so that clients learn from the next WELCOME that it is unavailable."""
+        """Close the sessions that use fencing. The next WELCOME tells their clients that fencing is unavailable."""
         for session in [each for each in self._sessions.values() if each.fence_secret]:
             self._dismiss(
                 session, "a member is running a version that does not support write fencing"

@@ -269,7 +269,7 @@ class NativeReplies:
             routing_id = self._close(pending)
             self.errors_count += 1
             if bytes(body) == FENCED_BODIES[BELOW_FLOOR]:
-                # The client's PONG will prove that any requests that follow it were sent after this index was applied.
+                # Any request that follows the client's PONG must have been sent after this index was applied.
                 self.frames.append(
                     (routing_id, pack_frame(_PING, INDEX_PING | self._applied_index()))
                 )

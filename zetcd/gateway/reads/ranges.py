@@ -32,12 +32,12 @@ from zetcd.messages.kv import (
     TxnResponse,
 )
 
-#: Number of keys in the first chunk of a range. The count doubles for later chunks only as long as their byte size
-#: remains small, so that large values do not slow down a step.
+#: Number of keys in the first chunk of a range. The number doubles with each later chunk, but only while the chunks
+#: remain small in bytes. This keeps large values from slowing down a step.
 _CHUNK_KEYS_FIRST: Final = 64
 _CHUNK_KEYS_MAX: Final = 1_024
-#: A page of up to this many keys is read as a single chunk if it is small enough. Kubernetes requests 500 keys per
-#: page.
+#: A page of up to this many keys is read as a single chunk if its size in bytes is small enough. Kubernetes requests
+#: 500 keys per page.
 _PAGE_KEYS_MAX: Final = 512
 #: Memory overhead of representing a key as a Python object.
 _KEY_OBJECT_BYTES: Final = 200

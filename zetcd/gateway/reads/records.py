@@ -249,9 +249,9 @@ class _LeaseReading:
         self.is_spent = False
 
     def add(self, lease_id: LeaseID, keys_max: int, leases: list[ListedLease]) -> bool:
-        """Add a lease to the page if it is visible to the caller.
+        """Add a lease to the page if the caller may see the lease.
 
-        Return False if it has to be deferred to the next page.
+        Return False if the lease has to be deferred to the next page.
         """
         is_first = not self.work
         keys, is_partial = self._keys_of(lease_id)

@@ -54,7 +54,7 @@ class _Sums:
         self._is_full = False
 
     def visit(self, entries: list[Found], is_continued: bool) -> tuple[int, int]:
-        """Count entries until the step's work budget is used up or the page has no room for another child."""
+        """Count entries until either the step's work budget is used up or the page has no room for another child."""
         record_of = self._turn.view.record
         keys, live_bytes, old_revisions, history_bytes = self.total
         previous = entries[0][0] if is_continued else b""

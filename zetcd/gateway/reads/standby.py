@@ -1,4 +1,4 @@
-"""Serves requests from another cluster's replicators for this cluster's role, users and leases."""
+"""Serves this cluster's role, users and leases to another cluster's replicators."""
 
 from __future__ import annotations
 

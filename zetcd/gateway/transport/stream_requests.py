@@ -151,8 +151,8 @@ class StreamSocket(asyncio.Transport):
         try:
             raw = self._machine.send(event)
         except h11.LocalProtocolError:
-            # Either the body is longer than the request's method or declared length allows, or the response has already
-            # been sent.
+            # Either the response has already been sent, or the body is too long for the request's method or declared
+            # length.
             return
         if raw:
             self._protocol.data_received(raw)

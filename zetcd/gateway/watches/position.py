@@ -1,8 +1,8 @@
 """Tracks the position of each watcher on a stream, so that a restarted watch actor can resume from there.
 
 Invariants
-    - After accounting for the stream's progress notifications, a watcher's ``next_revision`` is the first revision that
-      the client may not have fully received.
+    - A watcher's ``next_revision``, adjusted for the stream's progress notifications, is the first revision that the
+      client may not have fully received.
     - The recorded credit always equals the credit granted by the client minus the credit used so far.
     - ``unanswered`` either is empty or starts with a create request.
 """

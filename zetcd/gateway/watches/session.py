@@ -82,7 +82,7 @@ class Stream(StreamPosition):
         self.granted_bytes = 0
 
     def next_request(self) -> Held | None:
-        """Return the next request without removing it from the end of ``batch``."""
+        """Return the next request, which is the last item in ``batch``, without removing it."""
         if not self.batch:
             if not self.arrived:
                 return None

@@ -65,13 +65,13 @@ class SharedReadIndex:
 
     A follower may not yet have applied a write that another member has already acknowledged to the client. A watcher
     that started at the follower's revision would report that write as a new event. To prevent this, the watcher waits
-    for a read index that was requested after it arrived, just as a linearizable read does. A member without a quorum
-    cannot obtain a read index, so its watchers start at the local revision.
+    for a read index, just as a linearizable read does. That index must be requested after the watch request arrives. A
+    member without a quorum cannot obtain a read index, so its watchers start at the local revision.
 
-    etcd's Go client waits for each watcher to be created before it requests the next, so its watchers cannot share a
-    read index. A sequence of such watchers is called a *run*. A run ends when a watcher is canceled or after a pause of
-    one election timeout. Only the first few watchers in a run wait for a read index. The rest start at the member's
-    current revision, as in etcd.
+    etcd's Go client creates watchers one at a time and waits for each response, so its watchers cannot share a read
+    index. A sequence of such watchers is called a *run*. A run ends when a watcher is canceled or after a pause of one
+    election timeout. Only the first few watchers in a run wait for a read index. The rest start at the member's current
+    revision, as in etcd.
     """
 
     def __init__(

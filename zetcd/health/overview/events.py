@@ -11,8 +11,8 @@ from zetcd.messages.health import ClusterView
 from zetcd.messages.request_text import printable
 
 EVENTS_MAX: Final = 50
-#: A peer is reported as unresponsive only after this long, because a restart of this member's own raft actor can cause
-#: a shorter gap.
+#: A peer is reported as unresponsive only after it has been silent for this long. A shorter silence can be caused by a
+#: restart of this member's own raft actor.
 _SILENT_SECONDS: Final = 3
 
 
@@ -24,7 +24,8 @@ class Events:
         self._members: tuple[Member, ...] = ()
         self._term = 0
         self._alarms: list[str] = []
-        #: The time at which each unresponsive member stopped responding, or None if this has already been reported.
+        #: The time at which each unresponsive member stopped responding, or None if the outage has already been
+        #: reported.
         self._silent: dict[int, int | None] = {}
         self._restarts: dict[int, tuple[tuple[str, int], ...]] = {}
 
@@ -71,7 +72,7 @@ class Events:
 
     def _note_alarms(self, alarms: list[str], now: int) -> None:
         for name in sorted({*alarms} ^ {*self._alarms}):
-            self._add(now, f"The {name} alarm is {'on' if name in alarms else 'off'}.")
+            self._add(now, f"The {name} alarm is now {'on' if name in alarms else 'off'}.")
         self._alarms = alarms
 
     def _note_silence(self, view: ClusterView, now: int) -> None:

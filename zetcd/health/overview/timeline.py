@@ -18,8 +18,8 @@ _MINUTE_SAMPLES: Final = 7
 #: member is not significant.
 _OBSERVATIONS_MIN: Final = 10
 _BUSY_PERCENT: Final = 90
-#: Maps each role to a template for its mean duration, the threshold in milliseconds above which it is considered slow,
-#: and a description of the impact.
+#: Maps each role to three values: a template for reporting the mean duration, the threshold for slowness in
+#: milliseconds, and a description of the impact.
 _DURATIONS: Final = {
     "raft": (
         "Raft ticks are running {} late",

@@ -26,8 +26,8 @@ from zetcd.messages.top import StorePressure
 
 #: The codes of the findings about store space.
 SPACE_CODES: Final = ("alarm-nospace", "space-low")
-#: Compaction is suggested only if it would free at least this percentage of the quota. The same percentage must be free
-#: before disarming is suggested.
+#: Compaction is suggested only if it would free at least this percentage of the quota. Disarming the alarm is suggested
+#: only if at least the same percentage is free.
 _WORTH_PERCENT: Final = 5
 
 _TOP: Final = Step("See which clients are writing the most, and how to limit them:", "zetcdctl top")
@@ -156,7 +156,7 @@ def _alarm(roster: Roster) -> Finding:
             Step("Once the store has free space, check for remaining problems:", _AGAIN.command),
         )
     else:
-        text = "The NOSPACE alarm is active, although all members that report their store size have free space."
+        text = "The NOSPACE alarm is active, although there is free space on every member that reports its store size."
         steps = _disarming(roster)
     # Disarming would also clear CORRUPT, and nothing can be deleted while that alarm is active.
     is_corrupt = any(each.alarm is AlarmType.CORRUPT for each in roster.alarms)
@@ -177,18 +177,19 @@ def _disarming(roster: Roster) -> tuple[Step, ...]:
         return (Step(text, _DISARM),)
     return (
         Step(
-            "The alarm will clear automatically, after a delay that increases each time it recurs. To disarm it now:",
+            "The alarm will clear automatically after a delay, which increases each time the alarm recurs. To "
+            "disarm it now:",
             _DISARM,
         ),
     )
 
 
 def _recovery(member: MemberHealth, space: StoreSpace, roster: Roster) -> tuple[Step, ...]:
-    """Return the recovery steps for when the fullest store has no free space."""
+    """Return the recovery steps to take when the fullest store has no free space."""
     steps = [_TOP, _DU]
     if space.live_bytes is None:
         # The live data has not been measured yet, or the member's version does not measure it.
-        steps += [_DELETE, _compaction("If du shows a lot of history, discard")]
+        steps += [_DELETE, _compaction("If zetcdctl du shows a lot of history, discard")]
     elif _compaction_makes_room(member, space):
         steps += [_compaction("Compaction will free up space. Discard"), _retention(space)]
     else:

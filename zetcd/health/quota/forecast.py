@@ -68,7 +68,7 @@ class _Series:
             self.samples.append((now, value))
 
     def rate(self, seconds: float, parts: int = _PARTS) -> float | None:
-        """Return the lowest growth per second within the last ``seconds``; None if there are too few samples."""
+        """Return the lowest per-second growth rate in the last ``seconds``, or None if there are too few samples."""
         if not self.samples or self.samples[-1][0] - self.samples[0][0] < seconds:
             return None
         end, part = self.samples[-1][0], seconds / parts
@@ -142,7 +142,7 @@ class Forecaster:
         return min(self._last.used_bytes, round(self._live_bytes * self._overhead) + since)
 
     def forecast(self, now: float) -> Forecast | None:
-        """Return the forecast from the shortest window that predicts the store will fill up, or None if none does."""
+        """Return the forecast from the shortest window that predicts a full store, or None if no window does."""
         room = self._quota_bytes - self._last.used_bytes
         for window, ahead in _WINDOWS:
             added, live = self._added.rate(window), self._live.rate(window)

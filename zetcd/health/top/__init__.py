@@ -25,8 +25,8 @@ _PREFIX_SHARE_MIN: Final = 0.03
 class Row(msgspec.Struct, frozen=True, kw_only=True):
     """A table row that shows the `Usage` of a user, address or prefix."""
 
-    #: Only one of ``user``, ``address`` and ``prefix`` is set, depending on the table. It is empty if the calls had no
-    #: such value. If none is set, the row represents the remaining clients or the total.
+    #: Only one of ``user``, ``address`` and ``prefix`` is set, depending on the table. That field is empty if the calls
+    #: had no such value. If none is set, the row represents the remaining clients or the total.
     user: str | None = None
     address: str | None = None
     prefix: bytes | None = None

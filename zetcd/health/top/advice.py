@@ -59,7 +59,7 @@ def advice_for(
     own = _heaviest_client(flows)
     if has_users and own and not own[0].user and _is_heavy(own, flows, seconds):
         return Step(
-            f"The highest load comes from {_address(own[0])} and consists of logins or calls without a valid "
+            f"The highest load comes from {_address(own[0])}. It consists of logins or calls without a valid "
             "user. Limits do not apply to these calls, so stop the client at that address instead."
         )
     own, place = _suspect(flows, needs_user=has_users)
@@ -70,7 +70,8 @@ def advice_for(
     if place is None:
         return Step(
             f"The highest load comes from {_address(own[0])}. That client cannot be limited because its calls "
-            "have no user or common prefix. Stop the client at that address, or give each client its own user."
+            "have neither a user nor a common key prefix. Stop the client at that address, or give each client "
+            "its own user."
         )
     text = _sentences(place, own, flows, seconds)
     return _limiting(text, place, _numbers(place, set(own), gateways, seconds), limits)
@@ -95,8 +96,8 @@ def growth_advice(
     )
     if place is None:
         return Step(
-            f"{text} That client cannot be targeted by a limit. Stop it on its host, or give each client its own "
-            "user."
+            f"{text} A limit cannot be applied to that client. Stop the client on its host, or give each client "
+            "its own user."
         )
     shared = total_of(each for each in flows if _covers(place, each) and each not in mine)
     rate = (_CUT * size + _ROOM * shared.received_bytes) / max(
@@ -119,7 +120,7 @@ def _limiting(text: str, place: Limit, numbers: dict[str, int], limits: Sequence
     lower = {name: n for name, n in numbers.items() if not 0 < getattr(before, name) <= _ROOM * n}
     if not lower:
         return Step(
-            f"{text} The existing limit is already low enough. Note that the tables also count rejected calls."
+            f"{text} The existing limit is already low enough. Note that the numbers shown include rejected calls."
         )
     text += " If this load is unwanted, the following limit will reduce it to about a tenth:"
     # `limit set` replaces the whole limit, so the command repeats the existing values.
@@ -127,7 +128,7 @@ def _limiting(text: str, place: Limit, numbers: dict[str, int], limits: Sequence
 
 
 def _suspect(flows: Sequence[Flow], *, needs_user: bool = False) -> tuple[list[Flow], Limit | None]:
-    """Return the heaviest client's flows that a limit would cover, along with the user or prefix to limit."""
+    """Return the flows from the heaviest client that fall under a suggested limit, and the limit's target."""
     own = _heaviest_client([each for each in flows if each.user or not needs_user])
     place = _place_for(own, flows) if own else None
     return [each for each in own if place is None or _covers(place, each)], place

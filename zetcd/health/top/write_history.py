@@ -18,7 +18,7 @@ _FLOWS_MAX: Final = 8
 class _Span(NamedTuple):
     began: float
     ended: float
-    #: The total duration of this span's periods that contained writes.
+    #: The total duration of the periods in this span during which there were writes.
     seconds: float
     table: dict[Source, Usage]
 

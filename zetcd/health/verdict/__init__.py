@@ -52,8 +52,8 @@ class Writes(StrEnum):
 class MemberState(StrEnum):
     """The state of a member. If several states apply, the first one is used."""
 
-    #: The process using this member's id originates from a different bootstrap, restore or import, or its log conflicts
-    #: with the cluster's log.
+    #: Either the process using this member's id comes from a different bootstrap, restore or import, or its log
+    #: conflicts with the cluster's log.
     FOREIGN = "foreign"
     #: The member has been added but has never started.
     UNSTARTED = "unstarted"
@@ -210,7 +210,7 @@ def from_json(text: str) -> Verdict:
     try:
         return _DECODER.decode(text)
     except msgspec.DecodeError as error:
-        raise BadFrame(f"cannot decode the member's verdict: {error}") from None
+        raise BadFrame(f"cannot decode the health assessment sent by the member: {error}") from None
 
 
 def quorum_of(voters: int) -> int:

@@ -126,7 +126,7 @@ def _best(verdicts: Sequence[Verdict]) -> Verdict:
 
 
 def _split(what: str, sides: Mapping[str, Sequence[Verdict]], last: Step) -> Finding:
-    """Return a finding that lists the responding members and their verdict for each side of a split."""
+    """Return a finding that lists, for each side of a split, the responding members and their verdict."""
     lines = []
     for name, verdicts in sides.items():
         observers = {
@@ -145,8 +145,8 @@ def _writes(roster: Roster) -> Writes:
     if roster.leader is None:
         return Writes.STOPPED
     if not roster.has_quorum:
-        # Without the leader's report the result is unknown, because the leader may be able to reach members that this
-        # member cannot.
+        # Without the leader's report, the result is unknown. The leader may be able to reach members that this member
+        # cannot reach.
         return Writes.UNKNOWN if lead is None else Writes.STOPPED
     if roster.is_stalled or not roster.serves_clients:
         return Writes.STOPPED

@@ -40,7 +40,7 @@ def authority_findings(roster: Roster) -> Iterator[Finding]:
         )
         steps = (
             Step(
-                "Restore the previous files, or have the previous authority issue a new certificate."
+                "Restore the previous certificate files, or have the previous authority issue a new certificate."
             ),
             Step(
                 f"If the change is intentional, remove {AUTHORITIES_NAME} (if present) from the data directory "

@@ -59,7 +59,7 @@ def conflict_findings(roster: Roster) -> Iterator[Finding]:
         old, new = ("this cluster", other) if is_standby else (other, "this cluster")
         text = (
             f"{new.capitalize()} was promoted to replace {old}. The old cluster does not accept writes and "
-            "cannot replicate from the new one. It may contain writes that are missing from the new cluster."
+            "cannot replicate from the new one. Some writes on the old cluster may be missing from the new one."
         )
         yield Finding(
             "primary-replaced",
@@ -75,11 +75,11 @@ def _refusals(replicators: tuple[Replicator, ...]) -> Iterator[Finding]:
     is_refused = any(each.obstacle == Obstacle.DENIED for each in replicators)
     if is_refused and not any(each.reaches for each in replicators):
         text = (
-            "The other cluster is denying access to this primary's replicators, so they cannot check whether it "
-            "is also accepting writes."
+            "This primary's replicators are being denied access to the other cluster, so they cannot check "
+            "whether both clusters are accepting writes."
         )
         step = (
-            "Configure the replicators with a user that has the root role, or stop them if they are no longer "
-            "needed."
+            "Configure the replicators with a user that has the root role. If the replicators are no longer "
+            "needed, stop them instead."
         )
         yield Finding(Obstacle.DENIED.value, Severity.WARNING, text, (Step(step),))

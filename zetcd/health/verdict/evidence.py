@@ -76,8 +76,8 @@ def _steps(code: str, name: str, *, is_slow: bool) -> tuple[Step, ...]:
         return (
             Step(f"Check the log on {name} for the cause:", READ_LOG),
             Step(
-                "Repair the disk or directory that contains the [audit] file. Writes will then resume without a "
-                "restart."
+                "Repair the disk or directory that contains the audit log file (see [audit] in the "
+                "configuration). Writes will then resume without a restart."
             ),
         )
     if code == Cause.QUOTA:
@@ -106,7 +106,7 @@ def _steps(code: str, name: str, *, is_slow: bool) -> tuple[Step, ...]:
 
 
 def backup_findings(roster: Roster) -> Iterator[Finding]:
-    """Yield findings about failed backup proofs and about archivers that have stopped or fallen behind.
+    """Yield findings about failed test restores and about archivers that have stopped or fallen behind.
 
     A problem with one archiver is downgraded to a note if another archiver is up to date.
     """
@@ -128,7 +128,7 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
             yield _backup(member, archive, current)
     if failed := [member for member, archive in archives.items() if archive.has_failed_proof]:
         text = (
-            f"The latest proof (trial restore) of the archive failed on {listed(failed)}, so a real restore may "
+            f"The latest test restore (proof) of the archive failed on {listed(failed)}, so a real restore may "
             "also fail."
         )
         step = Step('Save a snapshot. Then see "Prove it" in `zetcd manual backups`.')
@@ -143,8 +143,8 @@ def _dispute(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding
     if not line:
         return
     text = (
-        "Another copy of this cluster has used the same archive. You must specify which copy to use before you "
-        "can restore."
+        "This cluster and another copy of it, such as a clone, have used the same archive. You must specify "
+        "which copy to use before you can restore."
     )
     steps = (
         Step(
@@ -164,11 +164,16 @@ def _lost_archiver(roster: Roster) -> Iterator[Finding]:
     if not longest.unarchived_seconds:
         return
     record = longest.archive_record
-    text = "Backups have stopped. This cluster was previously being archived, but no running member has an archiver."
+    text = (
+        "Backups have stopped. This cluster used to be archived, but none of its running members has an "
+        "archiver now."
+    )
     if record.index:
         text += f" The archive reached entry {record.index} at {timestamp(record.time)}."
     steps = (
-        Step('Start zetcd backup run alongside a member. See "Archive" in `zetcd manual backups`.'),
+        Step(
+            'Start an archiver (zetcd backup run) alongside a member. See "Archive" in `zetcd manual backups`.'
+        ),
         Step(
             "If you no longer want to archive the cluster, run this on any member's machine:", _END
         ),
@@ -180,7 +185,9 @@ def _backup(
     member: MemberHealth, archive: ArchiveCondition, current: list[MemberHealth]
 ) -> Finding:
     name = label(member)
-    steps = [Step("Check the log of zetcd backup run on that machine for the cause.")]
+    steps = [
+        Step("To find the cause, check the log of the archiver (zetcd backup run) on that machine.")
+    ]
     if archive.silent_seconds:
         code = "backup-stopped"
         text = f"The archiver on {name} has been inactive for {archive.silent_seconds:,} s."

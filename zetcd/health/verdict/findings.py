@@ -88,8 +88,8 @@ def _histories(roster: Roster) -> Iterator[Finding]:
     for history, ids in by_history.items():
         who = " and ".join(names.get(each, each) for each in ids)
         text = (
-            f"{who} {'runs' if len(ids) == 1 else 'run'} with a different cluster history, {printable(history)}, "
-            f"whereas {printable(roster.own.name)} has {own}. Clients may read different data depending on which "
+            f"{who} {'runs' if len(ids) == 1 else 'run'} on a different cluster history ({printable(history)}) "
+            f"than {printable(roster.own.name)} ({own}). Clients may read different data depending on which "
             "member they use."
         )
         yield Finding("foreign-history", severity, text, steps, tuple(ids))
@@ -137,7 +137,7 @@ def _leadership(roster: Roster) -> Iterator[Finding]:
 
 
 def _leader_elsewhere(roster: Roster) -> MemberHealth | None:
-    """Return a leader that this member cannot reach but that a peer is following in the same or a later term."""
+    """Return the leader that a peer follows in this term or a later one, if this member cannot reach it."""
     followed = [
         f"{report.leader:x}"
         for report in roster.reports.values()
@@ -215,7 +215,7 @@ def _absent(member: MemberHealth, roster: Roster) -> Finding:
     if member.id in roster.reports and roster.leader_report is not None:
         text = f"The leader is not receiving messages from {name}."
         step = Step(
-            f"If {name} is running, check the connectivity between it and the leader on the peer port."
+            f"If {name} is running, check that the leader and that member can reach each other on the peer port."
         )
         return Finding("member-missing", Severity.WARNING, text, (step,), (member.id,))
     is_unstarted = member.state is MemberState.UNSTARTED
@@ -258,7 +258,10 @@ def _learner(member: MemberHealth, roster: Roster) -> Finding:
 def _not_counting(member: MemberHealth, report: MemberReport | None) -> Finding:
     name = label(member)
     texts = {
-        MemberState.RECOVERING: f"{name} has a new or outdated log and cannot vote until a leader admits it.",
+        MemberState.RECOVERING: (
+            f"{name} has a new or outdated log and cannot vote until a leader admits it "
+            "to the quorum."
+        ),
         MemberState.BEHIND: f"{name} is {counted(member.lag or 0, 'entry', 'entries')} behind.",
         MemberState.SLOW: f"{name} cannot keep up with writing or applying the log.",
     }
@@ -308,7 +311,8 @@ def _encryption(roster: Roster) -> Iterator[Finding]:
         text = f"The log cannot be encrypted because {lacking} not known to have the key."
         steps = (
             Step(
-                "To identify these members, run this on a member that has the key and look for encryption_waits_for:",
+                "To identify these members, run the following command on a member that has the key. Look for "
+                "encryption_waits_for in the output:",
                 "zetcd status",
             ),
             Step(
@@ -366,8 +370,8 @@ def _restarts(roster: Roster) -> Iterator[Finding]:
                 yield Finding("restarts", Severity.WARNING, text, (step,), (member.id,))
     elections = max(each.elections for each in roster.reports.values())
     if elections >= _MANY_ELECTIONS:
-        # Frequent elections are reported only as a note, because a rolling restart causes just as many and must not be
-        # held up until the finding clears.
+        # Frequent elections are reported only as a note. A rolling restart also causes frequent elections, and it must
+        # not have to wait for this finding to clear.
         step = Step(
             "If this was not caused by restarts, check the members' CPU load and the network between them."
         )

@@ -40,8 +40,8 @@ def without_members(own: MemberReport) -> str:
         return f"{name} is starting and does not have the member list yet."
     if part == Part.LOG:
         return (
-            f"{name} cannot use its damaged log and will keep it until a leader can provide a replacement. Start "
-            f"any members that are down. If no member is serving clients, follow {_RUNBOOK}."
+            f"{name} cannot use its log, which is damaged. It will keep the log until a leader can provide a "
+            f"replacement. Start any members that are down. If no member is serving clients, follow {_RUNBOOK}."
         )
     return (
         f"{name} is repairing its damaged {part} and does not have the member list. If no member is serving "
@@ -115,7 +115,9 @@ def _repaired(member: MemberHealth, report: MemberReport) -> Finding:
     text = f"{name} has repaired damaged files {times} in the last 24 hours: {parts}."
     if repair.is_at_limit:
         text += " If it detects any further damage, it will give up and shut down."
-    step = Step(f"Check the disk and memory on {name}. Its log shows what was damaged:", READ_LOG)
+    step = Step(
+        f"Check the disk and memory on {name}. The member's log shows what was damaged:", READ_LOG
+    )
     severity = Severity.WARNING if repair.is_at_limit else Severity.NOTE
     return Finding("member-repaired", severity, text, (step,), (member.id,))
 
@@ -126,5 +128,5 @@ def _gave_up(member: MemberHealth, roster: Roster) -> Finding:
     steps = [Step("Check its log to see whether it gave up on repairs:", READ_LOG)]
     if roster.has_quorum:
         command = f"zetcdctl member replace {argument(member, roster.members)}"
-        steps.append(Step("If it did, move the member to another machine:", command))
+        steps.append(Step("If the member gave up on repairs, move it to another machine:", command))
     return Finding("member-gave-up", Severity.WARNING, text, tuple(steps), (member.id,))

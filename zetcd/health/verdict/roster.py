@@ -103,7 +103,7 @@ def roster_of(view: ClusterView) -> Roster:
 
 
 def foreign_of(reports: Iterable[MemberReport]) -> dict[int, str]:
-    """Return a mapping from member to history for the members reported to have a different cluster history."""
+    """Map each member that is reported to have a different cluster history to that history."""
     return {member: history for report in reports for member, history in report.foreign}
 
 

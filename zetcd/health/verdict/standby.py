@@ -31,23 +31,23 @@ class Obstacle(StrEnum):
 
 
 _SEED: Final = (
-    "Seed the standby again. If its members forward clients to etcd (pass-to), stopping them will disconnect "
-    "those clients, so first move etcd back to its original port, one machine at a time, as described in "
-    '"Abandon or start again" in `zetcd manual migrate`. Otherwise, stop the standby\'s members but leave its '
-    "replicators running, take a new snapshot of the source, and restore it into empty data directories with "
-    "zetcdutl snapshot restore --standby."
+    "Seed the standby again. The steps depend on whether its members forward clients to etcd (pass-to). If they "
+    "do, stopping the members will disconnect those clients, so first move etcd back to its original port, one "
+    'machine at a time. Follow "Abandon or start again" in `zetcd manual migrate`. If the members do not '
+    "forward clients, stop the members but leave the standby's replicators running. Then take a new snapshot "
+    "of the source, and restore it into empty data directories with zetcdutl snapshot restore --standby."
 )
-_LOG: Final = "See the log of zetcd standby run for details."
+_LOG: Final = "For details, see the log of the replicator (zetcd standby run)."
 #: Maps each obstacle to a description of its cause and the recommended next step. The replicator also uses the
 #: descriptions as log event names.
 EXPLANATIONS: Final[dict[str, tuple[str, str]]] = {
     Obstacle.ABSENT: (
         "no replicator is running",
-        "Start zetcd standby run alongside every member.",
+        "Start a replicator (zetcd standby run) alongside every member.",
     ),
     Obstacle.UNREACHABLE: (
         "the source does not answer",
-        "Check the source, the network, and the URLs and certificates that the replicator is configured with.",
+        "Check the source and the network. Also check the replicator's configured URLs and certificates.",
     ),
     Obstacle.DENIED: (
         "the source refuses the replicator",
@@ -58,7 +58,10 @@ EXPLANATIONS: Final[dict[str, tuple[str, str]]] = {
     ),
     Obstacle.WRONG_SOURCE: (
         "the standby was not seeded from this source",
-        f"Check --from or pass-to. If the value is correct, the snapshot came from a different cluster. {_SEED}",
+        (
+            "Check the --from flag or the pass-to setting. If the value is correct, the snapshot came from a "
+            f"different cluster. {_SEED}"
+        ),
     ),
     Obstacle.COMPACTED: (
         "the source has compacted revisions that the standby needs",
@@ -66,7 +69,7 @@ EXPLANATIONS: Final[dict[str, tuple[str, str]]] = {
     ),
     Obstacle.DIVERGED: (
         "the source has another history than the standby, as after a restore",
-        f"Save a snapshot of the standby if it contains writes that the source has lost. {_SEED}",
+        f"If the standby contains writes that the source has lost, save a snapshot of the standby. {_SEED}",
     ),
     Obstacle.TOO_LARGE: (
         "a revision of the source is too large for one log entry",

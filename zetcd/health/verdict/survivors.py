@@ -19,13 +19,13 @@ def survivors_of(members: Sequence[MemberHealth]) -> list[MemberHealth]:
 
 def survivor_step(members: Sequence[MemberHealth]) -> Step:
     """Return the last-resort recovery step, including the best survivor if all reachable members have reported."""
-    text = f"Only if quorum is permanently lost, follow {_LOST_QUORUM}. Do this before you stop any member."
+    text = f"Follow {_LOST_QUORUM} only if quorum is permanently lost. In that case, do so before you stop any member."
     unknown = [e for e in members if e.recoverable is None and e.state is not MemberState.UNSTARTED]
     best = next(iter(survivors_of(members)), None)
     if best is not None and best.recoverable is not None and not any(e.answers for e in unknown):
         text += (
-            f" The best reachable survivor is {label(best)}, which has entries up to index "
-            f"{best.recoverable.index}."
+            f" Of the reachable members, {label(best)} is the best one to recover from. It has entries up to "
+            f"index {best.recoverable.index}."
         )
         if unknown:
             text += f" {listed(unknown)} may have newer entries."

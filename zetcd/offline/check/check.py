@@ -151,8 +151,8 @@ class _Check:
             )
         elif not lmdb_trust.is_trusted(directory, lmdb_trust.witness(directory)):
             reason = (
-                "the store was not closed cleanly, and the machine, disk or mount has changed since then; it "
-                "will be discarded and rebuilt from the checkpoint and log on the next startup"
+                "the store was not closed cleanly, and the machine, disk or mount has changed since then; the "
+                "store will be discarded and rebuilt from the checkpoint and log on the next startup"
             )
         if reason:
             self.parts.append(CheckedPart("store", CheckResult.SKIPPED, reason))
@@ -334,9 +334,7 @@ def _store_part(
         where = f", but the log starts at index {log.index.first_index} and no checkpoint covers the missing entries"
         result = CheckResult.CORRUPT
     elif lag > 0:
-        where = (
-            f", {lag} committed entries behind the log; they will be applied on the next startup"
-        )
+        where = f", {lag} committed entries behind the log; these entries will be applied on the next startup"
     elif state.consistent_index > log.index.last_index:
         where = ", ahead of the local log; the other members have the missing entries"
     summary = f"at index {state.consistent_index}, revision {state.current_revision}{where}"

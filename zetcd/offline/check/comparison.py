@@ -160,8 +160,8 @@ def _record(key: bytes, value: bytes) -> str:
         return f"delete of {_shown(kv.key)}"
     lease = f" lease {kv.lease:x}" if kv.lease else ""
     return (
-        f"put of {_shown(kv.key)} version {kv.version} created {kv.create_revision}{lease} "
-        f"value {_sized(kv.value)}"
+        f"put of {_shown(kv.key)} (version {kv.version}, created at revision {kv.create_revision}){lease} value "
+        f"{_sized(kv.value)}"
     )
 
 
@@ -182,7 +182,7 @@ def _number_name(what: str) -> Callable[[bytes], str]:
 def _lease(_key: bytes, value: bytes) -> str:
     granted, remaining = struct.unpack_from(">QQ", value)
     end = ", revoked when its last key is removed" if value[16:] else ""
-    return f"TTL {granted} s, checkpointed {remaining} s{end}"
+    return f"TTL {granted} s, checkpointed remaining TTL {remaining} s{end}"
 
 
 def _attached(_key: bytes, value: bytes) -> str:

@@ -57,9 +57,12 @@ class LogContent:
     def why_incomplete(self) -> str:
         """Return the reason why the log may be missing acknowledged entries, or an empty string if it is complete."""
         if self.is_outdated:
-            return "the log is an old copy or a replacement for a damaged log, and has not yet caught up with a leader"
+            return (
+                "the log has not yet caught up with a leader, and is either an old copy or a replacement for a "
+                "damaged log"
+            )
         if self.index.life.is_mute and not self.index.life.restored_revision:
-            return "the log is new and has not yet been admitted to the quorum by the other members"
+            return "the log is new, and the other members have not yet admitted this member to the quorum"
         return ""
 
     def entries(self, low: Index, high: Index) -> Iterator[tuple[LogEntry, ...]]:

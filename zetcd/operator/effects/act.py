@@ -101,8 +101,8 @@ class Hands:
     async def _references(self) -> list[Json]:
         """Return the owner references that make Kubernetes garbage-collect an object when the resource is deleted.
 
-        The resource is fetched again here because it was read before its dependent objects and may have been deleted
-        with ``--cascade=orphan`` in the meantime.
+        Fetch the resource again. It was read before its dependent objects, and may since have been deleted with
+        ``--cascade=orphan``.
         """
         found = await self._kube.get("EtcdCluster", self._namespace, self._world.name)
         metadata = found["metadata"] if found else {}

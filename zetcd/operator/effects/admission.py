@@ -7,7 +7,7 @@ from zetcd.operator.spec import Json
 
 
 async def create_member_pod(kube: Kube, namespace: str, pod: Json, *, is_dry: bool = False) -> None:
-    """Create a member's pod. If it is rejected, retry with the member's resource limits copied to the archiver.
+    """Create a member's pod. If the pod is rejected, copy the member's resource limits to the archiver and retry.
 
     A ResourceQuota that covers limits requires every container to specify them, unless a LimitRange provides defaults.
     The limits are not copied to the archiver up front because that doubles the pod's total and could exceed a different

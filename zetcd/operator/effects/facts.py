@@ -20,7 +20,7 @@ from zetcd.operator.spec import Json, bytes_of
 from zetcd.operator.world import Claim, Node, Pod, Record
 
 _TEXT_MAX: Final = 600
-#: The container waiting reasons that are not reported as startup problems.
+#: The reasons for a container's Waiting state that are not reported as startup problems.
 _ORDINARY_WAITS: Final = ("ContainerCreating", "PodInitializing", "CrashLoopBackOff")
 
 

@@ -112,8 +112,8 @@ class Kube:
             yield CALL_SECONDS
             return
         began = time.monotonic()
-        # Lease writes are not capped by `covered_seconds`, because they are needed to extend the Lease, and a delayed
-        # one would fail its precondition.
+        # Lease writes are not capped by `covered_seconds`. They are needed to extend the Lease, and a delayed Lease
+        # write would fail its precondition.
         is_lease = path.startswith(f"apis/{KINDS['Lease'][0]}/")
         longest = SLOW_CALL_SECONDS if is_lease else self.covered_seconds
         try:
@@ -182,7 +182,7 @@ class Kube:
         await self._call("POST", _path("Pod", namespace, f"{name}/eviction"), eviction)
 
     async def watch(self, kind: str, namespace: str, labels: str) -> AsyncIterator[Json]:
-        """Yield the metadata of all existing objects, followed by that of any that change in the next minute."""
+        """Yield the metadata of all existing objects, then of each object that changes in the next minute."""
         params = {"watch": "true", "labelSelector": labels, "timeoutSeconds": str(_WATCH_SECONDS)}
         only_metadata = {"Accept": "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"}
         timeout = httpx2.Timeout(CALL_SECONDS, read=_WATCH_SECONDS + CALL_SECONDS)

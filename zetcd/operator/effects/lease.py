@@ -36,8 +36,8 @@ class Lease:
         self._held_until = 0.0
         #: The most recently read or written resourceVersion, and the time at which it was first observed.
         self._seen = ("", 0.0)
-        #: How long another operator's Lease remains valid after its last update, or 0 if no other operator holds the
-        #: Lease.
+        #: How long the Lease remains valid after its last update if another operator holds it, or 0 if no other
+        #: operator does.
         self._taken_seconds = 0
         #: The number of times this operator has acquired the Lease. The operator never acts on state that it observed
         #: during an earlier term.
@@ -47,7 +47,7 @@ class Lease:
     def term(self) -> int:
         """The number of the current leadership term, or 0 if this operator does not hold the Lease.
 
-        The number remains the same as long as the Lease is held without interruption.
+        The term number does not change as long as this operator holds the Lease without interruption.
         """
         return self._terms if time.monotonic() < self._held_until else 0
 

@@ -185,8 +185,8 @@ class Observer:
         try:
             await create_member_pod(self._kube, self._namespace, pod, is_dry=True)
         except KubeError as error:
-            # A ResourceQuota may reject this additional pod even though it would admit pods that replace existing
-            # members.
+            # A ResourceQuota may reject this dry-run pod as an extra pod, even though it would admit a replacement for
+            # an existing member's pod.
             is_invalid = error.code in (400, 403, 422) and "exceeded quota" not in str(error)
             # Raising an exception here would abort every reconcile pass before it could update the status, renew
             # certificates or retain volumes.

@@ -24,5 +24,5 @@ def denied(cluster: Cluster) -> Step | None:
         advice = f"Store the root password under the key {secret.key} in the Secret {secret.name}"
     return notice(
         State.STUCK,
-        f"{refusing.name} denied access to the operator: {refusing.answer.error}. {advice}",
+        f"{refusing.name} denied the operator access: {refusing.answer.error}. {advice}",
     )

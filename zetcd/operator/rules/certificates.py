@@ -37,8 +37,8 @@ def renew(cluster: Cluster) -> Step | None:
     if cluster.spec.tls.mode != "Managed":
         return None
     authority, generation = cluster.world.authority, cluster.spec.tls.authority
-    # A lower generation means that an old manifest was applied. Keep the higher value so that it is not later mistaken
-    # for a new rotation request.
+    # A lower generation means that an old manifest was applied. Keep the higher generation, so that a later return to
+    # that value is not mistaken for a new rotation request.
     generation = max(generation, authority.generation if authority else 0)
     is_due = authority is not None and (
         authority.generation < generation
@@ -84,7 +84,7 @@ def _of_members(cluster: Cluster, authority: Authority) -> Step | None:
 
 
 def _is_loaded(cluster: Cluster, bundle: Bundle) -> bool:
-    """Return whether all members have loaded a certificate bundle and clients have had enough time to do so."""
+    """Return whether all members have loaded a certificate bundle and clients have had time to load it too."""
     client, loaded = cluster.world.client_bundle, (bundle.expires, max(bundle.trusted))
     return (
         client is not None

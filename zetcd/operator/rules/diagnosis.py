@@ -57,9 +57,7 @@ def damage_of(cluster: Cluster, replica: Replica) -> str:
         return "its volume has been deleted"
     former = (each.retired for each in cluster.world.claims if each.member == replica.name)
     if cluster.now - max(former) < cluster.waits.patience:
-        return (
-            ""  # The volume was just replaced; doing so again this soon would only waste volumes.
-        )
+        return ""  # The volume was just replaced. Another replacement this soon would only waste volumes.
     if corruption_of(cluster, replica) and not cluster.is_repairing(replica):
         return "it has an active CORRUPT alarm"
     if pod is None or pod.is_running or version_needed(cluster, replica):

@@ -32,14 +32,16 @@ def earlier_volumes(cluster: Cluster) -> Step | None:
     if usable:
         newest = max(usable, key=lambda each: max(map(_recency, usable[each])))
         if usable[newest][0].is_copy:
-            text += " They are copies, so any later writes are missing."
+            text += (
+                " These volumes are copies, so any writes made after they were copied are missing."
+            )
         elif all(each.superseded for each in usable[newest]):
             text += " They predate a restore."
         text += f" To reuse these volumes: {restore_command(cluster, {'volumes': newest})}"
     elif moved := [each.peer_url for each in earlier if each.is_moved(cluster.names)]:
         text += (
-            " They cannot be used in this namespace or with this tls.mode, because one belongs to the member at "
-            f"{moved[0]}."
+            " These volumes cannot be used in this namespace or with this tls.mode, because one of them belongs "
+            f"to a member with a different peer URL: {moved[0]}."
         )
     if cluster.spec.backup:
         text += f" To restore from the archive: {restore_command(cluster, {})}"
@@ -118,8 +120,8 @@ def _is_newest(order: Restore | None, backup: Backup, found: dict[str, str]) -> 
     """Return whether a restore is known to target the latest archived data and therefore cannot be stale.
 
     Even if the archive contains only one cluster, an earlier run of this restore may have created that cluster, and the
-    original may have been removed since. Times and revisions from before the restore do not exist in such a cluster,
-    but a mark with the same name might.
+    original may since have been removed. A cluster created in that way has no times or revisions from before the
+    restore, but it might have a mark with the same name.
     """
     if order is None or order.source.snapshot:
         return False

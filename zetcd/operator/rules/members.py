@@ -59,7 +59,12 @@ def refill(cluster: Cluster) -> Step | None:
         if each.claim is None and each.pod is None and not each.answers:
             disarm = [Disarm(cluster.via(), alarm) for alarm in corruption_of(cluster, each)]
             create = cluster.new_claim(each.name, f"{each.listed.id:x}")
-            return step(State.REPLACING, f"refill {each.name} on an empty volume", *disarm, create)
+            return step(
+                State.REPLACING,
+                f"rebuild {each.name} on an empty volume, using data from the other members",
+                *disarm,
+                create,
+            )
         if damage := damage_of(cluster, each):
             found = _give_up_volume(cluster, each, damage)
             if found.actions:
@@ -69,30 +74,34 @@ def refill(cluster: Cluster) -> Step | None:
 
 
 def _give_up_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
-    """Stop a member before retiring its volume, so that it can still be restarted if needed for quorum."""
+    """Stop a member before retiring its volume, so that the member can be restarted if needed for quorum."""
     name, pod, claim = replica.name, replica.pod, replica.claim
     if not cluster.can_stop(replica):
         if _is_corrupt_one_of_two(cluster, replica):
             return _remove(cluster, replica, State.REPLACING, damage)
         return notice(
-            State.DEGRADED, f"{name} will be refilled once it can be stopped safely: {damage}"
+            State.DEGRADED,
+            f"{name} will be given an empty volume once the member can be stopped safely: {damage}",
         )
     if claim is not None and (pod is None or not pod.is_running):
         return step(State.REPLACING, f"retire {claim.name}: {damage}", cluster.retire(claim))
     if pod is None or pod.is_terminating:
         return notice(
-            State.REPLACING, f"waiting for the old pod to terminate before refilling {name}"
+            State.REPLACING,
+            f"waiting for the old pod to terminate before giving {name} an empty volume",
         )
     return step(
-        State.REPLACING, f"stop {name} to refill it on an empty volume: {damage}", EvictPod(pod)
+        State.REPLACING,
+        f"stop {name} to replace its volume with an empty one: {damage}",
+        EvictPod(pod),
     )
 
 
 def _is_corrupt_one_of_two(cluster: Cluster, replica: Replica) -> bool:
     """Return whether a member is the corrupt one in a two-member cluster and should be removed.
 
-    The corrupt member cannot be stopped without losing quorum, and if it remained in the cluster, it might copy its
-    data to a third member.
+    The corrupt member cannot be stopped without losing quorum. If it remained in the cluster, it might copy its data to
+    a third member.
     """
     others = [each for each in cluster.voters if each is not replica]
     if len(others) != 1 or damage_of(cluster, others[0]):
@@ -251,7 +260,7 @@ def _why(cluster: Cluster) -> str:
 
 def _await_others(cluster: Cluster, chosen: Replica | None) -> Step | None:
     for each in cluster.replicas:
-        # The new template may be the reason that the operator is denied access, so do not roll it out to the other
+        # The new template may be what is denying the operator access, so do not roll the template out to the other
         # members.
         if each.answer.is_denied and each not in _outdated(cluster):
             return denied(cluster)

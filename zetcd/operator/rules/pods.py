@@ -1,4 +1,4 @@
-"""Rules that run the bootstrap pod and one pod per volume in use, and stop all other member pods."""
+"""Rules that run the bootstrap pod and one pod for each volume in use. All other member pods are stopped."""
 
 from __future__ import annotations
 

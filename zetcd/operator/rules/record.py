@@ -83,8 +83,8 @@ def _from_volumes(world: World) -> Record:
             survivor=survivor_in(world, in_use.incarnation),
         )
     own = [each for each in world.claims if each.owner == world.uid]
-    # If the Service routes to a pod or a volume is waiting for a member id, the cluster must have been bootstrapped
-    # already.
+    # The cluster must already have been bootstrapped if the Service routes to a pod, or if a volume is waiting for a
+    # member id.
     grown = {e.incarnation for e in own if not e.member_id} | {
         e.incarnation for e in world.pods if e.is_voter
     }
@@ -129,8 +129,8 @@ def skipped_restore(cluster: Cluster) -> Step | None:
     if order is None or order.id != cluster.record.skipped:
         return None
     text = (
-        f"restore {order.id} was skipped because it was already set when the resource was created and may be an "
-        "outdated request"
+        f"restore {order.id} was skipped because the request may be outdated: it was already in the spec when "
+        "the resource was created"
     )
     advice = "Remove spec.restore to keep the current data, or give the restore a new id to replace the data"
     return notice(State.STUCK, f"{text}. {advice}")

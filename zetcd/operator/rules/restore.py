@@ -163,8 +163,8 @@ def _in_fields(error: str) -> str:
 def _choose_survivor(cluster: Cluster, order: Restore) -> Step:
     name = order.source.survivor
     if leader_of(cluster.verdict):
-        # Mark the restore id as used. Otherwise, the restore would run during a later election, while there is no
-        # leader.
+        # Mark the restore id as used. Otherwise, the restore would run later, when an election leaves the cluster
+        # without a leader.
         text = f"restore {order.id} was skipped because the cluster has a quorum"
         return step(State.RESTORING, text, _done(cluster, order))
     names = [each.name for each in usable_survivors(cluster)]

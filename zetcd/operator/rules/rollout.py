@@ -39,8 +39,8 @@ def before_restart(cluster: Cluster, replica: Replica) -> Step | None:
         text = f"the update has stopped: the data requires version {first_release_with(formats)} or later"
         advice = f"Set spec.version to {replica.pod.version}, or prepare for the rollback with: {prepare}"
         return notice(State.STUCK, f"{text}. {advice}")
-    # Members running a release that does not scrub may all have the same undetected damage. If they all detected it at
-    # once, none of them could serve clients.
+    # If the members run a release that does not scrub, they may all have the same undetected damage. If they all
+    # detected the damage at once, none of them could serve clients.
     begins_to_scrub = repairs_itself(wanted) and not repairs_itself(running_version(replica))
     upgraded = _upgraded(cluster)
     if begins_to_scrub and upgraded and not _intact(cluster):
@@ -80,14 +80,14 @@ def during_repair(cluster: Cluster) -> Step | None:
     text = f"the update will continue once {first.name} has repaired its damaged files"
     if is_lasting and first.claim is not None:
         refill = cluster.names.kubectl(f"delete pvc {first.claim.name} --wait=false")
-        text += f". If its logs show no progress, refill it on an empty volume: {refill}"
+        text += f". If the member's logs show no progress, rebuild the member on an empty volume: {refill}"
     return notice(State.UPDATING, text)
 
 
 def _without_a_source(cluster: Cluster, damaged: list[Replica]) -> str:
     """Tell the user what to do when no member can provide a snapshot for a repair.
 
-    The operator does not take this step itself because it could put a second member out of service.
+    The operator leaves this step to the user, because the step could put a second member out of service.
     """
     names = " and ".join(each.name for each in damaged)
     text = f"the update has stopped: the leader is running a version that cannot repair the damaged files on {names}"
@@ -100,4 +100,4 @@ def _without_a_source(cluster: Cluster, damaged: list[Replica]) -> str:
         return f"{text}. Set spec.version back to {running_version(damaged[0])}"
     turn = f"annotate pvc {followers[0].claim.name} {key_of('template')}={cluster.template.digest} --overwrite"
     commands = map(cluster.names.kubectl, (turn, f"delete pod {followers[0].name}"))
-    return f"{text}. If that member's logs show no progress, upgrade one more member: {' && '.join(commands)}"
+    return f"{text}. If the damaged member's logs show no progress, upgrade one more member: {' && '.join(commands)}"

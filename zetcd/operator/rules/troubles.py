@@ -75,7 +75,7 @@ def _running_count(cluster: Cluster) -> int:
 
 
 def _is_refused(cluster: Cluster, replica: Replica) -> bool:
-    """Return whether the version that a member is running rejects the member's data.
+    """Return whether a member's data is rejected by the version that the member is running.
 
     If so, the update can be reverted without data loss.
     """
@@ -88,12 +88,12 @@ def _is_refused(cluster: Cluster, replica: Replica) -> bool:
 
 
 def _voter_count(cluster: Cluster) -> int:
-    """Return the best estimate of the number of voters that is available without a leader."""
+    """Estimate the number of voters as accurately as possible without a leader."""
     return (cluster.verdict and cluster.verdict.voters) or len(cluster.replicas)
 
 
 def quorum_lost(cluster: Cluster) -> Step | None:
-    """Report quorum loss and make no changes while most volumes are unreachable.
+    """While most volumes are unreachable, report quorum loss and do not change anything.
 
     No data is lost by waiting, so the user decides how to recover.
     """
@@ -153,8 +153,8 @@ def recovery_choices(cluster: Cluster) -> list[Json]:
 
 def _from_archive(cluster: Cluster, backup: Backup, usable: list[Replica]) -> Json:
     loses = (
-        f"all open watches and any unarchived writes (the last {backup.every}, if the archive was up to date). "
-        "The remaining volumes will be retained"
+        f"all open watches and any unarchived writes (writes made in the last {backup.every}, if the archive was "
+        "up to date). The remaining volumes will be retained"
     )
     choice = {
         "way": f"restore {backup.to}",
@@ -178,8 +178,8 @@ def _from_survivor(cluster: Cluster, survivor: Replica) -> Json:
         known += f" ({found.lost_entries} later entries are damaged)" if found.lost_entries else ""
     loses = (
         f"open watches, the key history, and any writes that reached only the lost members; {name} is at "
-        f"{known}. Members older than 0.4.0 reuse the lost revision numbers, so on those versions, restart all "
-        "clients that watch or cache keys. This cannot be undone"
+        f"{known}. Versions before 0.4.0 reuse the lost revision numbers, so on those versions, restart all "
+        "clients that watch or cache keys. This recovery cannot be undone"
     )
     command = restore_command(cluster, {"survivor": name})
     return {"way": f"recover from {name}", "loses": loses, "command": command}
@@ -240,7 +240,7 @@ def unknown_members(cluster: Cluster) -> Step | None:
             return notice(cluster.activity or State.DEGRADED, text)
         if not replica.counts:
             is_filled = replica.health and replica.health.state is MemberState.RECOVERING
-            why = ": the leader is copying the store to it" if is_filled else ""
+            why = ": it is receiving a copy of the store from the leader" if is_filled else ""
             text = f"waiting for {replica.name} to become ready{why}"
             return notice(cluster.activity or State.DEGRADED, text)
     return None

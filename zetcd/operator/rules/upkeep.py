@@ -60,7 +60,7 @@ def write_objects(cluster: Cluster) -> Step | None:
 
 
 def adopt(cluster: Cluster) -> Step | None:
-    """Take ownership of an earlier resource's objects once its volumes are in use by the current resource."""
+    """Take ownership of an earlier resource's objects once the current resource has taken over the volumes."""
     orphans = cluster.world.orphans if cluster.record.founded else ()
     return step(State.UPDATING, "", *map(Adopt, orphans)) if orphans else None
 
@@ -120,7 +120,7 @@ def is_nearly_full(replica: Replica) -> bool:
 
 
 def grow_volumes(cluster: Cluster) -> Step | None:
-    """Expand a volume to the size in the spec, or by 25% if it is nearly full, at most once an hour."""
+    """Expand a volume to the size in the spec, or by 25% if it is nearly full. Do so at most once an hour."""
     asked = bytes_of(cluster.spec.storage.size)
     for each in cluster.replicas:
         claim = each.claim
@@ -156,7 +156,7 @@ def disarm(cluster: Cluster) -> Step | None:
             return notice(State.STUCK, text)
         return notice(
             State.STUCK,
-            "the CORRUPT alarm has been raised again for a member that was just refilled",
+            "the CORRUPT alarm has been raised again for a member that was just rebuilt on an empty volume",
         )
     return None
 
@@ -187,7 +187,7 @@ def expire_volumes(cluster: Cluster) -> Step | None:
 
 
 def defragment(cluster: Cluster) -> Step | None:
-    """Defragment one member whose store file is at least half free space."""
+    """Defragment one member if free space makes up at least half of its store file."""
     for each in cluster.voters if cluster.is_whole else ():
         answer, claim = each.answer, each.claim
         is_worth = answer.file_bytes >= max(2 * answer.used_bytes, _DEFRAGMENT_BYTES_MIN)

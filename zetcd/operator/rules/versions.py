@@ -26,7 +26,7 @@ def formats_of(version: str) -> int:
 
 
 def repairs_itself(version: str) -> bool:
-    """Return whether a release supports scrubbing and sending snapshots from the leader to damaged members."""
+    """Return whether a release can scrub its data and repair damaged members with snapshots from the leader."""
     return formats_of(version) >= LOG_VERSION_CLUSTER
 
 
@@ -61,7 +61,7 @@ def later_version_on(cluster: Cluster, claim: Claim) -> str:
     applied, versions = cluster.record.applied.version, [claim.later_version]
     for each in cluster.replicas:
         if each.claim == claim and each.pod is not None:
-            # If the member is serving, the version that it is running can evidently read the data.
+            # A member that is serving must be running a version that can read its data.
             versions = [each.pod.version, *([] if each.counts else versions)]
     latest = _latest(applied, cluster.template_for(claim).version, *versions)
     return "" if latest == applied else latest

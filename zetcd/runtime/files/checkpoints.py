@@ -405,7 +405,7 @@ class CheckpointFiles:
     def oldest_kept(
         self, *, marked_index: Index, keep: int, damaged: Sequence[CheckpointName] = ()
     ) -> CheckpointName | None:
-        """Return the oldest checkpoint to retain in order to have ``keep`` checkpoints marked in the log.
+        """Return the oldest of the ``keep`` most recent checkpoints that are marked in the log.
 
         Checkpoints that are newer than the latest mark in the log are not counted, because their marks may still be
         pending. Checkpoints that are known to be damaged are not counted either. Return None if there are fewer than
@@ -445,7 +445,9 @@ def read_info(file: ReadableFile, name: CheckpointName, cluster_id: int) -> Chec
         packed = file.pread(trailer.description_bytes, trailer.tables_bytes)
         description = decode_description(packed, name, cluster_id)
         if (description.content is None) != (trailer.version == PAGES_VERSION):
-            raise CorruptCheckpoint(f"the description does not match format {trailer.version}")  # noqa: TRY301 - gets the name
+            raise CorruptCheckpoint(
+                f"the checkpoint's metadata does not match format version {trailer.version}"
+            )  # noqa: TRY301 - gets the name
         return CheckpointInfo(name, description, trailer)
     except CorruptCheckpoint as error:
         raise CorruptCheckpoint(f"{name}: {error.detail}") from None

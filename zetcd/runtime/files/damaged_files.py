@@ -28,7 +28,7 @@ from zetcd.runtime.files.log_scan import PREPARED_NAME, segment_names
 DAMAGED_NAME: Final = "damaged"
 #: How long damaged files are retained after a repair.
 _KEPT_SECONDS: Final = 7 * 86_400
-#: Damaged files are retained for this many of the latest repairs of each component. Older files can still be useful
+#: The number of recent repairs per component for which damaged files are retained. Older files can still be useful
 #: because the replacement data may have the same damage.
 _KEPT_REPAIRS: Final = 3
 
@@ -47,8 +47,8 @@ def set_log_aside(files: FileSystem, directory: str, target: str) -> None:
 
     The member cannot vote until a leader has admitted it to the quorum with its new log.
 
-    The old log is first marked as outdated, so that the member cannot vote based on a partial log if it crashes during
-    the move.
+    The old log is first marked as outdated. This prevents the member from voting with a partial log after a crash
+    during the move.
     """
     files.make_directory(directory)
     try:

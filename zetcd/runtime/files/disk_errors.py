@@ -32,5 +32,8 @@ def no_room(path: str, wanted_bytes: int, room_bytes: int) -> OSError:
         f"{os.strerror(errno.ENOSPC)}: the remaining space is reserved for the log and the store"
     )
     if wanted_bytes:
-        reason += f" (the copy requires {wanted_bytes} bytes, but only {max(0, room_bytes)} are unreserved)"
+        reason += (
+            f" (the copy requires {wanted_bytes} bytes, but only {max(0, room_bytes)} are available outside the "
+            "reserved space)"
+        )
     return OSError(errno.ENOSPC, reason, path)

@@ -77,7 +77,7 @@ class FileSystem(Protocol):
         ...
 
     def open(self, path: str, *, is_new: bool = False, is_read_only: bool = False) -> File:
-        """Open an existing file, or if ``is_new`` is set, create a file that must not already exist."""
+        """Open an existing file. If ``is_new`` is set, create the file instead; it must not already exist."""
         ...
 
     def list_names(self, directory: str) -> list[str]:

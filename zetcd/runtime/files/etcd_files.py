@@ -103,7 +103,5 @@ def _command(config: Config, name: str, initial_cluster: str, token: str) -> str
     words += ["--initial-advertise-peer-urls", ",".join(config.initial_advertise_peer_urls)]
     text = shlex.join(words)
     if len(parse_initial_cluster(initial_cluster)) > 1:
-        text += (
-            "   (run this on every member, each time using a copy of the same member's directory)"
-        )
+        text += "   (choose one member's directory, and run this on every member using a copy of that directory)"
     return f"To import the data, run: {text}   and then start with data-dir {data_dir / _IMPORTED}"

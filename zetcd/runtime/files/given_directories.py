@@ -27,7 +27,7 @@ _HARMLESS_NAMES: Final = ("history", "run", "fixtures", "authorities.json", "los
 
 
 def take_directory(path: Path, key: str) -> None:
-    """Create ``path`` and its parents, or if it exists, check that the current user can store data in it.
+    """Create ``path`` and its parents. If it already exists, check that the current user can store data there.
 
     Args:
         path: the directory to create or check.

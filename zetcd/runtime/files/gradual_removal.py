@@ -74,7 +74,7 @@ class GradualFileSystem(OSFileSystem):
         os.close(self._descriptors.popleft())
 
     def wake_at(self) -> float:
-        """Return when `advance` is next due, or infinity if no file is being removed."""
+        """Return the time at which `advance` is next due, or infinity if no file is being removed."""
         return self._next_step if self._descriptors else float("inf")
 
     def _next_size(self, descriptor: int) -> int:

@@ -1,9 +1,9 @@
 """Reads and writes the ``history`` file, which records the cluster history that the log belongs to.
 
-This state is stored in a separate file that versions 0.1.0 and 0.2.0 ignore, so it survives a rollback. The file
-includes the log id so that it is not applied to a different log that an old version created in the same directory. The
-file also records the promises that this member has made, which cannot be recovered from any other member. A second copy
-is therefore maintained in case the first is damaged or missing.
+This state is stored in a separate file that versions 0.1.0 and 0.2.0 ignore, so it survives a rollback. An old version
+might create a different log in the same directory, so the file includes the log id to prevent the state from being
+applied to that log. The file also records this member's promises, which cannot be recovered from any other member. A
+second copy of the file is therefore maintained in case the first is damaged or missing.
 """
 
 from __future__ import annotations

@@ -60,7 +60,7 @@ class LogReader:
         #: The number of the segment that is open in ``_file``.
         self._number = -1
         #: The location and entries of the most recently read batch, cached only if the batch is large. Large batches
-        #: build up during disk stalls, and it takes many reads to consume one.
+        #: build up during disk stalls, and each takes many reads to consume.
         self.large_batch: tuple[Location, tuple[LogEntry, ...]] | None = None
 
     def read(

@@ -5,7 +5,8 @@ by a checkpoint (see `RecoveredLog.needed_index`). Recovery rejects the log unle
 following:
 
 - The term and vote, which are read from a hard state record after the last gap.
-- The end of the log, which requires intact batches from the last gap up to the offset recorded in the ``synced`` file.
+- The end of the log. To establish this, all batches must be intact from the last gap up to the offset recorded in the
+  ``synced`` file.
 - Evidence that the log counts toward the quorum, either from a record in the log or from the history file.
 
 This module never modifies a segment.
@@ -51,8 +52,8 @@ class RecoveredLog:
         lost = index.first_index - 1
         if lost <= index.snapshot.index:
             return 0
-        # If the last lost entry is uncommitted, the entries after it may have come from a different leader than the
-        # checkpoint's last entry. This can be detected only if the checkpoint and the log overlap.
+        # If the last lost entry is uncommitted, the entries after it and the checkpoint's last entry may come from
+        # different leaders. This can be detected only if the checkpoint and the log overlap.
         return lost if lost <= index.hard_state.commit or lost == index.last_index else lost + 1
 
 
@@ -175,7 +176,7 @@ class _Recovery:
         if log.damage and last.format_version > 1 and (life.is_mute or not life.id):
             if not state.counts_since:
                 raise WalCorruption(
-                    f"{log.damage}; there is no record that this log was admitted to the quorum"
+                    f"{log.damage}; there is no record that the member counted toward the quorum while using this log"
                 )
             life = log.index.life = Life(life.id or log_id)
         # The log id is missing if the history file was already damaged when `set_log_aside` ran.

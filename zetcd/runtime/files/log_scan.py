@@ -1,6 +1,6 @@
 """Reads and verifies every segment in a log directory.
 
-The scan never modifies the log. It is used by both recovery and `zetcd wal dump`, so they see the same events. It
+The scan never modifies the log. Recovery and `zetcd wal dump` both use it, so they see the same events. The scan
 buffers only one read window at a time, or one batch if the batch is larger.
 """
 
@@ -172,8 +172,8 @@ class LogScan:
         directory: the log's directory.
         is_durable: whether to sync the last segment and then read it from disk. After a process is killed or an
             fdatasync fails, the page cache may contain data that is not on disk.
-        skips_damage: whether to yield a `Gap` instead of raising an error when the damage is followed by an intact
-            batch or segment.
+        skips_damage: whether to yield a `Gap` instead of raising an error. This applies only if an intact batch or
+            segment follows the damage.
         read_error: the most recent read error that the scan treated as damage.
     """
 

@@ -98,7 +98,8 @@ class LogOptions:
     place: Callable[[], int] | None = None
     #: Like `place`, but computes the number in the same way as version 0.4.0.
     former_place: Callable[[], int | None] = lambda: None
-    #: Whether to accept a log with a gap if its end is intact. The caller must then check `LogStorage.recovered`.
+    #: Whether to accept a log that has a gap, provided that the end of the log is intact. The caller must then check
+    #: `LogStorage.recovered`.
     skips_damage: bool = False
 
 
@@ -146,7 +147,7 @@ class LogStorage:
 
     @property
     def is_pristine(self) -> bool:
-        """Whether nothing has ever been written to the log, as is the case when a member first starts."""
+        """Whether the log has never been written to, as is the case when a member first starts."""
         index = self._index
         is_empty = index.last_index == 0 and index.snapshot.index == 0
         return is_empty and index.hard_state == HardState() and not self.history.is_outdated
@@ -510,8 +511,8 @@ class LogStorage:
         """Start a new segment in the previous release's format. The log must already contain ``index``.
 
         Returns:
-            The index through which the log must be released to remove every segment in the newer format, or 0 if there
-            are no such segments.
+            The index through which to release the log so that no segment in the newer format remains, or 0 if there are
+            no such segments.
         """
         self._refuse_after_failure()
         self._is_upgraded = False
@@ -613,7 +614,7 @@ class LogStorage:
         """Delete sealed segment ``number`` and all earlier segments, including any that recovery skipped."""
         assert number < max(self._segments), "the active segment cannot be deleted"
         assert self._index.last_index_through(number) <= self.snapshot.index, (
-            "the segment is not covered by a checkpoint mark"
+            "the segment is not covered by a recorded checkpoint"
         )
         self._refuse_after_failure()
         for name in segment_names(self._filesystem, self._directory):
@@ -629,7 +630,7 @@ class LogStorage:
     # --- startup -------------------------------------------------------------------------------
 
     def resume(self) -> None:
-        """Prepare the log for appending, creating it or removing a torn final batch if necessary."""
+        """Prepare the log for appending. If necessary, create the log or remove a torn final batch."""
         end = self.recovered.end
         self._settle_prepared(end)
         if end is None:

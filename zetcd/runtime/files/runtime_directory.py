@@ -86,7 +86,7 @@ def socket_directory(wanted: Path, spare: Path | None) -> Path:
 
 
 def _take_back(path: Path) -> None:
-    """Make a directory that this user owns private again, in case a volume manager relaxed its permissions."""
+    """Restore private permissions on a directory owned by this user, in case a volume manager relaxed them."""
     with contextlib.suppress(OSError):
         found = path.lstat()
         if stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid():

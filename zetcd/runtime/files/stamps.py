@@ -5,8 +5,8 @@ its checkpoints there, and has separate directories for the log and the store. T
 contains a stamp with a shared random id and a counter that is incremented on every startup and shutdown. Older releases
 ignore these files.
 
-The stamp in ``member/`` is written first, so its counter is always equal to the log's or one higher, even after a
-crash. The store is a cache and is stamped only at shutdown, because a copy of the store is trusted only after a clean
+The stamp in ``member/`` is written first, so its counter is never behind the log's and at most one ahead, even after a
+crash. The store is a cache. It is stamped only at shutdown, because a copy of the store is trusted only after a clean
 shutdown.
 
 Copying an older backup over the directories overwrites every stamp but does not delete any files. To detect this, the
@@ -162,9 +162,10 @@ def _problem_without_log(parts: Parts, log: Stamp | None, member: Stamp | None) 
     else:
         return ""
     return (
-        f"{left}, but the matching log is not in {parts.wal_dir}. Put the matching wal directory there, or "
-        "correct the wal-dir setting. If the log has been lost, move the other two directories aside. The "
-        "member will then start empty and get its data from the other members or from a restored backup"
+        f"{left}, but the log for that data is not in {parts.wal_dir}. Put the wal directory for that data at "
+        "that path, or correct the wal-dir setting. If the log has been lost, move the member/ and db "
+        "directories aside. The member will then start empty and get its data from the other members or from a "
+        "restored backup"
     )
 
 
@@ -176,22 +177,23 @@ def _problem_with_log(parts: Parts, log: Stamp | None, member: Stamp | None) -> 
         return (
             f"{parts.member_dir} belongs to {member}, but the log in {parts.wal_dir} belongs to "
             f"{log or 'other data'}. To use the data in member/, move the wal and db directories aside and put "
-            "back the matching wal directory. To use the data in the log, put back the member/ directory that "
-            "matches the log"
+            "back the wal directory that matches member/. To use the data in the log, put back the member/ "
+            "directory that matches the log"
         )
     if not log.number <= member.number <= log.number + 1:
         older = parts.member_dir if member.number < log.number else parts.wal_dir
         return (
-            f"{older} is from an older copy than the rest of {log}: member/ has stamp {member.number}, but the "
-            f"log has stamp {log.number}. To roll back, put back all three directories from the same copy, or "
-            f"restore a snapshot. To use the data in the log, run: {_rm(parts.log_stamp, parts.member_stamp)}"
+            f"{older} is from an older copy than the rest of {log}: the counter in the stamp file is "
+            f"{member.number} for member/ but {log.number} for the log. To roll back, put back all three "
+            "directories from the same copy, or restore a snapshot. To use the data in the log, run: "
+            f"{_rm(parts.log_stamp, parts.member_stamp)}"
         )
     store = _read(parts.store_stamp)
     if store is not None and store != _DAMAGED and store.id != log.id:
         return (
             f"{parts.store_dir} belongs to {store}, but the log in {parts.wal_dir} belongs to {log}. To use the "
-            "data in the store, also put back the matching wal and member directories. To use the data in the "
-            "log, move the db directory aside, and it will be rebuilt"
+            "data in the store, also put back the wal and member directories that match the store. To use the "
+            "data in the log, move the db directory aside; the store will be rebuilt"
         )
     return ""
 
@@ -207,15 +209,15 @@ def _missing_member(parts: Parts, log: Stamp | None) -> str:
         )
     if any(parts.member_dir.glob("snap/*.checkpoint")):
         return (
-            f"{parts.member_dir} contains checkpoints but has no stamp, and {still}. To use the checkpoints, "
-            "move the wal and db directories aside and put back the matching wal directory. To use the data in "
-            "the log, put back the member/ directory that matches the log"
+            f"{parts.member_dir} contains checkpoints but no stamp file to identify them, and {still}. To use "
+            "the checkpoints, move the wal and db directories aside and put back the wal directory that matches "
+            "the checkpoints. To use the data in the log, put back the member/ directory that matches the log"
         )
     keep = f"mkdir -p {shlex.quote(str(parts.member_dir))} && {_rm(parts.log_stamp)}"
     return (
         f"{parts.member_dir} was removed or replaced, but {still}. To start this member with no data, move the "
-        "wal and db directories aside as well. To keep the data, put the member/ directory back, or if it has "
-        f"been lost, run: {keep}"
+        "wal and db directories aside as well. To keep the data, put the member/ directory back. If that "
+        f"directory has been lost, keep the data by running: {keep}"
     )
 
 
@@ -292,8 +294,8 @@ def _advance(parts: Parts, log: Stamp) -> Stamp:
         for each in earlier - {named}:
             each.unlink()
     OSFileSystem().sync_directory(str(parts.wal_dir))
-    # If this directory is missing, etcd startup scripts assume that the member has no data and remove it from the
-    # cluster.
+    # If this directory is missing, etcd startup scripts assume that the member has no data, and they remove the member
+    # from the cluster.
     OSFileSystem().make_directory(str(parts.member_dir / "wal"))
     return stamp
 

@@ -4,9 +4,8 @@ The offset is written to the ``synced`` file after every fdatasync of the log an
 file itself is not synced, so it may be stale after an operating system crash, but is otherwise exact. It never refers
 to a batch that was not durable.
 
-The recorded offset is valid only for one segment, and only in the original directory. If a running member's directory
-is copied, the offset in the copy may be ahead of the log, and it must still be possible to start a member from that
-copy.
+The recorded offset is valid only for one segment, and only in the original directory. In a copy of a running member's
+directory, the offset may be ahead of the log. A member must still be able to start from such a copy.
 """
 
 from __future__ import annotations

@@ -71,7 +71,10 @@ class Sweep:
                 self._step(now)
 
     def wake_at(self) -> float:
-        """Return when the next step is due, or infinity between passes. No timer is needed to start a pass."""
+        """Return the time at which the next step is due, or infinity between passes.
+
+        No timer is needed to start a pass.
+        """
         return self._next_step if self.offset < self._end else float("inf")
 
     def _begin(self, now: float) -> None:

@@ -58,8 +58,8 @@ def open_mapped(
     """
     _require_engine()
     if options["create"] and options["subdir"] and not options["readonly"]:
-        # Create the directory here, because LMDB would use the file mode and make it inaccessible to everyone but root.
-        # If this fails, LMDB reports the error later.
+        # Create the directory here. LMDB would create it with the permissions meant for files, so only root could
+        # access it. If mkdir fails, LMDB reports the error later.
         with suppress(OSError):
             path.mkdir(mode=0o700)
     file = path / "data.mdb" if options["subdir"] else path
@@ -90,7 +90,7 @@ def room_bytes(environment: lmdb.Environment, page_bytes: int, *, is_for_copy: b
     The result is negative if writes are already being rejected.
 
     If ``is_for_copy`` is set, return how much the file can grow before a copy in progress must be aborted. Copying
-    causes the file to grow, so the copy is aborted before any writes are rejected.
+    itself grows the file, so this limit is lower than the one at which writes are rejected.
     """
     info = environment.info()
     map_bytes = info["map_size"]

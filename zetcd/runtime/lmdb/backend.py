@@ -137,7 +137,7 @@ class LmdbBackend:
 
     def _not_opened(self, error: lmdb.Error, *, has_writer: bool) -> Exception:
         """Translate an error that LMDB raised while opening the file."""
-        # Check the error code rather than whether the file exists, because the writer may have created it in the
+        # Check the error code instead of testing whether the file exists. The writer may have created the file in the
         # meantime.
         if self._readonly and error.code == errno.ENOENT:
             return NotCapable("the store is not ready yet")
@@ -259,8 +259,8 @@ class LmdbBackend:
     def _open_tables(self, *, may_be_old: bool) -> tuple[lmdb._Database, ...]:
         """Open or create all tables. When a 0.1.0 store is opened read-only, the last table does not exist."""
         *tables, last = Table
-        # Create missing tables only in a new store, because doing so in an existing store would hide data loss.
-        # Creating each table takes one transaction, so the transaction id shows whether the store is new.
+        # Create missing tables only in a new store. Creating them in an existing store would hide data loss. Each table
+        # takes one transaction to create, so the transaction id shows whether the store is new.
         is_new = self._environment.info()["last_txnid"] < len(Table)
         databases = [self._open_table(table, may_create=is_new) for table in tables]
         try:

@@ -131,7 +131,7 @@ class MemoryPlacement(Placement):
         return self.budget(held).admits_copy(max(copy_bytes, _STORE_BYTES_MIN), held)
 
     def settle(self, rebuilt_bytes: Callable[[], int]) -> None:
-        """Before the apply actor opens the store, move it into memory if it fits, and to disk otherwise.
+        """Before the apply actor opens the store, move the store to memory if it fits, or to disk if not.
 
         Args:
             rebuilt_bytes: A function that returns the size that the store would have after being rebuilt.

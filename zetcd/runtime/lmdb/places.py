@@ -50,8 +50,8 @@ class _Tie(msgspec.Struct, frozen=True):
     identity: str
     #: The mount id. It is recorded because a disk may have been rolled back while it was unmounted.
     mount: str
-    #: The fork index of the cluster history. It is used to detect whether a new cluster was forced by an older release
-    #: that is unaware of the in-memory store.
+    #: The fork index of the cluster history. An older release may force a new cluster without knowing about the
+    #: in-memory store, and this index is used to detect that.
     fork_index: int
 
 
@@ -213,8 +213,8 @@ class Places(NamedTuple):
 def _is_log_restored(wal_dir: Path) -> bool:
     """Return whether a tool such as ``rsync -a`` has restored an older log without touching ``db``.
 
-    When the member writes a file, its mtime and ctime are equal. A restore tool can reset only the mtime, so the two
-    differ.
+    When the member writes a file, the file's mtime and ctime are equal. They differ after a restore, because a restore
+    tool can reset only the mtime.
     """
     try:
         found = (wal_dir / SYNCED_NAME).stat()

@@ -1,7 +1,7 @@
 """Copies a store file between memory and disk, using a checksum to detect damage to the on-disk copy.
 
-Offline tools and older releases may modify the saved file without updating the checksum. Any such transaction changes
-both the first LMDB pages and the file's modification time, so the checksum is ignored if both have changed.
+Offline tools and older releases may modify the saved file without updating the checksum. Any such write changes the
+first LMDB pages and the file's modification time. If both have changed, the checksum is ignored.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ _INDEX: Final = Table.INDEX
 _LEASE_KEYS: Final = Table.LEASE_KEYS
 _LEASE_BYTES: Final = len(pack_lease(0))
 _LAST: Final = b"\xff" * KEY_BYTES_MAX
-_MISPLACED: Final = "a page contains keys that belong elsewhere"
+_MISPLACED: Final = "a page contains keys that belong on another page"
 
 
 class LmdbReadTable:
@@ -153,8 +153,7 @@ class LmdbReadTable:
         if sorted(items) != items:
             raise damage(_MISPLACED)
         count = len(items) if stop is None else bisect_left(items, (stop, b""))
-        # Also check the last row, because the rows would still appear sorted if the last page were misplaced and
-        # contained larger keys.
+        # Also check the last row. A misplaced last page with larger keys would leave the rows looking sorted.
         last = min(count, len(items) - 1)
         if last > 0 and self._key_before(items[last][0], last) != items[0][0]:
             raise damage(_MISPLACED)

@@ -13,8 +13,8 @@ records whether the LMDB file can be trusted:
     "memory <directory>"   The store is in memory, not in this directory (`zetcd.runtime.lmdb.places`).
     no marker              The file is not trusted.
 
-A crash never leaves an incorrect marker, because the marker is synced before any page can be modified, and is not
-written until any checkpoint restore has finished.
+A crash never leaves an incorrect marker. The marker is written only after any checkpoint restore has finished, and is
+synced before any page can be modified.
 
 A copy taken while the store was open has torn pages even though its marker looks valid. To detect such a copy, the
 witness token includes the ctime of an empty sentinel file. Restoring the copy overwrites the sentinel, so the marker no
@@ -172,7 +172,7 @@ def open_directory(
 
 
 def demand_checkpoint(directory: Path, index: Index, files: FileSystem = _OS_FILES) -> None:
-    """Durably mark the store to be rebuilt on the next startup from a checkpoint at ``index`` or later."""
+    """Durably record that the next startup must rebuild the store from a checkpoint at ``index`` or later."""
     _write(directory, f"{_RESTORE} {index}", files)
 
 

@@ -58,7 +58,7 @@ def parts_of(table: int, key: bytes, stored: bytes) -> list[bytes]:
     first = max(len(stored) - rest, _PART_BYTES)
     parts = [stored[:first]]
     if is_intact(table, key, parts[0]):
-        # Do not split the value if its first part would be mistaken for a complete value, either by chance or because a
-        # client crafted it that way.
+        # Do not split the value if its first part would be mistaken for a complete value. This can happen by chance, or
+        # because a client crafted the value that way.
         return [stored]
     return parts + [stored[at : at + _PART_BYTES] for at in range(first, len(stored), _PART_BYTES)]

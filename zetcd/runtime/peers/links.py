@@ -167,7 +167,8 @@ class _Lanes:
         self._context = context
         self._routes = routes
         self.entries = self._entries_lane() if has_entries_lane else self.urgent
-        #: When the lanes were first seen to be connected. This is reset whenever a check finds them disconnected.
+        #: The time at which the lanes were first seen to be connected. This is reset whenever a check finds them
+        #: disconnected.
         self._connected_at = math.inf
 
     def _entries_lane(self) -> zmq.Socket[bytes]:

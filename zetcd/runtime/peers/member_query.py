@@ -33,14 +33,13 @@ from zetcd.runtime.peers.routes import DIRECT, Channel, PeerRoutes
 
 _DECODER: Final = UnionDecoder(PeerJoin)
 _CONTROL_DECODER: Final = UnionDecoder(PeerControl)
-#: The maximum number of additional members to query after they have contacted this node. No real cluster reaches this
-#: limit.
+#: This node also queries members that contact it first, up to this many. No real cluster reaches this limit.
 _INTRODUCED_MAX: Final = 16
 #: How often a bootstrapping member repeats its query. The interval is short because the member waits only briefly for
 #: responses.
 _FOUNDER_INTERVAL_SECONDS: Final = 0.05
-#: The timeout is multiplied by this factor while a connection to a member is open, because that member may be unable to
-#: respond until it can resolve this node's host name.
+#: The timeout is multiplied by this factor while a connection to a member is open. That member may need to resolve this
+#: node's host name before it can respond.
 _CONNECTED_FACTOR: Final = 9
 #: The timeout for resolving host names when comparing URLs. etcd uses the same value.
 _LOOKUP_SECONDS: Final = 30.0
@@ -166,7 +165,7 @@ class _Questions:
         return [urls[0] for number, urls in self._asked.items() if self._links.is_connected(number)]
 
     def _may_await_names(self) -> bool:
-        """Return whether a member is receiving the queries but must resolve this node's host name to respond."""
+        """Return whether a connected member may need to resolve this node's host name before it can respond."""
         return bool(self._connected_urls() and names_in(self._joining.peer_urls))
 
     def _silence(self, seconds: float) -> str:
@@ -179,9 +178,9 @@ class _Questions:
         parts += (f"{name}: {error}" for name, error in self._name_errors.items())
         if connected := self._connected_urls():
             parts.append(
-                f"connected to {', '.join(connected)}, but responses use a separate connection to "
-                f"{', '.join(self._joining.peer_urls)}, so check that the other members can resolve and reach "
-                "that URL"
+                f"connected to {', '.join(connected)}, but the other members respond by opening a separate "
+                f"connection to this member at {', '.join(self._joining.peer_urls)}; check that they can resolve "
+                "and reach this member's URL"
             )
         return "; ".join(parts)
 
@@ -200,7 +199,7 @@ class _Questions:
                 return None
 
     def _overtime(self, *, has_answers: bool) -> float:
-        """Return how much longer an initial member should wait if the cluster appears to be running already."""
+        """Return the extra time that a bootstrapping member waits when the cluster seems to be running already."""
         if self._introduced - self._answers.keys():
             return self._routes.times.exchange
         return self._routes.times.contact if has_answers or self._is_unanswered() else 0.0
@@ -270,8 +269,8 @@ class _Questions:
 
         ``elapsed`` is the time since the first response arrived.
 
-        A lagging member may send a stale member list, so this method allows time for more responses before it accepts
-        the first one or reports a mismatch.
+        A lagging member may send a stale member list. This method therefore allows time for more responses to arrive
+        before accepting the first response or reporting a mismatch.
 
         Raises:
             CannotJoin: the responses still conflict with the configuration after a grace period.

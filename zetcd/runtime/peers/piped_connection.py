@@ -28,8 +28,8 @@ class PipedEnd(asyncio.Protocol):
         self.bytes_in = 0
         #: Whether this side initiated the close.
         self.is_finishing = False
-        #: Called when this connection closes after being joined. The callback receives the error, or None after a clean
-        #: close.
+        #: Called when this connection closes, if it has been joined to another connection. The callback receives the
+        #: error, or None after a clean close.
         self.on_lost: Callable[[PipedEnd, Exception | None], None] | None = None
         self._is_lost = False
         #: Data received before the two connections were joined.

@@ -119,8 +119,8 @@ class PeerRoutes:
     def connect(self, socket: zmq.Socket[bytes], urls: Sequence[str]) -> None:
         """Connect a socket to a member's first usable URL, preferring TLS URLs.
 
-        No connection is made if the member requires TLS and this node has no tunnel, or if the URL has an unresolved
-        host name.
+        No connection is made if the URL has an unresolved host name. The same applies if the member requires TLS but
+        this node has no tunnel.
         """
         url = self.usable(urls)[0]
         try:

@@ -19,8 +19,8 @@ _BYTES_PER_SECOND_MIN: Final = 32 * 1024
 class PeerTimes:
     """Peer connection timeouts, in seconds."""
 
-    #: The base unit for all timeouts. It is the election timeout, with a minimum of one second because that is how long
-    #: TCP waits before retransmitting a lost SYN.
+    #: The base unit for all timeouts. It equals the election timeout, but is never less than one second. TCP waits one
+    #: second before retransmitting a lost SYN.
     unit: float = 1.0
 
     @classmethod
@@ -30,7 +30,7 @@ class PeerTimes:
 
     @property
     def dial(self) -> float:
-        """The TCP connect timeout, as in etcd. It is kept short because starting over resets TCP's back-off."""
+        """The TCP connect timeout, as in etcd. It is kept short because each new attempt resets TCP's back-off."""
         return 1 + self.unit
 
     @property

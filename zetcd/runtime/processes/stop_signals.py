@@ -16,7 +16,7 @@ _SIGNALS_MAX: Final = 64
 def stop_signals(*, ignores_interrupt: bool = False) -> Iterator[int]:
     """Yield a file descriptor that becomes readable on SIGTERM, SIGINT or a terminal hangup.
 
-    SIGHUP stops the process only if it has a terminal, so a SIGHUP from logrotate has no effect on a service.
+    SIGHUP stops only a process that has a terminal, so a SIGHUP from logrotate has no effect on a service.
 
     The stop signals are ignored once the ``with`` block exits, so that a late signal cannot change the process's exit
     code.

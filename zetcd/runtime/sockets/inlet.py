@@ -1,4 +1,4 @@
-"""Polls all of an actor's sockets and reads the receive-only ones, in one call per event loop iteration."""
+"""Polls an actor's sockets and reads from those that are receive-only, in one call per loop iteration."""
 
 from __future__ import annotations
 

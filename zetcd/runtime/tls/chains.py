@@ -21,7 +21,7 @@ _LISTED_MAX: Final = 16
 
 
 def chain_of(shown: Sequence[x509.Certificate], trusted: Sequence[x509.Certificate]) -> Chain:
-    """Build a certificate chain and return digests of its top issuer, its trust anchors and all trusted CAs."""
+    """Build a certificate chain. Return digests of the top issuer, the trust anchors and all trusted CAs."""
     chain = [shown[0]]
     for certificate in chain:
         issuers = (each for each in (*shown, *trusted) if _has_issued(each, certificate))

@@ -25,8 +25,8 @@ _REASONS: Final = {
 #: Hints for two OpenSSL verification errors that can be misleading: 18 (self-signed) and 7 (bad signature).
 _HINTS: Final = {
     18: (
-        " (or the certificate has the same subject as its CA and no authority key identifier; if so, "
-        "reissue it with a different subject)"
+        " (another possible cause is that the certificate lacks an authority key identifier and has the same "
+        "subject as its CA; if so, reissue the certificate with a different subject)"
     ),
     7: " (the certificate may have been signed by a different CA with the same name)",
 }

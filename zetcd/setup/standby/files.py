@@ -98,7 +98,9 @@ def _readable(host: Host, paths: dict[str, str]) -> dict[str, str]:
     copies = {name: host.directory / f"etcd-{name}" for name in paths}
     for name, copy in copies.items():
         if host.write(copy, Path(paths[name]).read_bytes(), Readers.MEMBER):
-            say(f"    copied from {paths[name]}; update both files whenever you renew it")
+            say(
+                f"    copied from {paths[name]}; at each renewal, update both the original and the copy"
+            )
     return {name: str(copy) for name, copy in copies.items()}
 
 

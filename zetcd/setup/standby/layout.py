@@ -31,7 +31,7 @@ def address_of(url: str) -> HostPort:
 class Layout(Struct, frozen=True):
     """The URLs that etcd listened on before the migration.
 
-    They are saved in ``etcd.json`` because etcd's flags change during the migration.
+    The URLs are saved in ``etcd.json`` because etcd's flags change during the migration.
     """
 
     listen_client_urls: tuple[str, ...]
@@ -74,7 +74,7 @@ class Layout(Struct, frozen=True):
 
 
 def layout_of(etcd: LocalEtcd, port_offset: int) -> Layout:
-    """Return etcd's layout before the migration, or raise `SetupError` if it cannot be migrated."""
+    """Return etcd's layout before the migration, or raise `SetupError` if etcd cannot be migrated."""
     refuse([text for _, text in obstacles(etcd)])
     config = etcd.config
     urls = config.listen_client_urls, config.advertise_client_urls
@@ -108,8 +108,8 @@ def obstacles(etcd: LocalEtcd) -> Iterator[tuple[str, str]]:
         return
     if len({is_secure(each) for each in (*listened, *advertised)}) > 1:
         text = (
-            "etcd serves both TLS and plaintext clients, but zetcd forwards all clients to a single port, where "
-            "etcd would be unable to tell them apart. Switch clients from the http:// URLs to https://, and "
+            "etcd serves both TLS and plaintext clients. zetcd forwards all clients to a single port, so etcd "
+            "would be unable to tell the two kinds apart. Switch clients from the http:// URLs to https://, and "
             "point health probes at --listen-metrics-urls. Then remove the http:// client URLs and restart "
             "etcd, one machine at a time."
         )

@@ -24,8 +24,8 @@ _SETTING: Final = re.compile(
     r"""^[^#\n]*?(listen[-_]client[-_]urls[=: ]+["']?)(https?://[\w.:/,\[\]-]+\d)(?=["'\s]|$)""",
     re.IGNORECASE | re.MULTILINE,
 )
-#: etcd's new loopback port is its old port plus this offset. If that port is taken, the next free one below the
-#: ephemeral range is used.
+#: etcd's new loopback port is its old port plus this offset. If the resulting port is taken, the next free port below
+#: the ephemeral range is used.
 _HIDDEN_OFFSET: Final = 10_000
 _HIDDEN_PORTS: Final = 20_000
 
@@ -52,7 +52,7 @@ def prepare_others(host: Host, names: Iterable[str], offset_flags: tuple[str, ..
 
 
 def free_the_port(host: Host, etcd: LocalEtcd, layout: Layout) -> str:
-    """Return instructions for moving etcd to a loopback port and putting the member in front of it."""
+    """Return instructions for moving etcd to a loopback port and putting the member in front of etcd."""
     first = _HIDDEN_OFFSET + address_of(layout.listen_client_urls[0]).port % _HIDDEN_PORTS
     port = next(e for e in range(first, first + _HIDDEN_PORTS) if not why_unusable("127.0.0.1", e))
     url, unit = f"{layout.scheme}://127.0.0.1:{port}", _unit_of(host, etcd)

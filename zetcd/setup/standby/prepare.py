@@ -58,7 +58,10 @@ class Preparation:
             )
             raise SetupError(text, ExitCode.USAGE)
         if order.restart and not (host.is_system and host.config_file.exists()):
-            text = "--restart requires systemd and can only be used after running this command once without --restart"
+            text = (
+                "--restart requires systemd and can be used only after you have run this command once without "
+                "the flag"
+            )
             raise SetupError(text, ExitCode.USAGE)
         self._etcd = find(
             layout.address_of(earlier.listen_peer_url) if earlier else None, order.pid
@@ -70,7 +73,7 @@ class Preparation:
         self._clusters = Clusters(credentials, self._layout, self._pass_to)
 
     def run(self) -> None:
-        """Run as many steps as currently possible, then print what the administrator should do next."""
+        """Run every step that can run now, then print what the administrator should do next."""
         host = self._host
         if not host.config_file.exists():
             self._configure()
@@ -152,7 +155,7 @@ class Preparation:
         return f"etcd is not listening for client connections. Check journalctl -u {self._order.restart}"
 
     def _enter(self, config: Config) -> None:
-        """Provide a data source for an empty member.
+        """Arrange for an empty member to get its initial data.
 
         The member joins the standby if one is already running. Otherwise, it is seeded from etcd.
         """
@@ -173,7 +176,7 @@ class Preparation:
     def _start_member(self, config: Config) -> bool:
         """Ensure that the member is running on its configured ports.
 
-        Return False if the administrator has to start or restart it manually.
+        Return False if the administrator has to start or restart the member manually.
         """
         is_running = ask(config).status is not None
         if is_running and why_unusable(*layout.address_of(config.listen_client_urls[0])):
@@ -224,7 +227,8 @@ def _completed(credentials: SourceOptions, etcd: Config) -> SourceOptions:
     tls = replace(tls, ca_file=tls.ca_file or own.trusted_ca_file)
     if demands_certificates(etcd) and not tls.cert_file:
         say(
-            f"Because --cert was not specified, zetcd will authenticate with etcd's own certificate, {own.cert_file}."
+            f"Because --cert was not specified, zetcd will use etcd's own certificate ({own.cert_file}) to "
+            "authenticate."
         )
         tls = replace(tls, cert_file=own.cert_file, key_file=own.key_file)
     return replace(credentials, tls=tls)
@@ -242,10 +246,10 @@ def _status_of(config: Config) -> StandbyStatus:
     _wait(why_unknown)
     if not found[0].record.is_standby:
         raise SetupError(
-            f"{config.data_dir} belongs to a primary, so the cutover has already completed. Keep this data, "
-            "because etcd does not have any of the writes made since the cutover. The only exception is if you "
-            "have rolled back to etcd using a snapshot and want to migrate again. In that case, stop all "
-            "members and move their data directories aside",
+            f"{config.data_dir} belongs to a primary cluster, so the cutover has already completed. Keep this "
+            "data, because etcd does not have any of the writes made since the cutover. There is one exception: "
+            "if you have rolled back to etcd from a snapshot and want to migrate again, stop all zetcd members "
+            "and move their data directories aside",
             ExitCode.DATA_DIR,
         )
     return found[0]

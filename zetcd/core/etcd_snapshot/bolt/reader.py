@@ -181,7 +181,9 @@ def _leaf_elements(page: bytes, where: str) -> Iterator[_Leaf]:
         raise CorruptSnapshot(f"{where} is truncated")
     _, flags, count, _ = PAGE.unpack_from(page)
     if not flags & LEAF_PAGE or PAGE.size + count * LEAF_ELEMENT.size > len(page):
-        raise CorruptSnapshot(f"{where} is not a valid leaf with {count} elements")
+        raise CorruptSnapshot(
+            f"{where} is either not a leaf page or too small to hold its {count} elements"
+        )
     for position in range(count):
         offset = PAGE.size + position * LEAF_ELEMENT.size
         element_flags, start, key_size, value_size = LEAF_ELEMENT.unpack_from(page, offset)
@@ -196,7 +198,9 @@ def _branch_children(page: bytes, where: str) -> Iterator[int]:
     """Yield the children of a branch."""
     _, _, count, _ = PAGE.unpack_from(page)
     if PAGE.size + count * BRANCH_ELEMENT.size > len(page):
-        raise CorruptSnapshot(f"{where} is not a valid branch with {count} elements")
+        raise CorruptSnapshot(
+            f"{where} is a branch page that is too small to hold its {count} elements"
+        )
     for position in range(count):
         _, _, child = BRANCH_ELEMENT.unpack_from(page, PAGE.size + position * BRANCH_ELEMENT.size)
         yield int(child)

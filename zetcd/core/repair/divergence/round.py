@@ -139,7 +139,7 @@ class RoundResult(NamedTuple):
 
 
 _COMPACTED: Final = "its history was compacted meanwhile"
-_NO_DIGEST: Final = "it has no digest of that index"
+_NO_DIGEST: Final = "it has no digest for the requested log index"
 _PASSING: Final = (_COMPACTED, _NO_DIGEST)
 
 
@@ -233,7 +233,7 @@ class Round:
             return f"it did not answer for {SILENT_SECONDS_MAX:.0f} s"
         patience = DIGEST_BEHIND_SECONDS_MAX if self._index else BEHIND_SECONDS_MAX
         if now - asked.behind_since >= patience:
-            return f"it was behind revision {self.revision} for {patience:.0f} s"
+            return f"it had not reached revision {self.revision} after {patience:.0f} s"
         if now >= self._end_at:
             return f"it did not finish within {ROUND_SECONDS_MAX:.0f} s"
         return ""

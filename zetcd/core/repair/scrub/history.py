@@ -44,7 +44,7 @@ class Records(Walk):
         has_key = 0 < key_length <= len(value) - HEADER_BYTES
         if not has_key or main > self._revision or bool(lease) != bool(flags & HAS_LEASE):
             self.found(
-                f"revision {main}.{sub} is not a valid record for a store at revision {self._revision}"
+                f"the record at revision {main}.{sub} is invalid (the store is at revision {self._revision})"
             )
             return len(value)
         entry = pack_entry(MAIN_MAX - main, SUB_MAX - sub, create_revision, version, flags)
@@ -116,7 +116,7 @@ class LeaseKeys(Walk):
         if entry is not None and entry[ENTRY_FLAGS] & HAS_LEASE:
             record = self._rev.get(record_key_of(entry))
         if record is None or pack_lease(lease_of(record)) != key:
-            self.found(f"lease {key.hex()} has a key that does not refer back to the lease")
+            self.found(f"a key attached to lease {key.hex()} does not refer back to that lease")
         elif self._attached.find(key) is None:
             self.found(f"lease {key.hex()} cannot be looked up by its id")
         return len(record or b"")

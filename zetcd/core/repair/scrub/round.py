@@ -19,8 +19,8 @@ FINDINGS_MAX: Final = 100
 _SMALL_TABLES: Final = tuple(
     each for each in Table if each is not Table.REV and each not in MULTI_VALUE_TABLES
 )
-#: How many recent revisions `check_newest` reads in each successive pass. All passes together take tens of
-#: milliseconds, or a thousand page reads if nothing is cached.
+#: The number of recent revisions that `check_newest` reads in each successive pass. Together, the passes take tens of
+#: milliseconds. If nothing is cached, they require a thousand page reads.
 _NEWEST_REVISIONS: Final = (1, 2, 8, 32, 128, 512)
 _NEWEST_ROWS_MAX: Final = 1_024
 _UNDECODABLE: Final = (struct.error, msgspec.DecodeError, UnicodeDecodeError, IndexError)

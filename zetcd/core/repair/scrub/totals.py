@@ -42,7 +42,7 @@ class State(Check):
             self.found(f"the store state is inconsistent: {state}")
         records, entries = (transaction.table(each).count() for each in (Table.REV, Table.INDEX))
         if records != entries:
-            self.found(f"found {entries} entries for {records} records", Table.INDEX)
+            self.found(f"found {entries} index entries for {records} records", Table.INDEX)
         return True
 
 
@@ -54,7 +54,7 @@ class SmallTable(Walk):
         if not self.rows:
             counted, there = table.count(), table.count_keys(COUNTED_ROWS_MAX)
             if there != min(counted, COUNTED_ROWS_MAX):
-                self.found(f"{there} of {counted} rows are present")
+                self.found(f"found {there} rows, but the stored row count is {counted}")
 
     def visit(self, key: bytes, value: bytes) -> int:
         if self._table.find(key) != value:
@@ -135,8 +135,9 @@ class UsageSums:
         return [
             Finding(
                 Table.AUTH,
-                f"the recorded usage for a limit is {use.keys} keys and {use.stored_bytes} bytes at revision "
-                f"{self._revision}, but the actual usage is {found.keys} keys and {found.stored_bytes} bytes",
+                f"the usage counted against a limit is recorded as {use.keys} keys and {use.stored_bytes} bytes "
+                f"at revision {self._revision}, but the actual usage is {found.keys} keys and "
+                f"{found.stored_bytes} bytes",
             )
             for use, found in pairs
             if (use.keys, use.stored_bytes) != (found.keys, found.stored_bytes)

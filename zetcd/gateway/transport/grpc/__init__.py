@@ -1,6 +1,7 @@
 r"""A sans-I/O server implementation of gRPC over HTTP/2.
 
-Given received bytes and the current time, it produces calls. It also encodes the responses back into bytes.
+The server turns received bytes into calls, using the current time that it is given. It also encodes the responses back
+into bytes.
 
 How it works
     gRPC uses only a small subset of HTTP/2 and sends the same header blocks repeatedly. This package is optimized for

@@ -110,7 +110,7 @@ class Reading:
         self.taken_bytes = 0
         #: Number of bytes queued on stalled streams as of the last check.
         self.stalled_bytes = 0
-        #: When the streams were last checked for stalls.
+        #: The time at which the streams were last checked for stalls.
         self.checked_at = float("-inf")
         #: Bytes sent so far on each stream whose window was closed at the last check.
         self.sent_bytes: dict[int, int] = {}
@@ -155,7 +155,7 @@ class Connection:
         self.last_stream_id = 0
         #: The most recent ranges of stream ids below `last_stream_id` that the client skipped.
         self.skipped: deque[tuple[int, int]] = deque(maxlen=32)
-        #: Streams that the server recently closed but on which the client may still be sending.
+        #: Streams that the server recently closed. The client may still be sending on them.
         self.reset_ids: dict[int, None] = {}
         self._start_intake(now)
 
@@ -188,7 +188,7 @@ class Connection:
         self.ping_strikes = 0
         #: Whether a response has been sent since the client's last PING. If so, `ping_strikes` will be reset.
         self.has_answered = False
-        #: When `liveness.check` will next run. `timer_slot` is that check's slot in the timer wheel.
+        #: The time at which `liveness.check` will next run. `timer_slot` is that check's slot in the timer wheel.
         self.timer_at = float("inf")
         self.timer_slot = 0
         self._start_welcome()
@@ -246,8 +246,8 @@ class Protocol(IntEnum):
 def protocol_of(seen: bytes) -> Protocol:
     """Detect a connection's protocol from the bytes received so far.
 
-    Every HTTP/1.1 method differs from ``PRI`` within the first two bytes, so the first packet is enough to tell them
-    apart.
+    Every HTTP/1.1 method differs from ``PRI`` within the first two bytes, so the first packet is enough to tell the two
+    protocols apart.
     """
     if seen.startswith(PREFACE):
         return Protocol.HTTP2

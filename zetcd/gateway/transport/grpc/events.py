@@ -1,4 +1,4 @@
-"""Events delivered to the application when calls start, receive stream messages and end.
+"""Events that tell the application when a call starts, receives a stream message or ends.
 
 Call tokens are unique across all connections in a process and are never reused. Output for a call that has already
 ended is discarded. The `Closed` event notifies the application that a call has ended.

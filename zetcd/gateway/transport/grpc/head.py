@@ -43,7 +43,7 @@ class Head:
     is_gzip: bool = False
     #: The declared size of the request body, or None if the client did not specify one.
     content_length: int | None = None
-    #: The common name from the client certificate, or empty if it does not identify a user.
+    #: The common name from the client certificate, or empty if the certificate does not identify a user.
     common_name: str = ""
 
     @property
@@ -76,7 +76,7 @@ class RefusedRequest:
     is_foreign: bool = False
     #: The request's ``content-length``, or None if it has none.
     content_length: int | None = None
-    #: The parsed headers. If plain HTTP is enabled, they are used to serve the request instead of rejecting it.
+    #: The parsed headers. If plain HTTP is enabled, the request is served with these headers instead of being rejected.
     request: Head | None = None
 
 

@@ -3,9 +3,8 @@
 * A request that is larger than the stream window needs a *grant*, which is a window update covering the rest of the
   request. Grants are issued to connections round-robin. This way, the server receives a few requests completely instead
   of receiving all of them partially.
-* When many calls are waiting to be processed, connections with waiting calls stop getting connection-level window
-  updates. This also blocks their reads and lease renewals, so the application suspends the rule while writes are
-  stalled.
+* When many calls are waiting to be processed, their connections stop getting connection-level window updates. This also
+  blocks reads and lease renewals on those connections, so the application suspends this rule while writes are stalled.
 * Waiting for a grant costs a round trip. To avoid this, a connection that sends only one or two large requests at a
   time is made *wide*, meaning that each stream window can hold an entire request. The connection is narrowed again if
   its requests start to pile up, and only a few connections can be wide at once. `Stream.receive_window` does not
@@ -41,7 +40,7 @@ def open_window(connection: Connection, stream: Stream) -> None:
 
 
 def open_connection_window(connection: Connection) -> None:
-    """Replenish a connection's window, unless it has queued calls and the backlog is too large."""
+    """Replenish a connection's window, unless the connection has queued calls and the backlog is too large."""
     options = connection.options
     window = options.connection_window_bytes
     may_hold = connection.waiting_bytes > 0 and not connection.shared.keeps_windows_open
@@ -164,7 +163,7 @@ def end_grant(connection: Connection, stream: Stream) -> None:
 
 
 def grants_due(shared: Shared) -> float | None:
-    """Return when `expire_grants` should next be called, or None if no call is needed."""
+    """Return the time at which `expire_grants` should next be called, or None if no call is needed."""
     if shared.wanting:
         for connection in shared.granted.values():
             return connection.granted_at + shared.options.grant_timeout

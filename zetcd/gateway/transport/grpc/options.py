@@ -38,13 +38,14 @@ class TransportOptions:
     stream_window_bytes: int = 64 * KIB
     #: The connection-level flow-control window.
     connection_window_bytes: int = 4 * MIB
-    #: Per-connection limit on the combined size of large incoming requests and calls that are waiting for the
-    #: application. Flow-control windows remain closed while the limit is exceeded; see `intake`.
+    #: Per-connection limit on the combined size of two kinds of data: large requests that are still arriving, and calls
+    #: that are waiting for the application. Flow-control windows remain closed while the limit is exceeded; see
+    #: `intake`.
     intake_bytes_max: int = 16 * MIB
     #: Like `intake_bytes_max`, but across all connections.
     process_intake_bytes_max: int = 128 * MIB
-    #: If a connection does not complete a large request within this time, the flow-control window granted to it no
-    #: longer blocks other connections.
+    #: How long a connection has to complete a large request. After that, its flow-control window grant no longer blocks
+    #: other connections.
     grant_timeout: float = 5.0
     #: Per-connection limit on buffered request bytes. Calls that exceed it are rejected. Flow control cannot hold back
     #: the first 64 KiB of a call, so the default allows for 8,192 concurrent large calls.
@@ -58,8 +59,8 @@ class TransportOptions:
     header_block_bytes_max: int = 288 * KIB
     #: The maximum number of CONTINUATION frames in one request.
     continuations_max: int = 32
-    #: Maximum number of connections with an incomplete header block of more than two frames. If the limit is exceeded,
-    #: the connection with the oldest block is closed.
+    #: Maximum number of connections whose current header block is incomplete and spans more than two frames. If the
+    #: limit is exceeded, the connection with the oldest block is closed.
     long_blocks_max: int = 1_024
 
     # --- output
@@ -84,7 +85,7 @@ class TransportOptions:
     handshake_timeout: float = 10.0
     #: The minimum interval between a client's pings (etcd: ``grpc-keepalive-min-time``).
     ping_interval_min: float = 5.0
-    #: Whether `ping_interval_min` also applies to clients with no open calls, allowing them to ping just as often.
+    #: Whether clients with no open calls may also ping as often as `ping_interval_min` allows.
     may_ping_without_stream: bool = False
     #: The number of premature pings that a client may send between two responses (gRPC: 2).
     ping_strikes_max: int = 2

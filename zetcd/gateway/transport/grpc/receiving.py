@@ -285,7 +285,7 @@ def _open(connection: Connection, stream_id: int, head: Head) -> Stream:
 
 
 def _may_open(connection: Connection, stream_id: int) -> bool:
-    """Return whether the client may open another stream, and reset the stream if it exceeds a limit."""
+    """Return whether the client may open another stream. If a limit would be exceeded, reset the new stream."""
     if connection.is_last_call_over or connection.unread_ids:
         return False
     shared, options = connection.shared, connection.options
@@ -459,8 +459,8 @@ def _receive_rst_stream(connection: Connection, _: int, stream_id: int, payload:
         _spend_idle(connection)
         return
     if not stream.has_headers:
-        # Count this as a rapid reset only if no response has been sent yet, because streaming calls normally end with a
-        # reset.
+        # Streaming calls normally end with a reset, so count this as a rapid reset only if no response has been sent
+        # yet.
         _spend_reset(connection)
     announce_end(connection, stream, Ending.CANCELLED, Code.CANCELED)
     forget(connection, stream)

@@ -31,8 +31,7 @@ from zetcd.gateway.transport.grpc.events import Closed, Ending, Writable
 from zetcd.gateway.transport.grpc.intake import count_waiting, end_grant
 from zetcd.gateway.transport.grpc.stream import FOREIGN, Stream
 
-#: Maximum number of reset streams to remember. Frames that arrive after the server has reset one of these streams are
-#: ignored.
+#: Maximum number of streams to remember after the server has reset them. Any later frames on these streams are ignored.
 _RESET_IDS_MAX: Final = 1024
 #: The largest message that gRPC clients accept (etcd: math.MaxInt32).
 MESSAGE_BYTES_MAX: Final = 2**31 - 1

@@ -52,7 +52,7 @@ class HttpOptions:
 
     #: Maximum size of the request line and headers.
     header_bytes_max: int = 64 * KIB
-    #: Maximum combined size of incomplete request bodies and calls that are waiting for the application.
+    #: Maximum combined size of the calls waiting for the application and all incomplete request bodies.
     process_body_bytes_max: int = 1024 * MIB
     #: Maximum number of pipelined bytes that a client may send before it receives the response to its previous request.
     pipelined_bytes_max: int = 64 * KIB

@@ -276,7 +276,7 @@ def _screen(connection: HttpConnection, exchange: Exchange) -> HttpAnswer | None
 def _is_of_console(connection: HttpConnection, request: Request) -> bool:
     """Return whether a request comes from the web console.
 
-    The console logs in with a password, and uses the browser's certificate only for TLS.
+    The console authenticates with a password, and uses the browser's certificate only for TLS.
     """
     return is_own_page(request, connection.shared.options, is_secure=connection.is_secure)
 

@@ -121,7 +121,7 @@ def end_answer(connection: HttpConnection, exchange: Exchange) -> None:
 def linger(connection: HttpConnection) -> None:
     """Close the connection after a short delay.
 
-    Closing it while the client is still sending could cause the response to be lost.
+    Closing the connection while the client is still sending could cause the response to be lost.
     """
     connection.since = connection.shared.now
     connection.is_lingering = True
