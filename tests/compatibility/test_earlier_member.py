@@ -71,7 +71,7 @@ def test_a_time_to_live_is_refused_until_the_last_member_is_upgraded(tmp_path: P
                 return str(caught.value)
 
             # Upgraded members announce their new version shortly after they start serving.
-            wait_until(lambda: f"first upgrade {earlier.name}," in refusal(), "one is left")
+            wait_until(lambda: f"upgrade {earlier.name} first;" in refusal(), "one is left")
             assert client.leases().leases == ()
             assert_same_history(cluster)
 

@@ -88,7 +88,7 @@ def _unstreamed(met: Met) -> bool:
 def _enum(met: Met) -> bool:
     return (
         met.ours.text.startswith("zetcd: invalid argument: ")
-        and ", must be one of [" in met.ours.text
+        and ", but must be one of [" in met.ours.text
     )
 
 

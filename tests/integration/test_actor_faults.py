@@ -133,7 +133,7 @@ def test_five_deaths_in_a_row_stop_the_member(node: Node) -> None:
     processes += node.processes()
     node.kill_actor("apply-0")
     assert node.wait_exit(processes) == ExitCode.GIVE_UP
-    assert "signal 9 (failure 5 for apply-0" in node.log()
+    assert "signal 9 (the failure count for apply-0 reached 5 " in node.log()
 
 
 def test_sigkill_of_the_supervisor_leaves_no_orphan(node: Node) -> None:

@@ -82,7 +82,7 @@ def test_one_lease_holds_a_name_once_and_only_while_it_lives(client):
         first, second = Lock(session, b"once"), Lock(session, b"once")
         first.acquire()
         assert not second.try_acquire()
-        with pytest.raises(InvalidArgument, match="holds"):
+        with pytest.raises(InvalidArgument, match="is already held through this lease"):
             second.acquire()
         assert client.txn().when(first.is_owner()).then(put(b"guarded", b"")).commit().succeeded
         first.release()

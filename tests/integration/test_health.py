@@ -213,7 +213,7 @@ def test_a_member_of_another_history_is_named_and_not_counted(cluster):
     wanted = {"node0": "ok", "node1": "ok", "node2": "foreign"}
     wait_until(lambda: states(first) == states(second) == wanted, "node2 is known as foreign")
     done = eventually(lambda: zetcd_status(first, "--check"), lambda done: done.returncode == 21)
-    assert "node2 runs with a different cluster history" in done.stdout
+    assert "node2 runs on a different cluster history" in done.stdout
     wanted = {"node0": "foreign", "node1": "foreign", "node2": "ok"}
     wait_until(lambda: states(third) == wanted, "node2 knows the others as foreign")
     everybody = Control(cluster.endpoints)

@@ -95,7 +95,7 @@ def test_a_disk_behind_its_bound_makes_its_leader_a_follower(tmp_path: Path) -> 
         leader, new_term = cluster.leader_and_term()
         assert leader is not node
         assert new_term == term + 1
-        assert "wait for the log's disk" in node.log()
+        assert "log writes are waiting for the disk" in node.log()
         with client_of(cluster) as client:
             writer.assert_kept(client)
         assert_same_history(cluster)

@@ -203,7 +203,7 @@ def test_an_earlier_member_keeps_authentication_off(tmp_path: Path) -> None:
             way.call(Who(), "Auth.AuthEnable", pb.AuthEnableRequest())
         assert caught.value.status == ("FAILED_PRECONDITION", "etcdserver: not capable")
         # etcdctl does not print gRPC trailers.
-        return isinstance(way, Etcdctl) or f"first upgrade {earlier.name}," in str(caught.value)
+        return isinstance(way, Etcdctl) or f"upgrade {earlier.name} first;" in str(caught.value)
 
     with scene.cluster:
         upgrade(today)

@@ -111,7 +111,9 @@ def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
         with direct:
             for attempt in fence.state(PATIENCE_SECONDS).fences:
                 fence.send(Lift(attempt), PATIENCE_SECONDS)
-        assert mentions(cut_over(node.config, etcd.options), "Error:", "the source may be too")
+        assert mentions(
+            cut_over(node.config, etcd.options), "Error:", "the source may also be serving them"
+        )
         etcd.kill()
         code, said = typed(*standby.command("cutover"))
         assert (code, "Done." in said) == (0, True), said
@@ -141,9 +143,12 @@ def the_check_lists_all(etcd, config, direct, fence, monkeypatch):
     for text in (
         "No changes were made",
         f"cat (pid {stranger.pid}) is connected directly to etcd on port {old.hidden_port}, bypassing",
-        "still fenced by cutover attempt 7",
+        "still blocked by cutover attempt 7",
         "The source has an active NOSPACE alarm",
-        "of its 64 MiB quota. In this version, a NOSPACE alarm would override the fence. Compact and",
+        (
+            "of its 64 MiB quota. A cutover sets a fence to block writes, but in this etcd version "
+            "a NOSPACE alarm would override the fence. Compact and"
+        ),
         "would reject this member's certificate",
     ):
         assert text in said
@@ -218,19 +223,19 @@ def test_two_clusters_exchange_their_roles_and_one_is_lost(tmp_path):
             west.wait_following()
             said = cut_over(second.config, from_west)
             assert "not seeded from this source" in said
-            assert "Check --from" in said
+            assert "Check the --from flag" in said
             wait_until(socket_path(first.config).exists, "the primary knows of its replicator")
             assert "is a primary" in cut_over(first.config, from_west)
 
             with a.watch(b"key") as at_east, b.watch(b"key") as at_west:
-                said = expect("The source is now its standby.", second.config, from_east)
+                said = expect("The source is now this cluster's standby.", second.config, from_east)
                 assert "7/7 Prove   121 keys" in said
                 assert b.keep_alive_once(lease).ttl == 600
                 assert b.put(b"key", b"west").header.revision == revision + 1
                 with pytest.raises(IsStandby):
                     a.put(b"key", b"refused")
 
-                expect("The source is now its standby.", first.config, from_west)
+                expect("The source is now this cluster's standby.", first.config, from_west)
                 assert a.put(b"key", b"east", prev_kv=True).prev_kv.value == b"west"
                 assert a.keep_alive_once(lease).ttl == 600
                 for watch in (at_east, at_west):

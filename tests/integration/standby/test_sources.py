@@ -135,7 +135,7 @@ def test_a_zetcd_source_of_0_3_0_is_followed_and_replaced_after_its_upgrade(tmp_
         node.start()
         wait_until(lambda: logs_in(node, "root", PASSWORD), "the source serves again")
         standby.wait_following()
-        assert "The source is now its standby." in take_over(standby, lease)
+        assert "The source is now this cluster's standby." in take_over(standby, lease)
 
 
 def test_a_zetcd_source_that_is_prepared_to_go_back_is_refused(tmp_path):
