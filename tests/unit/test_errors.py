@@ -123,7 +123,7 @@ def test_an_unknown_number_within_the_node_is_named() -> None:
 
 def test_an_invalid_argument_names_field_value_and_limit() -> None:
     error = InvalidArgument(field="limit", value=-1, limit="0 or more")
-    assert str(error) == "zetcd: invalid argument (limit is -1, must be 0 or more)"
+    assert str(error) == "zetcd: invalid argument (limit is -1, but must be 0 or more)"
 
 
 def test_exit_codes() -> None:

@@ -46,7 +46,7 @@ def test_a_time_at_which_the_member_was_behind_gets_a_note(tmp_path: Path, histo
     notes = {each: find(stored, Target(wall_ms=each * 1000)).note for each in (9, 28, 36, 54)}
     assert (notes[9], notes[54]) == ("", "")
     assert mentions(notes[28], "18 s", "missing")
-    assert notes[36].startswith("changes made up to 26 s")
+    assert notes[36].startswith("changes from the last 26 s")
 
 
 def test_a_time_is_found_among_many_segments(tmp_path: Path, history: History) -> None:

@@ -52,8 +52,12 @@ def test_a_client_with_the_right_keys(files: Path) -> None:
 @pytest.mark.parametrize(
     ("key", "member", "told"),
     [
-        ("bob", "node1", r'bob\.key \(key\): add "curve-public .{40} NAME" to its native-client-'),
-        ("", "node1", r"known key.*\(key\)"),
+        (
+            "bob",
+            "node1",
+            r'bob\.key \(the key option\): add "curve-public .{40} NAME" to the member\'s native-client-',
+        ),
+        ("", "node1", r"known key.*the key option"),
         ("alice", "node2", r"does not match any key in .*node2\.pub \(cacert\)"),
         (
             "",
@@ -157,8 +161,11 @@ def test_files_that_cannot_be_used_are_named_with_their_option(files: Path) -> N
     empty = files / "empty"
     empty.touch()
     for given, told in (
-        (CurveOptions(key_file=secret), "key requires cacert"),
-        (CurveOptions(server_keys_file=public, public_key_file=public), "cert requires key"),
+        (CurveOptions(key_file=secret), "key option also requires the cacert"),
+        (
+            CurveOptions(server_keys_file=public, public_key_file=public),
+            "cert option also requires the key",
+        ),
         (
             CurveOptions(server_keys_file=public, key_file=public),
             r"key .*alice\.pub: contains only",

@@ -99,7 +99,7 @@ def test_a_torn_batch_is_reported_and_left_alone(directory: Path) -> None:
     before = last.read_bytes()
     result = dump(directory)
     assert result.exit_code == 0
-    assert "torn and would be cut" in result.output
+    assert "torn and would be discarded" in result.output
     assert last.read_bytes() == before
 
 

@@ -26,18 +26,18 @@ def after(record, *requests):
 @pytest.mark.parametrize(
     ("record", "requests", "words"),
     [
-        (STANDBY, [HOLD, HOLD], "is held in attempt 1"),
+        (STANDBY, [HOLD, HOLD], "is in the held phase (cutover attempt 1)"),
         (STANDBY, [SwitchRequest(Do.HOLD, 1, 8)], "follows cluster 7, not 8"),
         (STANDBY, [HOLD, CONFIRMS[0], PROMOTE], "members 2 have not confirmed"),
         (STANDBY, [HOLD, *CONFIRMS, SwitchRequest(Do.PROMOTE, 1, PEER, 41)], "not at 41"),
-        (STANDBY, [HOLD, *CONFIRMS, ABANDON, PROMOTE], "is abandoned"),
-        (STANDBY, [HOLD, RESUME], "is held"),
+        (STANDBY, [HOLD, *CONFIRMS, ABANDON, PROMOTE], "is in the abandoned phase"),
+        (STANDBY, [HOLD, RESUME], "is in the held phase"),
         (STANDBY, [HOLD, ABANDON, RESUME, HOLD], "must be above 1"),
         (STANDBY, [HOLD, ABANDON, RESUME, SwitchRequest(Do.HOLD, 2, PEER), CONFIRMS[0]], "be 2"),
         (STANDBY, [HOLD, *CONFIRMS, PROMOTE, ABANDON], "is a primary"),
         (PRIMARY, [RESUME, HOLD], "must be above 1"),
         (PRIMARY, [HOLD, SwitchRequest(Do.RESUME, 1, 8)], "is held by cluster 7"),
-        (PRIMARY, [HOLD, RESUME, DEMOTE], "is open"),
+        (PRIMARY, [HOLD, RESUME, DEMOTE], "is in the open phase"),
         (PRIMARY, [SwitchRequest(Do.FORCE)], "is a primary"),
     ],
 )

@@ -332,7 +332,7 @@ def test_without_a_quorum_no_refusal_of_a_fence_is_final():
     secret = stage.hello(ALICE, ASKING).fence_secret
     error = stage.error(stage.request_and_turn(FenceRequest(secret, 1)))
     assert error.retry == RetryClass.SAFE
-    assert "first upgrade" in error.detail
+    assert "first; the version running there does not support" in error.detail
 
 
 def test_a_repeated_step_checks_the_versions_again(stage):

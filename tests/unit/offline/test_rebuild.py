@@ -59,7 +59,7 @@ def exported_revision(files: MemberFiles, *flags: str) -> int:
     [
         ("behind", ""),
         ("gone", "no store found in"),
-        ("doubtful", "was not closed cleanly, and the machine, disk or mount has changed"),
+        ("doubtful", "was not closed cleanly, and the machine, disk or mount has since changed"),
         ("damaged", "the file is damaged"),
     ],
 )

@@ -189,7 +189,7 @@ def test_volumes_from_before_a_restore_are_taken_only_on_request(run):
 def test_volumes_are_not_started_with_another_tls_mode(run):
     manifest = Manifest(replace(run.model.spec, tls=Tls("Disabled")))
     gitops.create_again(run, manifest, "foreground")
-    assert "member at https://main-0.main-members.prod.svc:2380" in held(run)
+    assert "different peer URL: https://main-0.main-members.prod.svc:2380" in held(run)
 
 
 def test_a_new_resource_finishes_the_forcing_of_a_survivor():
@@ -287,7 +287,7 @@ def test_a_seed_that_is_given_up_does_not_count_as_an_earlier_cluster():
 def test_restored_volumes_run_only_on_an_order_for_exactly_these_copies(run):
     gitops.back_up_namespace(run)
     gitops.restore_namespace(run, "data")
-    assert mentions(held(run), "copies", "later writes")
+    assert mentions(held(run), "copies", "writes made after they were copied")
     assert not run.model.pods
     take(run, "reuse these volumes")
     spec = run.model.spec

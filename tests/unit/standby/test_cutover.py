@@ -34,7 +34,7 @@ def test_only_a_refused_hold_is_left_to_another_command(outcome, is_second):
 @pytest.mark.parametrize(
     ("state", "reason"),
     [
-        (SourceState(9), "the fence is not in place"),
+        (SourceState(9), "this attempt's write fence is not in place on the source"),
         (SourceState(10, (1,)), "revision changed from 9 to 10"),
         (SourceState(9, (1,), ("NOSPACE",)), "NOSPACE"),
     ],

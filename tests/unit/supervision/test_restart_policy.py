@@ -132,7 +132,7 @@ def test_the_fifth_death_within_the_window_stops_the_member(node: Node) -> None:
         assert node.exit(APPLY, 1).stop is None
         assert node.wait(0.5).start == (APPLY,)
         node.report(APPLY)
-    reason = "apply-0 exited with code 1 (failure 5 for apply-0 within 30 s)"
+    reason = "apply-0 exited with code 1 (the failure count for apply-0 reached 5 within 30 s)"
     assert node.exit(APPLY, 1) == Actions(gone=(APPLY,), stop=Stop(ExitCode.GIVE_UP, reason))
 
 
@@ -168,7 +168,7 @@ def test_an_entry_that_always_fails_is_named_however_long_each_attempt_takes(nod
     stop = node.ready().stop
     assert stop.exit_code is ExitCode.GIVE_UP
     assert mentions(stop.reason, "entry 4711", "apply-0")
-    assert "replace this one" in stop.reason
+    assert "replace this member" in stop.reason
 
 
 @pytest.mark.parametrize(
@@ -261,7 +261,7 @@ def test_deaths_of_raft_and_wal_count_together_and_casualties_do_not(node: Node)
         node.wait(0.5)
     stop = node.exit(RAFT, KILLED).stop
     assert stop is not None
-    assert mentions(stop.reason, "raft-0", "signal 9", "5", "raft-0 and wal-0", "30 s")
+    assert mentions(stop.reason, "raft-0", "signal 9", "raft-0 and wal-0", "5", "30 s")
 
 
 def test_the_pause_doubles_up_to_its_limit(node: Node) -> None:

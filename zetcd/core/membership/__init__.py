@@ -31,7 +31,7 @@ Worked example
     Traceback (most recent call last):
         ...
     zetcd.errors.Unhealthy: etcdserver: unhealthy cluster
-    (1 of 2 voting members would be connected, but a quorum needs 2)
+    (only 1 of 2 voting members would be connected, but a quorum requires 2)
 
 Limits
     As in etcd's API, joint consensus is not supported, and a voter cannot be demoted to a learner.

@@ -95,7 +95,7 @@ def test_each_part_is_read_again_after_a_minute(scene: Scene) -> None:
     scene.files.flip_bit(scene.files.segments()[0], 2_000)
     scene.run(65)
     found = {each.part: each for each in scene.reports}
-    assert found[Part.STORE].reason == "table index: found 9 entries for 10 records"
+    assert found[Part.STORE].reason == "table index: found 9 index entries for 10 records"
     assert found[Part.CHECKPOINT].file == scene.checkpoint.name
     assert found[Part.LOG].reason.startswith(f"segment {scene.files.segments()[0].name}, offset ")
     assert scene.metric("findings") == {"store": 1, "checkpoint": 1, "log": 1}

@@ -231,4 +231,4 @@ def test_a_store_that_loses_writes_is_refused(server: S3Server, kept: bytes | No
                 super().__setitem__(key, bytes(kept))
 
     server.objects = Lying()
-    assert "reading or listing" in failure()
+    assert "subsequent read or listing" in failure()

@@ -320,11 +320,11 @@ def test_pings_without_a_call_are_not_sent() -> None:
             "",
         ),
         (
-            GrpcStatus(Code.INVALID_ARGUMENT, "zetcd: invalid argument: a is 1, must be 2"),
+            GrpcStatus(Code.INVALID_ARGUMENT, "zetcd: invalid argument: a is 1, but must be 2"),
             110,
             "zetcd: invalid argument",
             RetryClass.NEVER,
-            "a is 1, must be 2",
+            "a is 1, but must be 2",
         ),
         (
             GrpcStatus(Code.DEADLINE_EXCEEDED, "context deadline exceeded"),

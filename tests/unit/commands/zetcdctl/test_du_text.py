@@ -55,5 +55,5 @@ def test_a_prefix_without_keys_is_said_to_be_empty():
 
 def test_the_progress_is_the_share_of_the_live_keys():
     assert progress_text(ChildSize(b"", True, 1_000, 2_048), 3_000) == (
-        "25 %: 1,000 keys, 2.0 KiB so far"
+        "25%: 1,000 keys, 2.0 KiB so far"
     )

@@ -241,7 +241,7 @@ def test_enabling_gives_root_the_role_that_it_lacks(capsys: pytest.CaptureFixtur
         ("limit set user u --leases 1KiB", "--leases must be a positive integer, got '1KiB'"),
         (
             "limit set prefix p --bytes 5x",
-            "--bytes must be a positive integer with an optional unit, such as 500000 or 64MiB, got '5x'",
+            "--bytes must be a positive integer with an optional unit (for example, 500000 or 64MiB), got '5x'",
         ),
         (
             "limit remove p",

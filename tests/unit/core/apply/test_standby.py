@@ -118,7 +118,7 @@ def test_any_history_replayed_in_any_batches_with_repeats_gives_equal_tables(see
 @pytest.mark.parametrize(
     ("event", "words"),
     [
-        (put(b"a", 3), "would have version 2 (created at revision 2)"),
+        (put(b"a", 3), "would have version 2 on the standby (created at revision 2)"),
         (put(b"c", 4), "belongs to revision 4"),
         (put(b"c", 3, lease=9), "unknown lease 9"),
         (Event(EventType.DELETE, KeyValue(b"c", 0, 3)), "does not exist on the standby"),

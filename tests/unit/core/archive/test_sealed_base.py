@@ -52,7 +52,9 @@ def test_a_bit_that_flips_is_recognised(at: int) -> None:
 
 def test_another_version_and_another_cluster_are_refused() -> None:
     later = TRAILER[:8] + struct.pack(">I", 2) + TRAILER[12:-4]
-    with pytest.raises(ArchiveMismatch, match="encrypted base backup format version 2"):
+    with pytest.raises(
+        ArchiveMismatch, match="encrypted base backup uses unsupported format version 2"
+    ):
         index_bytes(later + struct.pack(">I", google_crc32c.value(later)))
     with pytest.raises(CorruptArchive, match="00000000000000c1"):
         decode_index(INDEX, TRAILER, 0xC2)

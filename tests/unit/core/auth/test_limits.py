@@ -17,11 +17,15 @@ from zetcd.messages.limits import Limit
         (Limit(keys=1), InvalidArgument, "either a user or a prefix"),
         (Limit("al", b"/a/", watches=1), InvalidArgument, "either a user or a prefix"),
         (Limit("nobody", watches=1), UserNotFound, ""),
-        (Limit("al", write_rate=-1), InvalidArgument, "write_rate is -1, must be in 0.."),
-        (Limit(prefix=b"/a/", leases=1), InvalidArgument, "leases is 1, must be set for a user"),
-        (Limit(prefix=b"/a/", requests=-1), InvalidArgument, "requests is -1, must be in 0.."),
+        (Limit("al", write_rate=-1), InvalidArgument, "write_rate is -1, but must be in 0.."),
+        (
+            Limit(prefix=b"/a/", leases=1),
+            InvalidArgument,
+            "leases is 1, but must be set for a user",
+        ),
+        (Limit(prefix=b"/a/", requests=-1), InvalidArgument, "requests is -1, but must be in 0.."),
         (Limit(prefix=b"/a/", watches=2**63), InvalidArgument, "watches is 9223372036854775808"),
-        (Limit(prefix=b"a" * 471, keys=1), InvalidArgument, "'471 bytes', must be at most 470"),
+        (Limit(prefix=b"a" * 471, keys=1), InvalidArgument, "'471 bytes', but must be at most 470"),
     ],
 )
 def test_wrong_limits(limit: Limit, error: type[ZetcdError], words: str) -> None:

@@ -77,7 +77,7 @@ def test_a_founder_asks_all_others_at_once_and_counts_when_all_have_accepted() -
     assert persist(node) == []
     node.step(FounderAnswer(2, 1, 0, OTHER, MINE))
     assert node.new_log() == NewLog(is_founding=True, missing=(3,), refusing=())
-    assert "its log is new" in node.unfit_reason()
+    assert "it has a new log" in node.unfit_reason()
     node.step(FounderAnswer(3, 1, 0, THIRD, MINE))
     ready = node.ready()
     assert ready.append is not None

@@ -83,7 +83,7 @@ def test_the_scan_asks_for_the_bytes_it_misses() -> None:
     [
         (START._replace(sequence=2), "batch 2 is missing; found batch 1"),
         (START._replace(chain=1), "does not continue the log"),
-        (START._replace(offset=START.offset + 64), "belongs at offset 512"),
+        (START._replace(offset=START.offset + 64), "should be at offset 512"),
         (START._replace(offset=4096), "without a trailer"),
     ],
 )

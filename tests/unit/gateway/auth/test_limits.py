@@ -209,7 +209,7 @@ def test_only_extended_limits_wait_for_an_outdated_member(stage: Stage, extended
     stage.step_node(MemberTable((Member(1, "a"), Member(2, "b")), outdated=(2,)))
     error = refusal(stage, LimitSetRequest(extended))
     assert error is not None
-    assert mentions(error.detail, "upgrade b,", "write rate")
+    assert mentions(error.detail, "upgrade b first;", "write rate")
     limit(stage, SLOW)
 
 

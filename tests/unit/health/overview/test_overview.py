@@ -33,7 +33,7 @@ def events_of(*steps):
         ),
         (
             [(1, f"{THREE} alarm=NOSPACE"), (2, THREE)],
-            [(1, "The NOSPACE alarm is on."), (2, "The NOSPACE alarm is off.")],
+            [(1, "The NOSPACE alarm is now on."), (2, "The NOSPACE alarm is now off.")],
         ),
         (
             [(1, f"{THREE}\nd learner unstarted"), (9, f"{THREE}\nd"), (10, THREE)],

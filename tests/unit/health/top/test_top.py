@@ -61,7 +61,7 @@ def test_without_a_user_and_a_prefix_the_address_is_named():
 def test_no_limit_is_advised_for_calls_that_limits_do_not_count():
     members = [MemberTraffic("node0", (GatewayTraffic(60, tuple(fifty(user=""))),))]
     advice = top_of(members, (), has_users=True).advice
-    assert ("10.0.0.7 and consists of logins" in advice.text, advice.command) == (True, "")
+    assert ("10.0.0.7. It consists of logins" in advice.text, advice.command) == (True, "")
 
 
 def test_nobody_is_cut_if_nobody_stands_out():

@@ -221,7 +221,7 @@ def test_a_member_that_knows_no_members_does_not_judge():
 def test_a_verdict_survives_json():
     verdict = assess(view_of(described("a leader expires=1\nb\nc down")), NOW)
     assert from_json(msgspec.json.encode(verdict).decode()) == verdict
-    with pytest.raises(BadFrame, match="cannot decode the member's verdict"):
+    with pytest.raises(BadFrame, match="cannot decode the health assessment sent by the member"):
         from_json("{}")
 
 

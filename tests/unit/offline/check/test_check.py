@@ -120,9 +120,9 @@ def test_a_changed_value_is_named(files: MemberFiles) -> None:
     part = part_of(report, "table rev")
     assert part.facts["differences"] == 1
     (difference,) = part.differences
-    assert mentions(difference, "revision 5.0", "store has put", "'a' version 2")
+    assert mentions(difference, "revision 5.0", "store has put", "'a' (version 2")
     assert "8 bytes" in difference
-    assert mentions(difference, "log has put", "'a' version 2")
+    assert mentions(difference, "log has put", "'a' (version 2")
     assert "tampered" not in difference
 
 

@@ -45,7 +45,7 @@ def test_a_member_of_several_imports_what_the_others_do(tmp_path: Path) -> None:
     config = config_of(
         tmp_path, **{"initial-cluster": "default=tcp://127.0.0.1:2380,b=tcp://10.0.0.2:2380"}
     )
-    with pytest.raises(DataDirMismatch, match="same member's directory"):
+    with pytest.raises(DataDirMismatch, match="choose one member's directory"):
         refuse_data_of_etcd(config)
 
 

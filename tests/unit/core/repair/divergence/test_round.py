@@ -110,7 +110,7 @@ def drive(progress: HashProgress, seconds: float) -> Round:
 @pytest.mark.parametrize(
     ("progress", "seconds", "reason"),
     [
-        (HashProgress.BEHIND, BEHIND_SECONDS_MAX, "behind revision 900"),
+        (HashProgress.BEHIND, BEHIND_SECONDS_MAX, "had not reached revision 900"),
         (HashProgress.WORKING, ROUND_SECONDS_MAX, "did not finish within"),
     ],
 )

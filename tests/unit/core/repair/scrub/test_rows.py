@@ -62,4 +62,4 @@ def test_a_row_that_no_other_table_knows_of_has_vanished(file):
 
     found = found_after(file, LEAF, b"my lease", drop_row)
     (finding,) = found
-    assert mentions(finding, "table lease:", "2 of 3 rows")
+    assert mentions(finding, "table lease:", "found 2 rows, but the stored row count is 3")
