@@ -247,7 +247,10 @@ def test_only_get(path: str, method: str) -> None:
             Member(is_recovering=True),
             None,
             503,
-            b"[-]non_learner failed: this member has a new log and cannot vote until a leader admits it to the quorum\n\n",
+            (
+                b"[-]non_learner failed: this member has a new log and cannot vote "
+                b"until a leader admits it to the quorum\n\n"
+            ),
         ),
         (
             "/health",
