@@ -440,7 +440,7 @@ func (m *Compare) walk(c *coder) {
 	c.bytes(&m.RangeEnd)
 }
 
-// DefragmentRequest: releases the free pages in the responding member's store to the file system while the member continues to serve requests. The server does not impose a deadline, and defragmentation continues even if the client stops waiting.
+// DefragmentRequest: shrinks the responding member's store by removing its free pages. The member continues to serve requests meanwhile. The server does not impose a deadline, and defragmentation continues even if the client stops waiting.
 type DefragmentRequest struct {
 }
 

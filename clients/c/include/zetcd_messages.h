@@ -1454,9 +1454,9 @@ struct zetcd_alarm_response {
 };
 
 /**
- * Releases the free pages in the responding member's store to the file system while the member
- * continues to serve requests. The server does not impose a deadline, and defragmentation
- * continues even if the client stops waiting.
+ * Shrinks the responding member's store by removing its free pages. The member continues to serve
+ * requests meanwhile. The server does not impose a deadline, and defragmentation continues even if
+ * the client stops waiting.
  */
 struct zetcd_defragment_request {
     /** Nothing: C wants a field. */
@@ -1925,9 +1925,9 @@ ZETCD_CALL(member_promote, ZETCD_MEMBER_PROMOTE_REQUEST)
  */
 ZETCD_CALL(downgrade, ZETCD_DOWNGRADE_REQUEST)
 /**
- * Releases the free pages in the responding member's store to the file system while the member
- * continues to serve requests. The server does not impose a deadline, and defragmentation
- * continues even if the client stops waiting.
+ * Shrinks the responding member's store by removing its free pages. The member continues to serve
+ * requests meanwhile. The server does not impose a deadline, and defragmentation continues even if
+ * the client stops waiting.
  */
 ZETCD_CALL(defragment, ZETCD_DEFRAGMENT_REQUEST)
 /**

@@ -162,8 +162,7 @@ class Raft:
         self.open_changes: list[Index] = []
 
         # --- clock ---
-        #: Ticks since this member last heard from the leader or granted a vote. On the leader, ticks since the last
-        #: quorum check or leadership transfer.
+        #: Ticks since the last leader contact or granted vote (on the leader, since the last quorum check or transfer).
         self.election_elapsed: Ticks = options.initial_election_elapsed
         self.heartbeat_elapsed: Ticks = 0
         #: The election timeout, randomized on every role or term change to avoid repeated split votes (§5.2).
@@ -187,8 +186,7 @@ class Raft:
         self._load_what_apply_lacks(start)
         self.read_only = ReadOnly(options.read_round_seed)
         self.fitness = Fitness()
-        #: Whether this node has clients that are waiting to be notified of every commit. This flag is sent to the
-        #: leader in each heartbeat response.
+        #: Whether local clients need to be notified of every commit. Each heartbeat response carries this flag.
         self.is_awaited = False
 
         # --- outboxes, emptied by RawNode.ready ---

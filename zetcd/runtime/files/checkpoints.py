@@ -445,9 +445,9 @@ def read_info(file: ReadableFile, name: CheckpointName, cluster_id: int) -> Chec
         packed = file.pread(trailer.description_bytes, trailer.tables_bytes)
         description = decode_description(packed, name, cluster_id)
         if (description.content is None) != (trailer.version == PAGES_VERSION):
-            raise CorruptCheckpoint(
+            raise CorruptCheckpoint(  # noqa: TRY301 - the handler adds the file name
                 f"the checkpoint's metadata does not match format version {trailer.version}"
-            )  # noqa: TRY301 - gets the name
+            )
         return CheckpointInfo(name, description, trailer)
     except CorruptCheckpoint as error:
         raise CorruptCheckpoint(f"{name}: {error.detail}") from None
