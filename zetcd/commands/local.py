@@ -242,6 +242,8 @@ class LocalCluster:
             lines = node.log_file.read_text(errors="replace").splitlines()
             for line in lines[-5:]:
                 self._view.say(f"  {line}")
+        if node.exit_code == ExitCode.PORT_IN_USE:
+            self._view.say("Free the port, or start a new cluster with a different --base-port.")
         known = {int(each): each for each in ExitCode}
         code = known.get(node.exit_code or 0, ExitCode.FAILED)
         return code if code is not ExitCode.OK else ExitCode.FAILED

@@ -153,7 +153,8 @@ def unknown_key(
     close = difflib.get_close_matches(key.replace("_", "-").lower(), list(candidates), n=1)
     advice = f'did you mean "{prefix}{candidates[close[0]]}"?' if close else "remove it"
     text = "" if isinstance(value, dict) else shown(value)
-    return Problem(prefix + key, text, "unknown key", place or advice)
+    why = "unknown key in this section" if place else "unknown key"
+    return Problem(prefix + key, text, why, place or advice)
 
 
 def shown(value: object) -> str:

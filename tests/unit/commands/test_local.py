@@ -178,6 +178,7 @@ def test_a_node_that_cannot_start_ends_the_cluster_with_its_exit_code(
         assert cluster.process is not None
         assert cluster.process.wait(PATIENCE_SECONDS) == ExitCode.PORT_IN_USE
     assert mentions(cluster.log(), "node1", f"exit code {int(ExitCode.PORT_IN_USE)}")
+    assert "--base-port" in cluster.log()
     assert "listen-native-client-urls tcp://127.0.0.1:" in cluster.log()
 
 

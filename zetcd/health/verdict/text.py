@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import groupby
 from typing import Final
 
 from zetcd.health.verdict import Finding, MemberHealth, Verdict
@@ -59,7 +60,6 @@ def table(rows: Sequence[Sequence[str]]) -> list[str]:
 
 def _finding_lines(finding: Finding) -> Iterator[str]:
     yield f"{finding.severity.capitalize()}: {finding.text}"
-    for step in finding.steps:
-        yield f"  {step.text}"
-        if step.command:
-            yield f"      {step.command}"
+    for text, steps in groupby(finding.steps, key=lambda step: step.text):
+        yield f"  {text}"
+        yield from (f"      {step.command}" for step in steps if step.command)
