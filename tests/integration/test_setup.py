@@ -195,7 +195,7 @@ def test_members_join_and_one_is_replaced(site, tmp_path):
     site.type("b", "join a/join.secret --replace a", "it is still running")
     own = (tmp_path / "a/join.secret").read_text()
     (tmp_path / "moved").write_text(own.replace('/archive"', '/second"'))
-    site.type("b", "join moved", "another cluster's archive")
+    site.type("b", "join moved", "cannot find this cluster's archive")
     site.type("b", "join a/join.secret --dry-run")
     assert (len(site.members()), (tmp_path / "b").exists()) == (1, False)
 

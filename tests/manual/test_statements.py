@@ -80,9 +80,7 @@ def test_the_commands_that_are_called_absent_are_those_that_are() -> None:
         return found
 
     page = (ROOT / "docs/zetcdctl.md").read_text()
-    (line,) = re.findall(
-        r"^These are not implemented yet and say so: (.*), the flags", page, re.MULTILINE
-    )
+    (line,) = re.findall(r"^(.*), the discovery flags", page, re.MULTILINE)
     assert set(re.findall(r"`(.+?)`", line)) == absent(root)
 
 

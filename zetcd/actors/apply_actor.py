@@ -477,7 +477,7 @@ class ApplyActor(Actor):
         if seconds > expected:
             say_slow_apply(wanted, output, seconds, expected)
         if self._long.is_large and not self.is_draining:
-            # Free the memory first, because sending a large response to the gateway makes a copy of it.
+            # Free the memory first, because a large response is copied when it is sent to the gateway.
             self._backend.release_memory()
         self._background.did_batch(output.counts, size)
         if output.has_new_role:

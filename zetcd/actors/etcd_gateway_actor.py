@@ -103,7 +103,8 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         return "grpc", self._server.remote_of(connection_of(token))
 
     def listener_problem(self) -> str:
-        # A store that is being repaired has no role record, so do not mistake it for the store of a primary cluster.
+        # A store that is being repaired has no role record, which makes the cluster look like a primary. Trust the role
+        # only once the store has caught up.
         is_primary = self._is_current and not self._core.standing.record.is_standby
         if self._pass_through is not None and is_primary:
             return _NO_STANDBY
@@ -275,7 +276,8 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             return
         wake_at = core.wake_at()
         if wake_at > now and not core.has_messages and not self.is_draining:
-            # The calls are waiting for an in-flight round to complete, so there is nothing else to do yet.
+            # The calls are waiting for an in-flight request, such as a read index request, so there is nothing else to
+            # do yet.
             self._flush()
             self._wake_in(min(wake_at, self._next_report) - now)
         else:

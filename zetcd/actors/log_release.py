@@ -52,7 +52,7 @@ class ReleaseOptions(NamedTuple):
         )
 
     def beside(self, wal_dir: str) -> ReleaseOptions:
-        """Return a copy of the options that looks for the archiver's progress file in ``wal_dir``."""
+        """Return a copy of the options whose archive path points to the archiver's progress file in ``wal_dir``."""
         return self._replace(archive_path=f"{wal_dir}/{HOLD_NAME}")
 
 
@@ -76,7 +76,7 @@ class LogReleaser:
         self._hold: Hold | None = None
         #: The index of an entry that has not been archived yet, used to measure how far the archive is lagging.
         self._awaited: Index = 0
-        #: The time at which the entry at `_awaited` was first seen to be unarchived.
+        #: The time at which the entry at `_awaited` was first found to be missing from the archive.
         self._awaited_since = 0.0
         #: How long an entry has been waiting to be archived, or None if there is no archive.
         self.archive_lag: float | None = None

@@ -40,8 +40,8 @@ class Part:
     """A component of an actor, defined by a set of optional callbacks."""
 
     handlers: Mapping[type[Message], Handler] = field(default_factory=dict)
-    #: Called whenever an actor that this one communicates with starts. Any messages sent to that actor's previous
-    #: process are lost.
+    #: Called when another actor starts, if this actor communicates with it. Any messages sent to the other actor's
+    #: previous process are lost.
     neighbour_started: Callable[[Address], object] | None = None
     #: Called once per event loop iteration to do a bounded amount of work.
     advance: Callable[[float], object] | None = None

@@ -284,7 +284,8 @@ _ROWS: Final = (
     Row(auth.RoleRevokePermissionRequest, auth.RoleRevokePermissionResponse, "/etcdserverpb.Auth/RoleRevokePermission",
         ("/v3/auth/role/revoke",), shown=("role", "key", "range_end")),
 
-    # The console. Anonymous callers see only the health verdict, and listings omit keys that the user may not read.
+    # Calls used by the console. Anonymous callers see only the health verdict, and listings omit keys that the user may
+    # not read.
     _status(browse.OverviewRequest, browse.OverviewResponse, "/zetcdpb.Console/Overview", ("/v3/zetcd/overview",),
         permitted=Permitted.ANYBODY),
     _key_read(browse.ChildrenRequest, browse.ChildrenResponse, "/zetcdpb.Console/Children", ("/v3/zetcd/children",),

@@ -404,7 +404,7 @@ class Archiver:
             later = self.archive.of_history(self._history)
             if later.records.history() is not None:
                 raise LogReplaced(
-                    f"another member is archiving this cluster history in {later.name}"
+                    f"another member is archiving the same history to folder {later.name}"
                 )
         sizes = self.archive.sizes()
         self._compare_new_segments(Contents.of(sizes))

@@ -162,7 +162,7 @@ def compare(archive: StoredArchive, contents: Contents, log: LogFacts) -> bool:
         ArchiveAhead: the log has not caught up with the archive yet.
     """
     ordered = sorted(contents.segments, key=lambda each: (each.last, each.first), reverse=True)
-    # Encrypted entries can only be compared a whole segment at a time, using its digest.
+    # Encrypted entries can only be compared a whole segment at a time, using the segment's digest.
     shared = (e for e in ordered if (e.last if e.is_sealed else e.first) <= log.committed)
     agrees = False
     for segment in shared:

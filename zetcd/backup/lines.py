@@ -73,7 +73,7 @@ def _among_forks(
 ) -> StoredArchive | None:
     """Find the folder that matches this log.
 
-    The folder that the log was last archived to is tried first, then the current folder, then the rest.
+    Try the folder where the log was last archived, then the current folder, then the rest.
     """
     own = [each for each in reversed(lines) if each.history == log.history]
     folders = {each: archive.of_history(each.suffix) for each in own}
@@ -84,8 +84,9 @@ def _among_forks(
         fit = fits[line] = _Fit.DIFFERENT if folder.name == without else _fit(folder, log, line)
         if fit is _Fit.SAME or (fit is _Fit.UNFILLED and line == last):
             return folder
-    # No entries overlap. A member that has received a snapshot belongs to the fork that is known to be active. However,
-    # a log that has moved out of its history's original folder never moves back.
+    # No folder could be matched by comparing entries. This can happen after the member receives a snapshot, in which
+    # case it belongs to the fork that is known to be active. However, a log that has moved out of its history's
+    # original folder never moves back.
     would_return = last is not None and not own[0].fork_index
     likely = last if is_disputed(lines) or would_return else own[0]
     if likely and fits[likely] is _Fit.UNKNOWN and fits.get(last) is not _Fit.DIFFERENT:

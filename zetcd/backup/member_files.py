@@ -22,7 +22,8 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import describe_tables
 from zetcd.runtime.lmdb.trust import is_trusted
 
-#: A witness value that never matches a running member, so the store is only trusted after a clean shutdown.
+#: A placeholder for `is_trusted`. It never matches a running member, so the store is only trusted after a clean
+#: shutdown.
 _NO_WITNESS: Final = "another process"
 
 

@@ -1,4 +1,4 @@
-"""Resolves a revision, a time or a mark to a restore point, and reports how precise the match is."""
+"""Resolves a revision, a time or a name to a restore point, and reports how precise the match is."""
 
 from __future__ import annotations
 

@@ -118,7 +118,7 @@ def _require_no_failed_proof(names: dict[str, int]) -> None:
 
 
 def _lost_marks(archive: StoredArchive, contents: Contents, oldest: BaseName) -> tuple[str, ...]:
-    """Return the marks that pruning makes unusable: those that predate the oldest remaining base backup."""
+    """Return the named restore points that will be lost because they predate the oldest remaining base backup."""
     points = archive.named_points()
     if not points:
         return ()

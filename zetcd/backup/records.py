@@ -105,7 +105,7 @@ class Records:
         self._put(manifest_name(base), manifest)
 
     def periods(self, names: Iterable[str]) -> list[KeyPeriod]:
-        """Read the key period files among the given object names, and return them in ascending order."""
+        """Read the objects in ``names`` that contain a `KeyPeriod`, and return the periods in ascending order."""
         found = (self._read(each, KeyPeriod) for each in sorted(periods_among(names)))
         return [each for each in found if each is not None]
 

@@ -258,7 +258,7 @@ class StoredArchive:
         return decode_body(self._content(name), name, self.cluster_id)
 
     def segments(self, route: Route) -> Iterator[ArchiveSegment]:
-        """Yield a route's segments, verifying that each one is intact and contiguous with the previous one.
+        """Yield the segments in ``route``, verifying that each one is intact and contiguous with the previous one.
 
         Raises:
             CorruptArchive, ArchiveMismatch: one of the segments is unusable.

@@ -92,7 +92,7 @@ def replayed(
 def begun(
     archive: StoredArchive, point: RestorePoint, directory: Path, progress: Progress
 ) -> tuple[Route, ArchiveReplay]:
-    """Create the store that a restore starts from, and return it with the route to the restore point.
+    """Create the initial store for a restore, and return it with the `Route` (base backup and segments) to use.
 
     If the nearest base backup is damaged or its key is unavailable, an earlier one is used. Raises the same errors as
     `restore`.
@@ -124,7 +124,7 @@ def opened_store(
     revision_max: Revision | None,
     progress: Progress,
 ) -> ArchiveReplay:
-    """Create a route's initial store in an empty directory. Raises the same errors as `restore`."""
+    """Create the initial store for ``route`` in an empty directory. Raises the same errors as `restore`."""
     key_file = archive.keys.disk_key_file
     if route.base is not None:
         _require_room(directory, archive.info(route.base).store_bytes)

@@ -229,7 +229,7 @@ def _maintain_once(archiver: Archiver, maintenance: ArchiveMaintenance) -> None:
 
 
 def _finish(archiver: Archiver) -> None:
-    """Archive all committed entries, and warn about any that are not confirmed as committed.
+    """Archive all committed entries, and warn if any other entries are not yet confirmed as committed.
 
     The status reported by the member may be up to a second old.
     """

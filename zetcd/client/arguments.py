@@ -63,8 +63,8 @@ def _plain(value: object) -> object:
 
     Any other value is returned unchanged.
 
-    The message encoder is used for the conversion to text. This ensures that programs can still find keys that they
-    wrote using earlier zetcd releases.
+    The message encoder converts the value to text, as it did in earlier zetcd releases, so that programs can still find
+    the keys that they wrote with those releases.
     """
     if isinstance(value, Enum):
         value = value.value

@@ -180,7 +180,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
         return True
 
     async def _take_claim(self) -> Claim[asyncio.Lock]:
-        """Wait for other attempts to finish and clean up, then return the claim with its mutex held."""
+        """Wait until other attempts have finished and cleaned up, then return the claim with its mutex held."""
         claim = self._session._claims.begin(self._name)
         try:
             while True:

@@ -99,8 +99,8 @@ class Claim(Generic[Mutex]):
         self._is_abandoned = False
         #: The create revision of the abandoned key, or 0 if unknown.
         self._revision: Revision = 0
-        #: The value of `Fence.unfenced_count` just before a request to join the queue was sent. None if there is no
-        #: such request that could still be executed.
+        #: The value of `Fence.unfenced_count` just before a request to join the queue was sent. None if no such request
+        #: can still be executed.
         self._unfenced_before: int | None = None
 
     @property

@@ -124,7 +124,7 @@ class Client(Calls):
         with self._locked():
             self._check_open()
             session, now = self._session, self._now()
-            # Process any frames received since the last call first, because they may show that the session has been
+            # First, process any frames received since the last call, because they may show that the session has been
             # closed.
             is_unattended = session.state is SessionState.READY and not self._waiters.polling
             if is_unattended and (now >= self._due_at() or poll(self._descriptors, 0)):

@@ -54,7 +54,7 @@ def answer_seconds(timeout: float) -> float:
 
 def pause_after_goaway(rng: Random, goaway: GoAway, endpoints_count: int) -> float:
     """Return how long to wait before reconnecting after a GOAWAY."""
-    # Add jitter, so that when a member shuts down its clients do not all connect to the next member at once.
+    # Add jitter so that clients do not all connect to the next member at once when their member shuts down.
     if endpoints_count > 1:
         return _GOAWAY_SPREAD_SECONDS * rng.random()
     asked = min(max(goaway.reconnect_after_ms / 1000, 0), _AWAY_SECONDS_MAX)

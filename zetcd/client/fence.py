@@ -107,6 +107,6 @@ class Fence:
 
 
 def _is_final(error: ZetcdError) -> bool:
-    """Return whether the error is permanent, so that the fence request should not be retried."""
+    """Return whether the error is permanent, in which case the fence request should not be retried."""
     is_token_refused = error.code is Code.UNAUTHENTICATED or isinstance(error, AuthOldRevision)
     return error.retry is RetryClass.NEVER or is_token_refused

@@ -14,7 +14,7 @@ _DIGEST_BYTES: Final = 32
 def saving(
     write: Callable[[bytes], object],
 ) -> Generator[SnapshotReadRequest, SnapshotReadResponse, str]:
-    """Yield the requests that download a snapshot, process the responses, and return the snapshot's version.
+    """Download a snapshot by yielding requests and processing their responses. Return the snapshot's version.
 
     Raises:
         CorruptSnapshot: the snapshot was corrupted in transit.

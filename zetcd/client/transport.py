@@ -265,8 +265,8 @@ class Transport:
         """Start connecting to ``endpoint``, replacing any previous connection."""
         self.shut()
         socket = self._context.socket(zmq.DEALER)
-        # Leave the send queue unlimited, because unsent frames would otherwise have to be buffered elsewhere. The queue
-        # is bounded by the server's limit on in-flight requests.
+        # Set no limit on the send queue, because unsent frames would otherwise have to be buffered elsewhere. The
+        # server's limit on in-flight requests already bounds the size of the queue.
         socket.setsockopt(zmq.SNDHWM, 0)
         self._frames_read = self._owed_peak = 0
         self._move_limit(socket)

@@ -200,8 +200,9 @@ def renew_command(directory: Path | None) -> None:
             with host.locked():
                 renew(host)
         except Busy:
-            # The command that holds the lock renews the certificates itself. Waiting for it could deadlock, because it
-            # may be waiting for the service to start, and this command runs as part of service startup.
+            # The command that holds the lock renews the certificates itself. Waiting for the lock could deadlock,
+            # because the holder may be waiting for the service to start, and this command runs as part of service
+            # startup.
             click.echo("Another setup command is running and will take care of the renewal.")
 
 

@@ -71,7 +71,7 @@ MOVED = {
     "zetcd.health.text": "zetcd.health.verdict.text",
     "zetcd.metrics": "zetcd.telemetry.metrics",
 }
-#: Maps each module that has been split up to the modules that now contain its definitions.
+#: For each module that has been split, the modules that now contain its definitions.
 SPLIT = {
     "zetcd.core.membership.versions": ("zetcd.compat.old_peers",),
     "zetcd.gateway.etcd.endpoints": ("zetcd.gateway.etcd.console_files",),

@@ -54,7 +54,7 @@ class LmdbCopy:
                 "LMDB commits repeatedly overwrote the meta page before it could be read"
             )
         self._head = meta_pages(meta)
-        #: The size of the copy in bytes. The file may not include trailing pages that were never written.
+        #: The size of the copy in bytes. Trailing pages that were never written may be missing from the file.
         self.bytes_total = min(
             os.fstat(self._descriptor).st_size, (last_page(meta) + 1) * page_bytes
         )

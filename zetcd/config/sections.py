@@ -65,7 +65,7 @@ class RaftConfig:
     #: Maximum size of a frame sent between peers. It must be large enough to hold ``append-bytes-max`` plus one
     #: additional entry.
     peer_frame_bytes_max: int = setting(16 * MIB, "bytes", low=64 * KIB, high=256 * MIB)
-    #: How long, in seconds, an initial member that has no log waits to be contacted by a running cluster before
+    #: How long, in seconds, an initial member without a log will wait to be contacted by a running cluster before
     #: bootstrapping a new one. This allows a member that has lost its disk to rejoin its cluster. A longer wait is
     #: safer but delays the first startup. If the peers are on other hosts, the wait is extended by one second plus two
     #: election timeouts. Set to 0 to disable the wait.

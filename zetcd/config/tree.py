@@ -35,8 +35,8 @@ from zetcd.config.urls import is_secure, parse_initial_cluster
 QUOTA_BYTES_DEFAULT = 2 * GIB
 #: Minimum size of the LMDB map. It reserves only address space, not memory or disk space.
 MAP_BYTES_MIN = 256 * GIB
-#: LMDB map size as a multiple of the quota. Large values require contiguous pages, so the file can grow to three times
-#: the quota if value sizes change frequently.
+#: LMDB map size as a multiple of the quota. If value sizes change frequently, the file can become fragmented and grow
+#: to three times the quota, because large values require contiguous pages.
 _MAP_QUOTAS = 8
 
 
@@ -144,7 +144,7 @@ class Config:
     pre_vote: bool = setting(True)
     #: Number of applied entries between checkpoints.
     snapshot_count: int = setting(10_000, "entries", low=1, high=100_000_000)
-    #: Number of log entries preceding a checkpoint that are retained so that slow followers can catch up.
+    #: Number of log entries to retain from before a checkpoint, so that slow followers can catch up.
     snapshot_catchup_entries: int = setting(5000, "entries", low=0, high=100_000_000)
     #: Raise the NOSPACE alarm when the total size of keys, values and history reaches this many bytes. If 0, the quota
     #: is 2 GiB. A negative value disables the quota.
@@ -390,7 +390,7 @@ class Config:
     def disk_store_dir(self) -> str:
         """Return the on-disk directory for the LMDB file.
 
-        The store is kept in this directory while the member is stopped, or if it does not fit in memory.
+        The store is kept in this directory if it does not fit in memory or if the member is stopped.
         """
         return f"{self.data_dir}/db"
 
@@ -405,7 +405,10 @@ class Config:
         return self.quota_backend_bytes or QUOTA_BYTES_DEFAULT
 
     def map_bytes(self) -> int:
-        """Return the LMDB map size, a multiple of 1 MiB that exceeds the largest file size the quota allows."""
+        """Return the LMDB map size, which exceeds the largest file size the quota allows.
+
+        The map size is a multiple of 1 MiB.
+        """
         size = _MAP_QUOTAS * (self.quota_bytes() or 0) + self.apply.map_headroom_bytes
         return max(MAP_BYTES_MIN, -(-size // MIB) * MIB)
 

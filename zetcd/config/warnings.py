@@ -83,7 +83,7 @@ def _slowed_disk(config: Config) -> Iterator[Problem]:
 def unreachable(config: Config) -> Iterator[Problem]:
     """Yield a problem for each URL list that other machines cannot reach.
 
-    A list is reported if the member advertises an external address but only listens on loopback addresses.
+    A problem is reported if the member advertises an external address but only listens on loopback addresses.
 
     A mismatch usually means that a setting is missing. It is not treated as an error because a proxy or tunnel may be
     forwarding the connections.

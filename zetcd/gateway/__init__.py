@@ -26,8 +26,8 @@ Worked example
 Failure handling
     raft or apply   pending proposals get "request timed out", and may or may not have been applied
     the leader      the same, but only for proposals that its successor does not have. A marker goes through
-                    the next read round. When apply has reached the index of that round, older proposals
-                    without a result will never get one
+                    the next read round. Once the index of that round has been applied, older proposals without a result
+                    will never get one
     watch           the gateway registers every watcher again, at its next revision
     the gateway     clients reconnect; it keeps nothing worth saving
 

@@ -463,7 +463,7 @@ class ProposalQueue:
         return first
 
     def fail_proposed(self, error: ZetcdError) -> None:
-        """Fail all in-flight requests with an unknown outcome. Requests that are still queued are not affected."""
+        """Fail all in-flight requests, leaving their outcome unknown. Queued requests are not affected."""
         for batch_id in list(self._batches):
             self._fail(batch_id, error)
 

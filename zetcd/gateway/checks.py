@@ -1,7 +1,7 @@
 """Cheap up-front checks that reject requests that are invalid regardless of the store's contents.
 
-The validation rules are defined in `zetcd.core.mvcc.validation`. This module applies them to complete requests and also
-enforces the member's configured limits.
+The validation rules are defined in `zetcd.core.mvcc.validation`. This module applies them to each request as a whole
+and also enforces the member's configured limits.
 """
 
 from __future__ import annotations

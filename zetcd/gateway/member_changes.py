@@ -172,7 +172,10 @@ class MemberChanges:
         self._replies.answer(change.pending, response)
 
     def fail_asked(self, why: str) -> None:
-        """Fail the outstanding changes with an unknown outcome, because the raft or apply actor has restarted."""
+        """Fail the outstanding changes, because the raft or apply actor has restarted.
+
+        Their outcome is reported as unknown.
+        """
         asked = [each for each in self._changes if each.request_id]
         self._changes = [each for each in self._changes if not each.request_id]
         for change in asked:

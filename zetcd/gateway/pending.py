@@ -60,8 +60,8 @@ class Pending:
         - Closing a request (on response, cancellation or disconnect) does not undo anything. In particular, it does not
           cancel a write that has already been proposed.
 
-    One instance is created per request, so this is a plain class with slots. Constructing it takes 0.2 µs, half as long
-    as a dataclass.
+    One instance is created per request, so this is a plain class with slots. Constructing it takes 0.2 µs, which is
+    twice as fast as constructing a dataclass.
     """
 
     __slots__ = (

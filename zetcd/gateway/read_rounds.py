@@ -1,4 +1,4 @@
-"""Makes reads linearizable. All reads that arrive before a ReadIndex request is sent share its result.
+"""Makes reads linearizable. A single ReadIndex request serves all the reads that arrived before it was sent.
 
 Reads are grouped into rounds, and a round's read index is only requested after all of its reads have arrived. Once that
 index has been applied, each read sees every write that was acknowledged before the read began (Raft §8). A read that
@@ -8,8 +8,8 @@ in the meantime.
     collecting --take--> round --result--> waiting for apply --reached--> served
 
 Invariants
-    - Every request to the raft actor has a unique id, including retries. A response that was delayed by a paused
-      process can therefore never be mistaken for the response to a later request.
+    - Every request to the raft actor, even a retry, has a unique id. A response that was delayed by a paused process
+      can therefore never be mistaken for the response to a later request.
 """
 
 from __future__ import annotations

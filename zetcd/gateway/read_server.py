@@ -9,7 +9,8 @@ Invariants
       read until it has caught up to the read's index. The liveness probe is the only exception.
     - Views never outlive an event loop iteration, because an open view prevents its pages from being reused. An
       unfinished read continues in the next iteration at its original revision.
-    - Read work is limited to roughly `TURN_COST_MAX` per event loop iteration, so reads never starve writes.
+    - The work spent on reads is limited to roughly `TURN_COST_MAX` per event loop iteration, so reads never starve
+      writes.
     - If a client stops consuming responses, its reads are paused without blocking other clients.
     - When authentication is enabled, each read is authorized in the same transaction that serves it. A large read is
       reauthorized if permissions change while it is running.

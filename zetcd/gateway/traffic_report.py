@@ -1,4 +1,4 @@
-"""Incrementally builds a gateway's traffic report for the supervisor, based on its samples and watchers."""
+"""Incrementally builds a traffic report for the supervisor from a gateway's samples and watchers."""
 
 from __future__ import annotations
 

@@ -12,7 +12,8 @@ A nearly full backlog is treated as a stall even before it causes a delay, so th
 
 Invariants
     - A member steps aside only while another member is known to be serving clients.
-    - The caller measures time in its own ticks, so a pause of the entire member does not count as a delay.
+    - The caller measures time by counting its own ticks. They stop while the entire member is paused, so such a pause
+      does not count as a delay.
     - This module does not control what a client may read. That is the responsibility of `zetcd.health.serving`.
 
     >>> rule = AsideRule(patience_seconds=1.0)
@@ -35,8 +36,8 @@ STALLED: Final = "its store does not keep up with the cluster"
 CATCHING_UP: Final = "it is catching up with the cluster"
 CONTRADICTED: Final = "its log contradicts the cluster's"
 
-#: The time allowed for catching up, as a multiple of ``patience_seconds``. This kind of lag can be detected without a
-#: report from another member.
+#: The time allowed for catching up, as a multiple of ``patience_seconds``. A member needs no report from another member
+#: to detect that it is catching up too slowly.
 _CATCH_UP_FACTOR: Final = 1.5
 #: A member is considered to be keeping up if it applies the cluster's entries within this fraction of
 #: ``patience_seconds``.

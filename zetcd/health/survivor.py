@@ -64,7 +64,7 @@ class LogRun:
     source: Source = Source.LOG
 
     def continues(self, end: Recoverable) -> bool:
-        """Return whether this run is guaranteed to continue from ``end``, by Raft's log matching property (§5.3)."""
+        """Return whether Raft's log matching property (§5.3) guarantees that these entries continue from ``end``."""
         first_index, first_term = self.terms[0]
         if not first_index - 1 <= end.index < self.last_index:
             return False

@@ -1,4 +1,4 @@
-"""Console requests for the cluster overview and for paginated lists of keys, changes, leases and sizes.
+"""The console's requests for the cluster overview and paginated lists of keys, changes, leases and sizes.
 
 These requests do not go through the Raft log. They are also available through the etcd API; see
 `protocol/zetcdpb.proto`.

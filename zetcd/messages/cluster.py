@@ -303,8 +303,8 @@ class PublishRequest(Message, frozen=True, tag=34):
     term: Term = 0
     #: The member's `zetcd.common.version.LOG_VERSION`. It is 0 for release 0.1.0, which does not support user accounts.
     log_version: int = 0
-    #: Whether the other members should republish their details because this member does not know which version some of
-    #: them are running.
+    #: Whether the other members should republish their details. This member asks for them when it does not know every
+    #: member's version.
     is_asking: bool = False
     #: The ids of the member's encryption-at-rest keys, in ascending order.
     encryption_keys: tuple[int, ...] = ()

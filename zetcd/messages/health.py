@@ -155,7 +155,8 @@ class NodeCondition(Message, frozen=True, tag=253):
     archive_record: ArchiveRecord = ArchiveRecord()
     #: How long the cluster's archive has been without a running archiver, or 0 if that time is too short to report.
     unarchived_seconds: int = 0
-    #: The certificates that no longer chain to their previous certificate authority, identified by purpose.
+    #: The certificates that no longer chain to their previous certificate authority. Each certificate is identified by
+    #: its purpose.
     changed_authorities: tuple[str, ...] = ()
     #: The data that could be recovered from this member, or None if the cluster has a leader or the member's files have
     #: not been read yet.

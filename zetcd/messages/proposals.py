@@ -180,7 +180,8 @@ class Origin(Message, frozen=True):
     instance: int
     incarnation: int
     #: The node's `Config.start_id`, or 0 for releases that predate start ids. This field is needed because incarnation
-    #: numbers can be reset by a new data directory while the log still contains batches from earlier incarnations.
+    #: numbers can start over when a node gets a new data directory, even though the log still contains batches from
+    #: earlier incarnations.
     start_id: int = 0
 
 

@@ -371,9 +371,10 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     counts_since: Index = 0
     #: The sender's ``leader-priority`` setting, or 0 if the sender cannot currently take over as leader without delay.
     priority: int = 0
-    #: The minimum index of the snapshot that the sender needs to rebuild its lost store, or 0 if no snapshot is needed.
+    #: The minimum index of the snapshot that the sender needs in order to rebuild its lost store, or 0 if no snapshot
+    #: is needed.
     wanted_snapshot: Index = 0
-    #: Whether the sender both has a disk backlog of more than one heartbeat and enforces a byte limit on that backlog.
+    #: Whether the sender's disk is more than one heartbeat behind and the sender enforces a byte limit on that backlog.
     #: If so, appends up to ``agreed_index`` no longer count toward the leader's limit on inflight messages. Releases
     #: older than 0.5.0 never set this field.
     has_backlog: bool = False

@@ -30,7 +30,8 @@ class LogSize(Message, frozen=True, tag=220):
     segments: tuple[tuple[str, int], ...] = ()
     #: How long background work should pause after each step to leave the disk available for log writes.
     pause_seconds: float = 0.0
-    #: The minimum index that a verified checkpoint must have to repair the damaged log, or 0 if the log is intact.
+    #: Repairing the damaged log requires a verified checkpoint at or after this index. The value is 0 if the log is
+    #: intact.
     repair_index: Index = 0
 
 

@@ -29,8 +29,8 @@ class StandbyRecord(Message, frozen=True):
 
     is_standby: bool = False
     #: The id of the other cluster in the pair. On a standby, this is the source. On a primary, it is the standby that
-    #: requested the hold. On a new standby, the value is 0 until the first replay, because snapshots do not include a
-    #: cluster id.
+    #: asked for client requests to be put on hold. On a new standby, the value is 0 until the first replay, because
+    #: snapshots do not include a cluster id.
     peer: int = 0
     #: The sequence number of the most recent cutover attempt. It never decreases.
     attempt: int = 0
@@ -288,8 +288,8 @@ class KeysPage(Message, frozen=True, tag=307):
     kvs: tuple[KeyValue, ...] = ()
     #: The key at which the next page starts, or empty on the last page.
     next_key: bytes = b""
-    #: An error message that is set instead of returning keys if the revision has been compacted or has not been reached
-    #: yet.
+    #: An error message, set if the revision has been compacted or has not been reached yet. In that case, no keys are
+    #: returned.
     refusal: str = ""
 
 

@@ -32,7 +32,7 @@ class WatchInterest(Message, frozen=True, tag=210):
     """watch → apply and raft: reports whether the member has any watchers.
 
     When there are no watchers, the apply actor does not send `EventBatch` messages, and the raft actor does not need to
-    be notified of every commit immediately. This is the initial state for each new incarnation. When the first watcher
+    be notified of every commit immediately. This is the initial state each time an actor starts. When the first watcher
     is created, the apply actor sends an empty `EventBatch`. Event delivery resumes from the revision in that batch, and
     earlier events are read from LMDB.
     """

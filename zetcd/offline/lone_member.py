@@ -121,7 +121,7 @@ def make_lone(
 
 
 def _owned_file(paths: MemberPaths) -> Path:
-    """Return a file in the log directory that was created by the member itself."""
+    """Return a file that the member itself created in the log directory."""
     if holds_log(str(paths.wal_dir)):
         return min(e for e in paths.wal_dir.iterdir() if parse_segment_name(e.name) is not None)
     if not (paths.wal_dir / HISTORY_NAME).exists():
@@ -200,7 +200,7 @@ def _rebuilt_members(survey: Survey) -> Mapping[NodeID, Member]:
 
 
 def _refuse_new_log(survey: Survey) -> None:
-    """Reject a new log that was never admitted to the quorum, unless it replaces this member's damaged log."""
+    """Reject a member that has a new log and cannot vote yet, unless that log replaces its own damaged log."""
     log = survey.log
     if log is not None and log.index.life.is_mute and not log.is_outdated:
         raise DataDirMismatch(

@@ -100,7 +100,7 @@ def make_member(
     Args:
         config: the member's configuration.
         fill: a function that creates the store in an empty directory. The store must be at `restored_index` and list
-            the founders as its members.
+            the new cluster's initial members.
         origin: how the new cluster history originated.
         parent: the id of the history that the data came from, or 0 if unknown.
 

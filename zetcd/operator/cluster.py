@@ -1,6 +1,6 @@
 """Provides the view of a `World` that the rules work with.
 
-The view groups claim, pod, node and health data by member, and includes the quorum calculations.
+The view collects each member's claim, pod, node and health data, and includes the quorum calculations.
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ class Cluster:
     """Information that is derived from a `World` and shared by multiple rules."""
 
     def __init__(self, world: World, record: Record) -> None:
-        """Build the cluster view from the objects in ``world`` that belong to the incarnation in ``record``."""
+        """Build the cluster view from the objects in ``world`` that belong to the volume set named in ``record``."""
         self.world, self.record, self.spec = world, record, record.accepted
         self.now, self.waits = world.now, world.waits
         self.names = Names.of(world.name, world.namespace, self.spec.tls)
@@ -192,8 +192,8 @@ class Cluster:
     def is_leaving(self, replica: Replica) -> bool:
         """Return whether a member that is still running needs to be replaced."""
         claim, wanted = replica.claim, self.spec.storage.class_name
-        # In a single-member cluster, there is no peer to recover the data from, but the member can still replicate its
-        # data to a replacement.
+        # If the only member of a cluster loses its claim, there is no peer to recover the data from. However, the
+        # running member can still replicate its data to a replacement.
         is_doomed = (claim is None or claim.is_lost) and self.voter_count <= 2
         is_misplaced = claim is not None and wanted not in ("", claim.class_name)
         return is_doomed or is_misplaced or (replica.pod is not None and replica.pod.is_to_replace)

@@ -230,7 +230,7 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
     if source.survivor:
         command = ["zetcdutl", "force-new-cluster", f"--data-dir={paths.DATA_PATH}"]
         if release_of(order.template.version) >= (0, 5):
-            # Allow data loss, since the user was shown what would be lost when choosing this member.
+            # Allow data loss, because the user chose this member after being shown what would be lost.
             command.append("--min-index=1")
     elif source.snapshot:
         file = pod.located(source.snapshot, source.claim)

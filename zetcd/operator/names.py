@@ -26,8 +26,8 @@ TLS_PATH: Final = "/etc/zetcd/tls"
 DISK_KEYS_PATH: Final = "/etc/zetcd/encryption/keys"
 NATIVE_PATH: Final = "/etc/zetcd/native"
 BACKUP_PATH: Final = "/backup"
-#: The names of the files in the ``spec.native`` Secret that contain the members' secret key and the clients' public
-#: keys, respectively.
+#: The file names in the ``spec.native`` Secret. The first file contains the members' secret key, and the second
+#: contains the clients' public keys.
 NATIVE_FILES: Final = ("members.key", "clients.pub")
 #: The data keys in a TLS Secret.
 TLS_FILES: Final = ("ca.crt", "tls.crt", "tls.key")

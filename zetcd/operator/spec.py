@@ -213,8 +213,8 @@ class Template(SpecPart, frozen=True):
     spread: Spread = Spread()
     backup: Backup | None = None
     client_auth: bool = True
-    #: The credentials that commands in the pod log in with, or None if the client certificate is sufficient or no
-    #: password is configured.
+    #: The login credentials for commands run in the pod, or None if the client certificate is sufficient or no password
+    #: is configured.
     auth: Auth | None = None
 
     @property

@@ -45,7 +45,7 @@ def _bound_host(host: str) -> str:
 
 
 def listening_socket(host: str, port: int) -> tuple[socket.socket, tuple[object, ...]]:
-    """Return a socket for a listen URL and the address to bind it to.
+    """Create a socket for a listen URL, and return it along with the address to bind it to.
 
     This raises the same exceptions as `socket_address`.
     """

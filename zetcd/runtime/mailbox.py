@@ -36,8 +36,8 @@ _HELLO_BODY: Final = encode(Hello())
 #: The maximum number of messages to queue for a receiver whose pipe is full. A receiver that exceeds this limit is
 #: considered stuck.
 OUTBOX_MESSAGES_MAX: Final = 20_000
-#: The number of messages that a pipe can hold in each direction. An entire batch is sent as one message, so this is
-#: enough to absorb a stall of several minutes.
+#: The number of messages that a pipe can hold in each direction. Actors send few messages, because an entire batch is
+#: sent as one. This limit is therefore enough to absorb a stall of several minutes.
 PIPE_MESSAGES_MAX: Final = 4_096
 
 

@@ -2,7 +2,8 @@
 
 The member either starts empty or is restored from an archive.
 
-The member's data directory is created offline, so the member never serves requests with authentication disabled.
+The member's data directory is created offline, before the member starts. This ensures that the member never serves
+requests with authentication disabled.
 """
 
 from __future__ import annotations

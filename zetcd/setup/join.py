@@ -179,7 +179,7 @@ def _check_archive(secret: ClusterSecret) -> None:
     found = recovery.deposits(recovery.opened(secret.archive), secret.cluster_id)
     if not found:
         raise SetupError(
-            f"this machine sees either nothing or another cluster's archive at {secret.archive.url}; all members "
+            f"this machine cannot find this cluster's archive at {secret.archive.url}; all members "
             "must share the same archive",
             ExitCode.DATA_DIR,
         )

@@ -99,8 +99,8 @@ def _security(directory: str) -> dict[str, object]:
         "native-key-file": f"{directory}/members.key",
         "auth-token": f"jwt,sign-method=ES256,{token_keys},ttl=1h",
         "client-transport-security": tls("server", "ca"),
-        # Skip SAN verification, because the peer CA issues certificates only to members and a machine may connect from
-        # any of its addresses.
+        # Skip SAN verification, because a machine may connect from any of its addresses, and only members get
+        # certificates from the peer CA.
         "peer-transport-security": tls("peer", "peer-ca") | {"skip-client-san-verification": True},
     }
 

@@ -76,7 +76,7 @@ class Stage(IntEnum):
 
 
 class ArchiveAccess(_Confidential, frozen=True):
-    """The archive's location and the settings that a member needs to write to it."""
+    """The archive's location and the settings that allow a member to write to the archive."""
 
     url: str
     #: The public key that matches the private key in the recovery file.

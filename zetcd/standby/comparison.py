@@ -139,7 +139,7 @@ def demands_certificates(config: Config) -> bool:
 
 
 def open_ports(config: Config, *, has_users: bool) -> Iterator[Difference]:
-    """Report each port that etcd did not expose and that does not check client certificates."""
+    """Report each of this member's ports that skips client certificate checks and was not exposed by etcd."""
     if not demands_certificates(config):
         return
     listeners = {

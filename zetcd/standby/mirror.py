@@ -1,4 +1,4 @@
-"""Copies the state that watches do not report: leases, users and the compact revision.
+"""Copies leases, users and the compact revision, none of which are reported by a watch.
 
 All functions in this module are idempotent. They may raise `SourceError`, `Obstructed` or, if the member does not
 respond, `NotConnected`.

@@ -100,7 +100,7 @@ def refuses_strangers(options: SourceOptions) -> bool:
 
 
 def absent_members(source: Source) -> Iterator[Difference]:
-    """Report each member of a zetcd source that would be unable to confirm that its clients are paused.
+    """For a zetcd source, report each member that would be unable to confirm that its clients are paused.
 
     Raise `SourceError` if the source cannot be queried.
     """

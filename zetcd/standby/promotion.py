@@ -72,8 +72,8 @@ def promote(config: Config, say: Say, *, loses_writes: bool, is_rehearsal: bool 
         else:
             _commit_claim(member, claim(status.record))
             say(
-                "If the old primary comes back, it will be stopped as soon as a replicator in either cluster "
-                "can reach the other cluster. However, replicators cannot stop an etcd cluster, or a zetcd "
+                "If the old primary comes back, it will be stopped by the first replicator that "
+                "can reach both clusters. However, replicators cannot stop an etcd cluster, or a zetcd "
                 "cluster older than 0.5.0. Do not let clients use the old primary until you have reseeded it."
             )
 
@@ -115,7 +115,7 @@ def _losses(status: StandbyStatus, standby: Standby | None) -> str:
     return (
         f"This cluster is at revision {status.revision}. {_staleness(standby)}\n"
         f"Any later writes to cluster {status.record.peer:x} will be lost, "
-        "along with its latest lease and user changes.\n"
+        "including recent changes to leases and users.\n"
         f"The revision will be increased by {FORCED_REVISIONS:,} and the history compacted, "
         "forcing all watchers to relist.\n"
         f"The {len(status.leases):,} existing leases will not be renewable, "

@@ -216,7 +216,7 @@ class Cutover:
             yield f"The member is not responding: {error.detail}. Run zetcd status for details."
 
     def _differences(self) -> Iterator[str]:
-        """Yield the differences between the clusters that block a cutover, and print the rest as notes."""
+        """Compare the clusters. Yield the differences that block a cutover, and print the rest as notes."""
         options = replace(self._direct_options, endpoints=(self._source.endpoint,))
         is_zetcd = self._fence.is_zetcd()
         found = list(probes.absent_members(self._source)) if is_zetcd else []
@@ -238,7 +238,7 @@ class Cutover:
             yield problem
 
     def _prepare(self) -> Attempt:
-        """Do all work that scales with the store size up front, before clients are paused."""
+        """Before clients are paused, do all of the work that scales with the size of the store."""
         try:
             revision = self._member.ask(StandbyQuery()).revision
             self._fence.revision()

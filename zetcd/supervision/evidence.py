@@ -15,8 +15,8 @@ from zetcd.messages.state import GatewayActorState
 
 #: How long a gateway must be down before it is reported. This is longer than a normal restart.
 _DOWN_SECONDS: Final = 5.0
-#: How long an archiver can go without polling before it is reported as down. It normally polls every second, and this
-#: leaves enough time for a restart.
+#: How long an archiver can go without polling before it is reported as down. It normally polls every second. The
+#: timeout is long enough to allow for a restart.
 _SILENT_SECONDS: Final = 20.0
 #: How far archiving can fall behind the ``--every`` interval before it is reported as late.
 _LATE_SECONDS: Final = 20.0
@@ -24,8 +24,8 @@ _LATE_SECONDS: Final = 20.0
 _ONCE_SECONDS: Final = 26 * 3600.0
 #: The archiving interval to assume if the archiver is running an older version.
 _UNKNOWN_SECONDS: Final = 300.0
-#: How long a replicator can go without reporting before it is considered down. It normally reports twice a second, and
-#: this leaves enough time for a restart.
+#: How long a replicator can go without reporting before it is considered down. It normally reports twice a second. The
+#: timeout is long enough to allow for a restart.
 _REPLICATOR_SECONDS: Final = 10.0
 #: If two checks are further apart than this, the supervisor itself must have been stalled.
 _PAUSE_SECONDS: Final = 5.0

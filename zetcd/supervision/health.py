@@ -126,7 +126,10 @@ class NodeHealth:
         return None if condition == view.own.condition else condition
 
     def disarms(self, now: float) -> tuple[AlarmRequest, ...]:
-        """Return any requests that are due for disarming NOSPACE alarms. Call this after each call to `viewed`."""
+        """Return a request for each NOSPACE alarm that should be disarmed now.
+
+        Call this after each call to `viewed`.
+        """
         if self._disarm is None or self._view is None:
             return ()
         due = self._disarm.due(roster_of(self._view[0]), now)

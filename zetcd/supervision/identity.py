@@ -9,7 +9,8 @@
 As in etcd, the ``initial-…`` settings only take effect on the first start. If the state is ``"new"`` and these settings
 do not match the identity in the log, a warning is logged, since the node may be using the wrong data directory.
 
-The other members are queried from a child process, because it is unsafe to fork once ZeroMQ has started its threads.
+The other members are queried from a child process, because this process still has to fork, and forking is unsafe once
+ZeroMQ has started its threads.
 """
 
 from __future__ import annotations

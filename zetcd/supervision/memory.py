@@ -1,4 +1,4 @@
-"""Persists the archiving status and the certificate CA state that the health verdict depends on."""
+"""Persists the archiving status and the state of each certificate's CA, for use by the health verdict."""
 
 from __future__ import annotations
 

@@ -190,7 +190,7 @@ class RepairFiles:
         return names
 
     def _take_store_out(self, target: str, has_source: Callable[[], bool]) -> bool:
-        """Move the store file aside, unless keeping it would not leave enough disk space for the rebuild."""
+        """Move the store file aside, unless the rebuild needs the disk space that the file occupies."""
         config, places = self._config, Places.of(self._config)
         path = str(home_of(config) / TABLES_NAME)
         try:

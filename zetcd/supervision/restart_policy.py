@@ -436,7 +436,7 @@ class RestartPolicy:
         return self._actors[key].phase
 
     def kill_reason(self, key: ActorKey) -> str:
-        """Return the reason for killing an actor that the `ready` method selected to be killed."""
+        """Return the reason why the `ready` method chose to kill an actor."""
         return self._actors[key].kill_reason
 
     def is_actor_ready(self, key: ActorKey) -> bool:

@@ -205,7 +205,7 @@ class LineWriter:
         for each in self._targets:
             each.write(content)
 
-    # structlog looks up the method to call by the name of the log level.
+    # structlog calls the method that has the same name as the log level.
     log = debug = info = warning = warn = error = critical = exception = fatal = msg
 
 

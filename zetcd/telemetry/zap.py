@@ -1,9 +1,9 @@
-"""Formats log lines like zap, the logger that etcd uses. It does no I/O.
+"""Formats log lines like zap, the logger that etcd uses. This module does no I/O.
 
     {"level":"info","ts":"2026-01-02T03:04:05.123456Z","caller":"zetcd/supervisor.py:301","msg":"…", …}
     2026-01-02T03:04:05.123456Z	info	zetcd/supervisor.py:301	…	{…}
 
-Events that etcd also logs use etcd's message (`_MESSAGES`). All other events keep zetcd's wording.
+If etcd logs the same event, etcd's message is used (`_MESSAGES`). All other events keep zetcd's wording.
 """
 
 from __future__ import annotations

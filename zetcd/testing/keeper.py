@@ -108,7 +108,7 @@ class Keeper:
     def _wait(
         self, nodes: list[LocalNode], fits: Callable[[NodeStatus], bool], failure: str
     ) -> LocalNode:
-        """Wait until exactly one of ``nodes`` has a matching status, and return that node."""
+        """Wait until exactly one of ``nodes`` has a status that satisfies ``fits``, and return that node."""
         deadline = time.monotonic() + _PATIENCE_SECONDS
         while time.monotonic() < deadline:
             if self._is_ending():

@@ -47,7 +47,7 @@ _WORDS: Final[dict[type[Message], str]] = {
 
 
 class AlarmLog:
-    """Logs raised and disarmed alarms on every member, and names any resource that has run out of space."""
+    """Logs on every member when an alarm is raised or disarmed, and names any resource that is out of space."""
 
     def __init__(self, config: Config, backend: Backend, alarms: tuple[AlarmMember, ...]) -> None:
         """Record the ``alarms`` that are already active, without logging them."""

@@ -65,7 +65,7 @@ class LongEntry:
     def paused(self, now: float) -> bool:
         """Record a pause, and log progress periodically.
 
-        Return True if the entry has just crossed the threshold for being considered long-running.
+        Return True if the entry has just become long-running.
         """
         self.pauses += 1
         if self.pauses == 1:

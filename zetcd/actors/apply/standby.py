@@ -87,8 +87,8 @@ class StandbyDuties:
         self._waiting: dict[int, bytes] = {}
         #: Maps each gateway to the latest cutover attempt for which it has confirmed the hold.
         self._confirmed: dict[Address, int] = dict.fromkeys(gateway_addresses(config), 0)
-        #: The time at which this member should confirm that it is on hold for the cutover, if its confirmation is still
-        #: missing. The confirmation is sent as a proposal.
+        #: The time at which this member should propose its confirmation of the cutover hold, if the confirmation is
+        #: still missing.
         self.confirm_at = 0.0
         self._logged = applier.role.record
 

@@ -112,7 +112,7 @@ class StoreEncryption:
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def follow(self, others: Mapping[str, Collection[int]], *, is_caught_up: bool) -> None:
-        """Choose the encryption keys to use. ``others`` maps each other member's name to the keys that it has."""
+        """Choose the encryption keys to use. ``others`` maps the names of the other members to their keys."""
         agreed = self.agreement = agree(
             self._keys,
             others,
@@ -142,7 +142,7 @@ class StoreEncryption:
                     return
 
     def for_log(self, proposal: bytes) -> bytes | None:
-        """Encode a proposal containing a secret for the Raft log, or return None if it must not be written."""
+        """Encode a proposal that contains a secret. Return None if it must not be written to the Raft log."""
         return None if self.agreement.refusal else self._log_keys.encrypt(proposal, LOG)
 
     def _use(self, key_id: int) -> None:

@@ -68,8 +68,8 @@ class StoreMoves:
         self.is_in_memory = placement.places.is_in_memory()
         self.budget = placement.budget(placement.held_bytes())
         self._next_copy = 0.0
-        #: Whether to try moving the store back into memory. The store may be on disk only because it did not fit in
-        #: memory together with a copy of itself.
+        #: Whether to try moving the store back into memory. It might have been moved to disk just because there was not
+        #: enough memory for both the store and a copy.
         self._may_return = False
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 

@@ -5,8 +5,8 @@
 - A minimum checkpoint index may be required. If no checkpoint is recent enough, the best available one is restored, and
   the raft actor requests a newer checkpoint from the leader (see `zetcd.core.raft.refill`).
 
-A checkpoint can be ahead of the local log, just as the store can be when the process exits. In both cases, the leader
-sends the missing entries, and those that have already been applied are skipped.
+A checkpoint can be ahead of the local log. The store can also be ahead of the log when the process exits. In both
+cases, the leader sends the missing entries, and those that have already been applied are skipped.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Code shared by both gateways: messaging with other actors, store access, readiness and draining.
 
 In each pass through its loop, a gateway handles messages from other actors, then handles client requests, and finally
-sends the core's output. Messages to other actors go out first, so that the cluster can make progress while the gateway
-is responding to clients.
+sends the core's output. In that last step, it sends to the other actors first, so that the cluster can make progress
+while the gateway is responding to clients.
 """
 
 from __future__ import annotations
@@ -304,8 +304,8 @@ class GatewayActor(Actor, Generic[G]):
             self._on_aside("", self.clock.now())
             self._core.service.identity.set_clock_offset(0)
         if neighbour == APPLY:
-            # After a restart, the apply actor may replace the store file if it is untrusted. The file is safe to open
-            # once the apply actor has sent the member table.
+            # After a restart, the apply actor may replace an untrusted store file. The file is safe to open once the
+            # apply actor has sent the member table.
             self._close_store()
 
     def _own_part(self) -> Part:

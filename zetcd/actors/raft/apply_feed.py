@@ -67,7 +67,7 @@ class ApplyFeed:
         self.forget()
 
     def forget(self) -> None:
-        """Discard the batched entries, because the apply actor will receive them by other means."""
+        """Discard the batched entries. They have been sent, will be resent, or are covered by a snapshot."""
         self.batched.clear()
         self._batched_count = 0
 

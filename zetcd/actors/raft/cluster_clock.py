@@ -10,7 +10,8 @@ from zetcd.messages.clock import ClockOffset
 from zetcd.messages.health import ClusterView
 from zetcd.runtime.mailbox import Address, Mailbox
 
-#: Offset changes smaller than this are ignored, because they may be noise and token timestamps are in whole seconds.
+#: Offset changes smaller than this are ignored. Such changes may be noise, and tokens record time only in whole
+#: seconds.
 _CHANGE_MS_MIN: Final = 1_000
 
 

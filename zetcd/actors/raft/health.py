@@ -289,8 +289,8 @@ def with_standing(info: LeaderInfo, core: RawNode) -> LeaderInfo:
     """Return a copy of ``info`` that includes the state of the core's log.
 
     A member with an existing log starts serving once it has applied all entries that it knew to be committed at
-    startup. A member with a new log must first apply all entries that were committed when that log was admitted. A log
-    restored from a backup is exempt, because an administrator chose that data.
+    startup. A member with a new log must first apply all entries that had been committed by the time the cluster
+    accepted that log. A log restored from a backup is exempt, because an administrator chose that data.
     """
     new_log, serves_from = core.new_log(), info.serves_from
     if serves_from is None and (new_log is None or new_log.restored_revision):

@@ -127,7 +127,7 @@ class MemberChanges:
         )
 
     def _hands_over(self, core: RawNode, now: float) -> bool:
-        """Try to transfer leadership for up to one election timeout. Return True while still trying.
+        """Spend up to one election timeout trying to transfer leadership. Return True while still trying.
 
         A leader steps down as soon as its own removal is committed. If the other members missed that commit, they might
         still need the removed member's vote to elect a new leader.

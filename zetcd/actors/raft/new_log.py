@@ -90,7 +90,7 @@ _NOT_ADMITTED_ADVICE: Final = (
 
 
 def _is_any_restored(core: RawNode, waiting: NewLog) -> bool:
-    """Return whether this log was rejected by a founder that was restored and is still waiting for its peers."""
+    """Return whether this log was rejected by a restored initial member that is still waiting for its peers."""
     heard = [each for each in map(core.greeting_of, waiting.refusing) if each is not None]
     return any(each.history.digest and not each.history.logs for each in heard)
 
@@ -148,7 +148,7 @@ class NewLogNotice:
             self._log.warning(_NO_LEADER, missing=missing, mend=_NO_LEADER_ADVICE)
 
     def _explain_restore(self, core: RawNode, waiting: NewLog) -> None:
-        """Log the reason that members restored from a snapshot cannot form a cluster with the others.
+        """Log why the members that were restored from a snapshot cannot form a cluster with the others.
 
         A member can only join a cluster after that cluster has started serving.
         """
@@ -170,8 +170,8 @@ class NewLogNotice:
     def _missing(self, core: RawNode, waiting: NewLog | None, now: float) -> tuple[str, ...]:
         """Return the members that this member is waiting for.
 
-        During bootstrap, the member waits for the founders that have not accepted its log yet. At other times, it waits
-        for the voters that are unreachable.
+        During bootstrap, this member waits for the initial members that have not accepted its log yet. At other times,
+        it waits for the voters that are unreachable.
         """
         if waiting is not None and waiting.missing and not waiting.refusing:
             return self._names(waiting.missing)

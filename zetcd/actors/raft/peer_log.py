@@ -16,7 +16,7 @@ from zetcd.messages.health import Distance
 class PeerLog:
     """Logs one line per peer state change.
 
-    Events that etcd also logs use etcd's wording, because that is what administrators search for.
+    If etcd logs the same event, the message uses etcd's wording, because that is what administrators search for.
     """
 
     def __init__(self, silent_seconds: float, connect_seconds: float) -> None:

@@ -349,7 +349,8 @@ class Peers:
     def _needs_introduction(self, node_id: NodeID, now: float, *, is_due: bool) -> bool:
         """Return whether a peer might not know this member's address.
 
-        An unresponsive peer is assumed not to know the address only if ``is_due`` is set.
+        If ``is_due`` is set, an unresponsive peer is assumed not to know the address. Otherwise, its silence is
+        ignored.
         """
         is_silent = (
             is_due and now - self.heard_at.get(node_id, 0.0) >= _INTRODUCTION_INTERVAL_SECONDS

@@ -87,7 +87,7 @@ def _without_gap(
 
 
 class UnusableLog(Actor):
-    """Reports the damage, requests a checkpoint to repair it, and periodically retries opening the log."""
+    """Reports the damage, requests a checkpoint for the repair, and periodically retries opening the log."""
 
     def __init__(
         self,

@@ -374,8 +374,8 @@ class Checkpointer:
         if self._kept_count(info) > 1 and not self._repair_index:
             self._offer(info)
         else:
-            # Verify the checkpoint first, because marking it triggers the deletion of either the only other checkpoint
-            # or part of the log.
+            # Verify this checkpoint first. Once it is marked, the only other checkpoint or part of the log will be
+            # deleted.
             self._read_back(info)
 
     def _drop_draft(self) -> None:

@@ -2,9 +2,9 @@
 
     SnapshotRead ──► export as etcd's buckets, one slice per turn ──► digest ──► SnapshotPart ...
 
-This module is part of the snapshot actor. It reads the store in the same way as the checkpointer
-(`zetcd.core.mvcc.history`), so the data is verified and no intermediate copy is needed. Snapshot files are created one
-at a time. A finished file is kept until the client has downloaded all of it or has been idle for too long.
+This module is part of the snapshot actor. Like the checkpointer, it reads the store with `zetcd.core.mvcc.history`,
+which verifies the data and needs no intermediate copy. Snapshot files are created one at a time. A finished file is
+kept until the client has downloaded all of it or has been idle for too long.
 """
 
 from __future__ import annotations

@@ -223,7 +223,8 @@ class CloudStore:
     def _put_large(self, name: str, parts: Iterator[bytes]) -> bool:
         """Store an object using a multipart upload.
 
-        Multipart uploads cannot be conditional. This is safe because concurrent writers upload identical bytes.
+        Multipart uploads cannot be conditional. An unconditional upload is safe because concurrent writers upload
+        identical bytes.
         """
         if self._exists(name):
             return False

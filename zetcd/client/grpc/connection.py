@@ -217,7 +217,7 @@ class Connection:
         return bool(self._streams)
 
     def _flush(self, stream_id: int, stream: _Stream) -> None:
-        """Send as much of a call's pending data as stream and connection flow control allow."""
+        """Send a call's pending data, up to the flow-control limits of the stream and the connection."""
         while stream.pending:
             size = min(
                 len(stream.pending), self._send_window, stream.send_window, FRAME_PAYLOAD_BYTES_MAX

@@ -1,7 +1,7 @@
 """Prints the largest key prefixes when the health verdict reports low space.
 
-Health verdicts never include key names, because they are visible to everyone. The prefixes are fetched in separate
-requests that are subject to the user's permissions.
+Health verdicts are visible to everyone, so they never include key names. The prefixes are fetched in separate requests
+that are subject to the user's permissions.
 """
 
 from __future__ import annotations

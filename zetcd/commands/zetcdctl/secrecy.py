@@ -28,7 +28,7 @@ def keep_secrets(arguments: Sequence[str]) -> None:
 
 
 def _may_come_with_secret(argument: str) -> bool:
-    """Return whether an argument is either a flag that takes a secret or the ``user`` command.
+    """Return whether an argument is either the ``user`` command or a flag that takes a secret.
 
     The command may be abbreviated.
     """

@@ -45,8 +45,8 @@ def survey(cli: Cli) -> list[EndpointAnswer]:
 def _ask(cli: Cli, endpoint: str) -> EndpointAnswer:
     options = cli.anonymous_options((endpoint,))
     if "command_timeout" not in cli.given:
-        # Members serve this request from memory, so a short timeout is enough. It prevents a dead member from delaying
-        # the verdict.
+        # Use a short timeout so that a dead member does not delay the verdict. This is long enough because members
+        # serve the request from memory.
         options = replace(options, timeout=options.connect_timeout)
     try:
         with cli.connected(options) as client:

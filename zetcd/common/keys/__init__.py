@@ -1,4 +1,4 @@
-"""Secret keys and key files. The client imports this package, so it must not depend on server code.
+"""Secret keys and key files. This package must not depend on server code, because the client imports the package.
 
 Limits
     Keys are read from files. Key management services are not supported.

@@ -1,9 +1,9 @@
 """Defines how users and roles are stored in the AUTH table, which the gateways also read.
 
-Key s → encoded `AuthState`. The default state applies if this key is missing.
-Keys u + name and r + name → encoded `User` and `Role`, respectively.
-Keys m + name and p + prefix → encoded `Limit` for a user and a prefix, respectively.
-Keys k + name and n + prefix → encoded `StoredUse` for a key or byte limit on a user's writable ranges or a prefix.
+Key s → encoded `AuthState`. The default state applies if this key is missing. Keys u + name and r + name → encoded
+`User` and `Role`, respectively. Keys m + name and p + prefix → encoded `Limit` for a user and a prefix, respectively.
+Keys k + name and n + prefix → encoded `StoredUse` for a user's writable ranges and a prefix, respectively. These rows
+track usage against a key or byte limit.
 """
 
 from __future__ import annotations

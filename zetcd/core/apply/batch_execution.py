@@ -563,7 +563,7 @@ class BatchExecution:
     def _auth_changed(
         self, request: AuthChange | LimitSetRequest, stored: WritableAuthTables, before: AuthState
     ) -> None:
-        """Put a user, role or limit change into effect, and record who made it."""
+        """Put a stored change to a user, role or limit into effect, and record who made the change."""
         is_extended = type(request) in (ExtendedLimitSetRequest, BudgetLimitSetRequest)
         self._follow_users(stored, is_extended=is_extended)
         by = self._caller.user if before.is_enabled and not self.is_internal else ""
@@ -577,7 +577,7 @@ class BatchExecution:
         self._writer.usage = self._limits.usage
 
     def end_entry(self) -> None:
-        """After each entry, count the next slice of keys that already existed when a limit was set on them."""
+        """After each entry, count the next slice of existing keys toward any newly set limit."""
         if self._writer.usage is not None and self._writer.usage.is_counting:
             self._writer.usage.count_slice(self._writer.view, slicer=self._writer.slicer)
 

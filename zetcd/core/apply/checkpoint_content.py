@@ -1,7 +1,7 @@
 """Defines the contents of a format 2 checkpoint, and rebuilds a store from such a checkpoint.
 
 A checkpoint contains the revision records and the unversioned tables. The index, lease attachments and key counts are
-rebuilt from the records when the checkpoint is loaded, so corruption in those tables is never carried over.
+rebuilt from the records when the checkpoint is loaded, so corruption in these derived tables is never carried over.
 """
 
 from __future__ import annotations

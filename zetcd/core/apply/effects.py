@@ -106,8 +106,8 @@ class CountedTable:
 
     def put(self, key: bytes, value: bytes) -> None:
         table = self._table
-        # Exclude writes that only change a lease's remaining TTL from the checksum, because some members might not
-        # perform them.
+        # The checksum ignores writes that only change a lease's remaining TTL, because some members might not perform
+        # them.
         before = self._stored.get(key) if table is Table.LEASE else None
         if before is None or counted_part(table, key, before) != counted_part(table, key, value):
             self._effects.add(table, key, value)

@@ -8,8 +8,8 @@ The fence table has a size limit. When the oldest fences are evicted, the *floor
 entry that created them, and any write whose write id has a lower index is rejected. This covers every write that the
 evicted fences could have blocked, because all such writes were sent before that entry.
 
-Invariant: once a fence has been applied, a write from that session is never executed if its request id is less than or
-equal to the fence's request id.
+Invariant: once a session's fence has been applied, a write from that session is never executed if its request id is
+less than or equal to the fence's request id.
 """
 
 from __future__ import annotations
@@ -85,7 +85,8 @@ class Fences:
             self._forget_oldest(transaction)
 
     def _forget_oldest(self, transaction: WriteTransaction) -> None:
-        # Evict all fences from the oldest log entry at once, because the store does not preserve their relative order.
+        # Fences created by the same log entry are evicted together, starting with the oldest entry, because the store
+        # does not preserve their relative order.
         meta = transaction.table(Table.META)
         self.floor = self._oldest_index()
         meta.put(_FLOOR_KEY, b"%d" % self.floor)

@@ -98,7 +98,7 @@ class LeaseQueries:
 
     Invariants:
         - Every query receives exactly one response, and memory usage is bounded.
-        - A response is sent only if this member computed it while it was the leader for the query's term.
+        - A response is sent only if it was computed while this member was the leader for the query's term.
     """
 
     def __init__(

@@ -87,9 +87,9 @@ class StoredRole:
         elif isinstance(request, AuthEnableRequest):
             is_allowed = may_set_token_key
         elif isinstance(request, RevisionBumpRequest):
-            # Allow a revision bump on a primary that is on hold for a cutover. The hold may have been released, and
-            # more writes accepted, without the surviving member's knowledge. A standby does not need a bump, because it
-            # refetches any missing revisions.
+            # Allow a revision bump on a primary that is on hold for a cutover. When a cluster is recovered from a
+            # surviving member, the hold may have been released, and more writes accepted, without that member's
+            # knowledge. A standby does not need a bump, because it refetches any missing revisions.
             is_allowed = not self.record.is_standby
         else:
             is_allowed = type(request) not in _OF_PRIMARY

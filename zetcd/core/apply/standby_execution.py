@@ -51,7 +51,7 @@ class StandbyExecution:
         forget_lease: Callable[[LeaseID], None],
         follow_users: Callable[[WritableAuthTables], None],
     ) -> None:
-        """Set up execution, with callbacks that let a replay reuse the code for client requests."""
+        """Set up execution. The callbacks let a replay reuse the code that handles client requests."""
         self._transaction = transaction
         self._writer = writer
         self._lessor = lessor

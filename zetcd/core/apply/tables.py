@@ -29,8 +29,8 @@ from zetcd.messages.standby import StandbyRecord
 SCHEMA_VERSION: Final = 6
 #: Schema version of a store that every release can open.
 _OPEN_SCHEMA_VERSION: Final = 1
-#: Schema version of a store that uses authentication or limits. Version 0.1.0 enforces neither, so it refuses to open
-#: such a store.
+#: Schema version of a store that uses authentication or limits. It prevents version 0.1.0, which enforces neither, from
+#: opening the store.
 _GUARDED_SCHEMA_VERSION: Final = 2
 #: Schema version of a store with encrypted data, which earlier releases would mistake for unencrypted records.
 _ENCRYPTED_SCHEMA_VERSION: Final = 3

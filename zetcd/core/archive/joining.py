@@ -3,8 +3,8 @@
     1…9 │ 10…12 │ 13…40 │ 41…44 │ 45…   ──►   1…44 │ 45…
 
 Segments are never modified. A joined segment is written alongside the originals, which are removed later. In the
-meantime, routes prefer the longest segment. The newest segments are not joined, because concurrent archivers still use
-them for comparison.
+meantime, a restore prefers the longest segment. The newest segments are not joined, because concurrent archivers still
+use them for comparison.
 """
 
 from __future__ import annotations

@@ -27,7 +27,7 @@ from zetcd.core.archive.object_names import SHORT_DIGITS
 FOLDER: Final = "lines/"
 _CLAIM: Final = re.compile(rf"{FOLDER}(chosen|disputes)-([0-9a-f]{{16}})", re.ASCII)
 #: When probing for folders by name, give up after this many misses. There can be gaps, because an administrator may
-#: have removed the folders of earlier copies.
+#: have removed the folders of earlier clones of the cluster.
 _FORKS_TRIED: Final = 4
 
 
@@ -87,7 +87,7 @@ def _fork_suffixes(history: str) -> Iterator[str]:
 
 
 def likely_suffixes(lines: Iterable[Line], history: str) -> list[str]:
-    """Return the suffixes to probe for a history's other lineages when folders cannot be listed."""
+    """Return the likely folder suffixes of a history's other lineages, for use if folders cannot be listed."""
     if not history:
         return [""]
     taken = {each.suffix for each in lines}

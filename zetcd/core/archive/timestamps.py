@@ -40,8 +40,7 @@ class PendingTimestamps:
         """Resume from ``last``, the newest timestamp in the archive."""
         self._index: Index = 0 if last is None else last.index
         self._wall_ms = 0 if last is None else last.wall_ms
-        #: The last time at which the log was known to be up to date, or 0 if it has not been seen to be up to date
-        #: since startup.
+        #: The last time the log was confirmed to be up to date, or 0 if that has not happened since startup.
         self._seen_ms = 0
         #: The last time the member was seen without a leader, or None if it has since caught up.
         self._away_ms: int | None = None

@@ -30,8 +30,8 @@ from zetcd.common.scalars import Index
 
 #: A checkpoint is due only after the log has grown by at least ``copy_bytes / COPY_SHARE``.
 COPY_SHARE: Final = 4
-#: By default, stores up to this size retain two checkpoints and the corresponding log. Larger stores retain only one
-#: checkpoint to save space.
+#: By default, a store of this size or smaller retains two checkpoints and the corresponding log. A larger store retains
+#: only one checkpoint to save space.
 SMALL_STORE_BYTES: Final = 128 * 1024 * 1024
 
 

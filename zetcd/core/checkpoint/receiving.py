@@ -201,7 +201,7 @@ class Receiver:
 
         The first mismatch may be caused by corruption on this member. A second mismatch means that the sender's file is
         corrupt. The leader may have created a newer checkpoint in the meantime, and fetching the corrupt file again
-        would only delay that transfer.
+        would only delay fetching the newer one.
         """
         self._complete = b""
         self._restart()

@@ -14,8 +14,8 @@ How it works
         auth               auth, authUsers, authRoles    enabled flag and revision, User, Role
         index, lease_keys  no bucket (derived from the records; etcd keeps them in memory)
 
-    A saved snapshot ends with a SHA-256 digest of the preceding data, so the file size is always 32 bytes more than a
-    multiple of 512.
+    A saved snapshot ends with a 32-byte SHA-256 digest of the preceding data. The length of that data is a multiple of
+    512, so the file size is always 32 bytes more than a multiple of 512.
 
 Worked example: put a=1 (revision 2), delete a (3), put b=2 (4)
 

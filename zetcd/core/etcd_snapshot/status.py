@@ -90,7 +90,7 @@ def status_of(reader: BoltReader) -> SnapshotStatus:
 
 
 def hash_kv(reader: BoltReader, revision: Revision = 0) -> SnapshotHash:
-    """Compute etcd's HashKV for a snapshot file up to ``revision``, or up to the latest revision if it is 0.
+    """Compute etcd's HashKV for a snapshot file up to ``revision`` (0 means the latest revision).
 
     Raises:
         CorruptSnapshot: the file is damaged or contains an unfinished compaction.

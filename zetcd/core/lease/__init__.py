@@ -1,4 +1,4 @@
-"""Implements leases, which keep keys alive for as long as a client renews them.
+"""Implements leases. A lease keeps its keys alive for as long as a client renews it.
 
 This package has no side effects. The caller passes in the current time.
 

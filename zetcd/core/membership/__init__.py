@@ -6,7 +6,7 @@ How it works
     result, but some checks depend on information that only the leader has, such as which members are responding.
     `reconfiguration` implements these checks and raises the same errors as etcd.
 
-        gateway ──ChangeMember──► raft of the leader ── check ──► the log ──► every apply
+        gateway ──ChangeMember──► leader's raft actor ─ check ──► the log ──► every apply
            ▲                              │ refused                               │
            └──── ChangeMemberRefused ◄────┘          MemberChanged, at the origin ┘
 

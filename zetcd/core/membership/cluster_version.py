@@ -89,7 +89,9 @@ def proposal_for(request: DowngradeRequest, table: MemberTable) -> ClusterVersio
 
 
 def would_convert(request: DowngradeRequest, table: MemberTable) -> bool:
-    """Return whether the downgrade being enabled or validated would require converting the members' stores.
+    """Return whether the downgrade would require converting the members' stores.
+
+    This applies to requests that enable or validate a downgrade.
 
     Raises:
         ZetcdError: the version is not a valid downgrade target.

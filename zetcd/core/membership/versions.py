@@ -2,8 +2,8 @@
 
 A member's version is known from two sources. First, each member publishes its log version on startup, so the version
 remains available while the member is stopped. This value can be stale after a rollback, because release 0.2.0 does not
-publish until it has a leader, and 0.1.0 never publishes a version. Second, each member records the version in the
-frames that it receives from its peers. The lower of the two versions is used.
+publish until it has a leader, and 0.1.0 never publishes a version. Second, frames from peers carry a version, which the
+receiving member records. The lower of the two versions is used.
 """
 
 from __future__ import annotations

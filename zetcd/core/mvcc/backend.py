@@ -120,7 +120,7 @@ class ReadTable(Protocol):
     def left_compressed(self) -> ReadTable:
         """Return a view of the table that does not decompress records (see `compression`).
 
-        Records read through the view can be written unchanged to a store that uses checksums.
+        The view's records can be written unchanged to a store that uses checksums.
         """
 
     def damaged(self, reason: str) -> Exception:

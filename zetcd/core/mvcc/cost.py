@@ -41,7 +41,7 @@ from zetcd.messages.kv import (
 
 #: A value is charged as one extra key for each multiple of this size.
 VALUE_BYTES_PER_KEY: Final = 16 * 1024
-#: The number of keys in a range that can be counted for the same cost as returning one key.
+#: Counting this many keys in a range costs the same as returning one key.
 _COUNTED_PER_KEY: Final = 512
 
 

@@ -19,7 +19,8 @@ from zetcd.messages.kv import KeyValue
 BYTES_MAX: Final = 16 * 1024 * 1024
 #: Memory overhead of each cache entry, excluding the encoded data.
 _KEY_COST_BYTES: Final = 200
-#: Maximum size of a cached key-value pair. Encoding a larger pair costs little more than copying it.
+#: Maximum size of a cached key-value pair. Larger pairs are not cached, because encoding them costs little more than
+#: copying them.
 _KEPT_BYTES_MAX: Final = 8 * 1024
 
 

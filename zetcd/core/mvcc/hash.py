@@ -91,7 +91,7 @@ class HashKV:
     def __init__(self, revision: Revision = 0, *, has_history: bool = False) -> None:
         """Prepare to hash the store up to ``revision``.
 
-        If ``revision`` is 0 or less, the revision that is current when the first slice runs is used.
+        If ``revision`` is 0 or less, the hash uses the current revision as of the first slice.
         """
         #: The last revision to hash. If no revision was requested, this is 0 until the first slice runs.
         self.revision = max(revision, 0)

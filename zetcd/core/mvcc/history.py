@@ -46,7 +46,7 @@ class HistoryReader:
         """Prepare to read the records up to the current revision in ``state``.
 
         Args:
-            state: The store's state at the point in time to read. The reader takes ownership of this object.
+            state: The store's state at the requested point in time. The reader takes ownership of this object.
             is_written: Whether the store has a writer. Without one, an unfinished compaction will never complete.
             decompresses: Whether to decompress records. If False, they are returned as stored.
         """

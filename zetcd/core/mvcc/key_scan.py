@@ -197,7 +197,7 @@ class KeyScan:
 
 
 def _whole_groups(items: list[Found]) -> list[Found]:
-    """Drop the trailing group of long keys from a batch of index keys, because it may be incomplete."""
+    """Drop the trailing group of long keys from a batch of index keys, because the group may be incomplete."""
     head, end = items[-1][0][:PLAIN_BYTES_MAX], len(items)
     while end and len(items[end - 1][0]) > PLAIN_BYTES_MAX and items[end - 1][0].startswith(head):
         end -= 1

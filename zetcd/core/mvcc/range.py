@@ -39,8 +39,8 @@ from zetcd.messages.kv import (
 
 #: Maximum number of keys that a `RangeCursor` visits per step when all that remains is to count keys.
 COUNT_STEP_KEYS_MAX: Final = 10_000
-#: Maximum number of keys that may be scanned to compute the total count in the same step that returns the final keys.
-#: This is enough to cover the partial blocks at both ends of the range.
+#: The step that returns the final keys may scan up to this many keys to compute the total count. This is enough to
+#: cover the partial blocks at both ends of the range.
 _EDGE_KEYS_MAX: Final = 4 * BLOCK_KEYS
 #: Maximum number of work units to spend searching for keys in one step.
 _SEARCH_WORK_MAX: Final = 512
@@ -119,7 +119,7 @@ class ListCounts:
         self._left: dict[tuple[Revision, bytes, bytes], int] = {}
 
     def note(self, revision: Revision, key: bytes, range_end: bytes, left: int) -> None:
-        """Record that ``[key, range_end)`` has ``left`` keys at ``revision``. Long keys are not cached."""
+        """Record ``left`` as the key count of ``[key, range_end)`` at ``revision``. Long keys are not cached."""
         if has_plain_bounds(key, range_end):
             self._left[revision, key, range_end] = left
             if len(self._left) > _LISTS_MAX:

@@ -138,7 +138,7 @@ class SortedKeys:
         else:
             at = _FIELD_AT[target]
             fields = [entry[at : at + 8] for _, entry in found]
-        # Index entries store the mod revision inverted, so that field already sorts in descending order.
+        # The mod revision already sorts in descending order, because index entries store it inverted.
         if (self._request.sort_order is SortOrder.DESCEND) != (target is SortTarget.MOD):
             fields = [inverted(field) for field in fields]
         pack = _POSITION.pack

@@ -14,7 +14,8 @@ from zetcd.messages.kv import KeyValue
 _BYTES_MAX: Final = 8 * 1024 * 1024
 #: Memory overhead of each cache entry, excluding the key and value.
 _KEY_COST_BYTES: Final = 250
-#: Maximum size of a cached value. Reading a larger value costs little more than copying it.
+#: Maximum size of a cached value. Larger values are not cached, because reading them costs little more than copying
+#: them.
 _VALUE_BYTES_MAX: Final = 4 * 1024
 
 

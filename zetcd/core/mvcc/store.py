@@ -40,7 +40,7 @@ from zetcd.messages.node import RevisionEvents
 #: Maximum number of delete events that a transaction collects in memory. The watch actor reads any others from the
 #: store.
 LISTED_EVENTS_MAX: Final = 10_000
-#: Deleted keys and reused values count toward `LISTED_EVENTS_MAX` as one extra event per this many bytes.
+#: The number of bytes of deleted keys and reused values that counts as one extra event toward `LISTED_EVENTS_MAX`.
 _LISTED_BYTES_PER_EVENT: Final = 1_024
 
 

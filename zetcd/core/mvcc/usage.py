@@ -105,7 +105,8 @@ class Use:
 class Usage:
     """Tracks and enforces a store's key and byte limits.
 
-    Invariant: each `Use` counts exactly the live keys in its spans whose index keys precede its ``place``.
+    Invariant: a `Use` counts a live key if and only if the key is in one of its spans and the index key precedes
+    ``place``.
     """
 
     __slots__ = ("_by_span", "_uses", "changed_uses", "is_counting")

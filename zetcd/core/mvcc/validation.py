@@ -64,7 +64,7 @@ def check_range(request: RangeRequest) -> None:
 
 
 def _refuse_numbers(request: RangeRequest) -> NoReturn:
-    """Raise an error for the first field in a range request that does not fit in 64 bits."""
+    """Check a range request, and raise an error for the first field that does not fit in 64 bits."""
     values: dict[str, object] = {name: getattr(request, name) for name in _RANGE_NUMBERS}
     field, value = next(
         (name, value)

@@ -165,7 +165,7 @@ class View:
         return _within(ordered, key, None if stop is None else range_end)
 
     def live_of(self, newest: list[Found], revision: Revision | None) -> list[Found]:
-        """Filter index keys to those live at ``revision``, and return them with their entries at that revision."""
+        """Select the index keys that were live at ``revision``, and return them with their entries at that time."""
         bound = b"" if revision is None else entry_bound(revision)
         has_deleted = False
         for _, entry in newest:

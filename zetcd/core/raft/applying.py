@@ -111,7 +111,7 @@ def _next_entries(r: Raft) -> Sequence[LogEntry]:
 
 
 def handle_log_read(r: Raft, response: LogReadResp) -> None:
-    """Buffer entries that were read from disk until they can be sent to the apply actor."""
+    """Keep the entries that were read from disk until they can be sent to the apply actor."""
     if response.low != r.applying.read_low:
         return
     r.applying.read_low = 0

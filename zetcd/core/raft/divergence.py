@@ -57,7 +57,7 @@ def refuses_append(r: Raft, m: Append) -> bool:
 
 
 def check_offer(r: Raft, m: InstallSnapshot) -> None:
-    """Mark this member as diverged if the offered snapshot conflicts with its committed entries."""
+    """Mark this member as diverged if the offered snapshot conflicts with the local committed entries."""
     if contradicts(r, m.snapshot.index, m.snapshot.term):
         diverge(r, m.sender, m.snapshot.index)
     elif m.known is not None:

@@ -77,9 +77,9 @@ def _leave_to_better_log(r: Raft) -> None:
     """Delay the next campaign by one election timeout, because another member's log is more up to date.
 
     If this member campaigned first, it would vote for itself, although the member with the more up-to-date log may need
-    that vote. Two members can have different views of the membership, so that one does not even request the other's
-    vote. Without pre-vote, they could block each other until their random timeouts happened to expire in the right
-    order. A member that is missing a committed entry cannot win anyway (Raft §5.4.1). openraft uses the same delay
+    that vote. If two members have different views of the membership, one of them may not even request the other's vote.
+    Without pre-vote, they could block each other until their random timeouts happened to expire in the right order. A
+    member that is missing a committed entry cannot win anyway (Raft §5.4.1). openraft uses the same delay
     (`smaller_log_timeout`), and the delay has been proposed for etcd's raft (etcd-io/raft#169). With pre-vote (thesis
     §9.6), only a potential winner increments the term, so a rejected pre-vote has no effect.
 
@@ -384,8 +384,8 @@ def _best_successor(r: Raft) -> NodeID:
     candidates = [
         (progress.is_fit, priority.of_peer(r, progress), progress.match_index, -peer)
         for peer, progress in r.progress.items()
-        # Each quorum check resets `recent_active`, so also consider peers with a nonzero priority. A peer's priority is
-        # nonzero only while the peer is keeping up.
+        # `recent_active` alone is not enough, because each quorum check resets it. Also consider peers with a nonzero
+        # priority, since a peer's priority is nonzero only while the peer is keeping up.
         if (progress.recent_active or priority.of_peer(r, progress)) and not progress.is_learner
     ]
     return -max(candidates)[3] if candidates else 0
@@ -443,8 +443,8 @@ def _has_majority_synced(r: Raft) -> bool:
         return False
     own.probe_index = 0
     if own.now - own.probed_at > r.options.unstable_ticks_max:
-        # The probe was slow to commit, so the other members' disks must have stalled too. Postpone the transfer in case
-        # this leader's disk recovers as well.
+        # The probe was slow to commit, so the other members' disks must also have stalled and then recovered. Postpone
+        # the transfer in case this leader's disk recovers too.
         own.next_try = own.now + 2 * r.options.election_ticks
         return False
     return True

@@ -6,7 +6,7 @@ memory without limit. A member that is unfit to lead therefore behaves as follow
 
 * As leader, it transfers leadership if another voter is fit to lead and a majority of voters have working disks
   (`election.hand_over_if_due`).
-* As a follower, it skips its first chances to campaign so that another member can win.
+* As a follower, it skips its first few campaigns so that another member can win.
 * In every heartbeat response, it reports that it is unfit to lead, so that leadership is not transferred to it.
 
 A leader never steps down just because it is unfit. If no member is fit, the leader continues on a best-effort basis.

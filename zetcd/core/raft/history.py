@@ -6,9 +6,9 @@ imported or forcibly recreated. Different histories can have the same cluster id
 
 Message stamps
     Every message is stamped with the sender's history id, or with its log id if the history has no id yet. If the stamp
-    matches the receiver's history id, the message is processed. Otherwise, it is held until the two members have
-    exchanged a `Greeting`, and is processed only if `_is_same_history` returns True. Versions 0.1.0 and 0.2.0 do not
-    stamp their messages, so these are accepted only if the sender is in the member list.
+    matches the receiver's history id, the message is processed. Otherwise, the message is held until the two members
+    have exchanged a `Greeting`, and is processed only if `_is_same_history` returns True. Messages from versions 0.1.0
+    and 0.2.0 have no stamp, and are accepted only if the sender is in the member list.
 
 Assigning the history id
     The leader assigns the history id once *every* member has responded with a log id in the current term, and records
@@ -116,7 +116,7 @@ class Histories:
 
 
 def tick(r: Raft) -> None:
-    """Advance by one tick, and stop tracking members from other histories that are no longer sending messages."""
+    """Advance by one tick. Stop tracking a member from another history once that member has gone silent."""
     known = r.histories
     known.now += 1
     if known.foreign:
@@ -163,7 +163,7 @@ def stamped(r: Raft, messages: list[PeerMessage]) -> tuple[PeerMessage, ...]:
 
 
 def admits(r: Raft, m: StampedMessage) -> bool:
-    """Return whether the sender of ``m`` shares this member's history and its log has not been superseded.
+    """Return whether the sender of ``m`` shares this member's history and is not using a superseded log.
 
     If the sender's history is unknown, hold the message and request a greeting.
     """
@@ -195,8 +195,7 @@ def _is_known(r: Raft, sender: NodeID, stamp: int) -> bool:
 def _note_admitted(r: Raft, m: StampedMessage) -> None:
     """Update the cluster history state after accepting a message.
 
-    If this member's log is empty, it adopts the leader's history. If this member is the leader, it records the sender's
-    log id.
+    A member with an empty log adopts the leader's history. A leader records the sender's log id.
     """
     known = r.histories
     if isinstance(m, (Append, Heartbeat, InstallSnapshot)):
@@ -389,7 +388,7 @@ def meet_foreign(r: Raft, theirs: Greeting) -> None:
 
 
 def _is_surely_no_member(r: Raft, foreign: Foreign) -> bool:
-    """Return whether the member list is recent enough to rule out that the sender is a newly added member."""
+    """Return whether the member list is recent enough to show that the sender is not a newly added member."""
     has_waited = foreign.last_tick - foreign.first_tick >= r.options.election_ticks
     return has_waited and r.is_leader and max(r.conf_index, r.pending_conf_index) <= r.log.applied
 

@@ -1,4 +1,4 @@
-"""Implements membership changes, which are replicated through the log one member at a time (thesis §4).
+"""Implements membership changes. Each change affects one member and is replicated through the log (thesis §4).
 
 On each member, membership changes take effect in log order when their entries are *committed and sent to the apply
 actor*. In the thesis, they take effect when they are appended. The difference is safe for the following reasons:
@@ -8,8 +8,8 @@ actor*. In the thesis, they take effect when they are appended. The difference i
   entry from its own term has been committed. A member's configuration therefore differs by at most one change *from the
   one being committed*.
 * Entries that follow a change are never committed under the old membership (`replication.maybe_commit`).
-* A member whose log contains a newer change always knows that the previous change is committed, even after a restart.
-  The message that delivered the entry included the commit index, and `persistence` writes the two together. In
+* A member that has a change in its log always knows that the previous change is committed, even after a restart. This
+  is because the commit index arrives in the same message as the entry, and `persistence` writes the two together. In
   addition, no member campaigns until it has applied the changes that it knows are committed.
 
 The apply actor executes the same entries and stores the resulting membership. The apply actor and the Raft core both

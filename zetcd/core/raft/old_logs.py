@@ -1,4 +1,4 @@
-"""Excludes a member from quorums if another member knows that its log is outdated.
+"""Excludes a member from quorums if its log is outdated and another member knows this.
 
 A log can become outdated in two ways. If a member is ever started without its disk mounted, it creates a new log that
 *supersedes* the one on that disk. If a disk is rolled back to an older copy, its log is missing entries that the member

@@ -29,7 +29,7 @@ _MIB = 1024 * _KIB
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RaftOptions:
-    """The identity, timing settings and limits of a Raft core. They cannot change while it is running.
+    """The identity, timing settings and limits of a Raft core, which are fixed while the core is running.
 
     Raises:
         ValueError: an option is out of range. The error message identifies the option.

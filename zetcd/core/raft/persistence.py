@@ -15,11 +15,11 @@ The following four rules determine when state is persisted and when messages are
    write. Without the write, if one of two voters were removed and shut down, the remaining voter would have no way to
    learn of the commit after a restart.
 
-The wal actor persists each `StorageAppend` in order and then sends the responses attached to it. Any number of these
-messages may be in flight. Each one that modifies state includes a `StorageAppendResp` addressed to this core, and the
-core counts those responses to track which writes have completed. When the disk falls far behind, entries and responses
-are batched into a few large messages (`_is_backed_up`), so that a long stall hits the byte limit instead of the message
-limit.
+The wal actor persists each `StorageAppend` in order and then sends the responses attached to it. Any number of
+`StorageAppend` messages may be in flight. Each one that modifies state includes a `StorageAppendResp` addressed to this
+core, and the core counts those responses to track which writes have completed. When the disk falls far behind, entries
+and responses are batched into a few large messages (`_is_backed_up`), so that a long stall hits the byte limit instead
+of the message limit.
 """
 
 from __future__ import annotations

@@ -136,7 +136,7 @@ class Raft:
         self.rng = rng
         self.trace = trace
         # --- Raft state (Figure 2) ---------
-        #: The latest term seen. It is persisted before any response that depends on it is sent.
+        #: The latest term seen. A response that depends on the term is sent only after the term is persisted.
         self.term: Term = start.hard_state.term
         #: The candidate that this member voted for in the current term, or 0. Persisted together with ``term``.
         self.vote: NodeID = start.hard_state.vote
@@ -487,8 +487,9 @@ def _admit_older_term(r: Raft, message: PeerMessage) -> bool:
     options = r.options
     if kind in (Append, Heartbeat) and (options.check_quorum or options.pre_vote):
         # The sender is the leader of an older term. With check-quorum enabled, the other members ignore this member's
-        # vote requests as long as they hear from that leader, so this member could never rejoin. Responding with the
-        # newer term forces the leader to step down, and the next election moves all members to the same term.
+        # vote requests as long as they hear from that leader. If this member did not respond, it could never rejoin.
+        # Responding with the newer term forces the leader to step down, and the next election moves all members to the
+        # same term.
         answer = AppendResp(r.node_id, message.sender, r.term, 0)
         persistence.send_answer(r, answer)
     elif isinstance(message, PreVote):

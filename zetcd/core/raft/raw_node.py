@@ -75,7 +75,7 @@ class RawNode:
     # --- inputs ---------------------------------------------------------------------------------
 
     def step(self, message: PeerMessage) -> None:
-        """Process a message from a peer, or a response from the wal actor that is addressed to this node."""
+        """Process a message from a peer, or a response that the wal actor has addressed to this node."""
         step(self._raft, message)
 
     def tick(self) -> None:
@@ -342,7 +342,7 @@ class RawNode:
 
     @property
     def history(self) -> HistoryState:
-        """This member's cluster history state, including any older history known to list it as a member."""
+        """The local cluster history state, including any older history that is known to list this member."""
         return self._raft.histories.state
 
     @property
@@ -363,7 +363,7 @@ class RawNode:
         return sender in self._raft.histories.foreign
 
     def greeting_of(self, sender: NodeID) -> Greeting | None:
-        """Return the latest greeting from ``sender`` if its history is foreign or has no id, or None otherwise."""
+        """Return the latest greeting from ``sender`` if its history is different or has no id, or None otherwise."""
         known = self._raft.histories
         foreign = known.foreign.get(sender)
         return known.accepted.get(sender) if foreign is None else foreign.greeting
@@ -373,7 +373,7 @@ class RawNode:
         return history.greeting_for(self._raft, peer)
 
     def may_remove(self, greeting: Greeting | None) -> bool:
-        """Return whether to trust a report from the sender of ``greeting`` that this member has been removed."""
+        """Return whether to trust the sender of ``greeting`` when it reports that this member has been removed."""
         return history.may_remove(self._raft, greeting)
 
     @property

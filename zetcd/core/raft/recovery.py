@@ -27,11 +27,11 @@ Admission by a leader
         leader of term 7                           recovering member (log id a)
         Heartbeat            ────────────────────►
                              ◄──────────────────── HeartbeatResp life=a
-        forgets what it knew of the member, appends an empty entry at 42; a majority of the others has it
+        resets the member's progress, appends an empty entry at 42; a majority of the others has it
                              ◄──────────────────── HeartbeatResp life=a agreed_index=42
         supersedes the member's older logs (`old_logs`), appends another at 43; a majority of the others has it
         Heartbeat admitted_life=a admitted_index=43 ──►
-                                                   has entry 43 of term 7 on its disk: it counts from now on
+                                                   has persisted entry 43 of term 7; now counts toward quorums
 
     In a two-member cluster, neither member can normally win an election without the other's vote. If one member is
     recovering, however, the other can elect itself (`may_lead_alone`). That member was part of every quorum, so it has
@@ -62,7 +62,8 @@ class Answers:
 
     def __init__(self) -> None:
         self.has_asked = False
-        #: Maps each founder that has responded to its log id, or to 0 if it rejected this member's log.
+        #: One entry for each founder that has responded. The value is the founder's log id, or 0 if the founder
+        #: rejected this member's log.
         self.founders: dict[NodeID, int] = {}
         #: The voter that declined to vote in this election because it is recovering, or 0 if there is none.
         self.recovering_voter: NodeID = 0
@@ -215,7 +216,9 @@ def note_log_id(r: Raft, m: HeartbeatResp, progress: Progress) -> Progress:
 
 
 def note_refusal(m: AppendResp, progress: Progress) -> None:
-    """Reset a recovering peer's match index if the peer rejects it, which means that its log was replaced.
+    """Reset a recovering peer's match index if the peer rejects that index.
+
+    Such a rejection means that the peer's log was replaced.
 
     The peer's lost disk may have been reattached, or a message about that disk may have been delayed. Resetting the
     match index is safe because it never counted toward a quorum.

@@ -27,7 +27,10 @@ if TYPE_CHECKING:
 
 
 def load_or_ask(r: Raft, snapshot: SnapshotMetadata, missing_index: Index) -> None:
-    """Have the apply actor load the local ``snapshot``, or request one from the leader if it is missing."""
+    """Have the apply actor load the local ``snapshot``.
+
+    If that snapshot is missing, request one from the leader.
+    """
     if 0 < missing_index <= snapshot.index:
         r.applying.wanted_snapshot = snapshot.index
         r.applying.snapshot_to_load = None

@@ -163,8 +163,8 @@ def offer_snapshots_again(r: Raft) -> None:
     """Resend the snapshot offer to every active peer that is still waiting for a snapshot.
 
     A peer may have lost the offer or the snapshot file in a crash. The leader keeps offering the same snapshot as long
-    as it still has the entries that follow it, because a peer that has almost finished the download would otherwise
-    have to start over.
+    as the entries after that snapshot are still in the log. Otherwise, a peer that has almost finished the download
+    would have to start over.
     """
     for peer, progress in r.progress.items():
         if progress.state is not ProgressState.SNAPSHOT or not progress.recent_active:

@@ -302,7 +302,7 @@ class RepairPolicy:
         )
 
     def _has_store_failed_before(self, began: float) -> bool:
-        """Return whether another store or reader failure occurred shortly before the repair started at ``began``."""
+        """Return whether another store or reader failure occurred shortly before ``began``, the repair start time."""
         since = began - _REBUILT_SECONDS
         return self._failed_at > since or any(
             each.part is Part.STORE and since < each.began < began for each in self.ledger.repairs
@@ -349,7 +349,7 @@ class RepairPolicy:
 
     @property
     def part(self) -> Part | None:
-        """The part under repair that prevents this member from serving clients, or None if there is none."""
+        """The part (log or store) whose repair prevents this member from serving clients, or None."""
         damage = self._seen.log_damage
         is_replaced = any(not each.keeps_log for each in self._open(Part.LOG))
         if is_replaced or (damage is not None and not damage.is_usable):

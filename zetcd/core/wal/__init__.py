@@ -10,7 +10,7 @@ How it works
     record    what a batch is made of: entries, hard state, checkpoint mark, segment trailer
     batch     framing, checksum chain, the scan from one batch to the next
     recovery  the cut rule: is a bad batch a torn write, or is the log corrupt?
-    log_index what the log means after replay: terms, hard state, where an entry is on disk
+    log_index the state of the log after replay: terms, hard state and entry locations on disk
 
     A record that starts at index i replaces all entries from i onward. Every segment begins with the current hard state
     and checkpoint mark, so that earlier segments can be deleted entirely.

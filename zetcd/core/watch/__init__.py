@@ -10,7 +10,7 @@ How it works
 
         synced     has everything up to the hub's revision; batches come to it from memory
         victim     its stream could not take a batch just now (no credit, or a gateway that takes
-                   nothing); keeps that batch, for a second at most, so that a hiccup costs no read
+                   nothing); keeps that batch for up to a second to avoid a store read after a brief stall
         unsynced   keeps a position only; once its stream can be sent events, it reads the store by
                    revision, in rounds of at most 512 watchers and 1000 revisions
 
@@ -26,13 +26,13 @@ How it works
                    |
                    +--> canceled, if its position was compacted: never a silent skip
 
-    If a client stops reading, the hub retains only its watchers' positions and a bounded number of pending batches. The
-    hub does not read the store for those watchers until the client grants more credit.
+    If a client stops reading, the hub retains only the positions of that client's watchers and a bounded number of
+    pending batches. The hub does not read the store for those watchers until the client grants more credit.
 
     Shared events. Watchers on the same range share a `Span`, so a single lookup finds all of them (`watcher_group`). If
     they also use the same options, they share the encoded events (`response`), because their responses differ only in
-    the sequence number and watch id between a common head and tail. Batches that arrive in the same event loop
-    iteration are merged, so watchers receive fewer but larger responses under load.
+    the sequence number and watch id. Those two fields sit between a common head and tail. Batches that arrive in the
+    same event loop iteration are merged, so watchers receive fewer but larger responses under load.
 
     Missing batches. Revisions are consecutive, so a gap between two batches means either that batches were lost when
     the apply actor restarted, or that a snapshot was installed. Any synced watchers that may have missed events become

@@ -1,4 +1,4 @@
-"""Brings unsynced watchers up to date from the store, in fairly scheduled rounds of bounded size.
+"""Brings unsynced watchers up to date from the store, in rounds of bounded size with fair scheduling.
 
 Streams are served in round-robin order, as are the watchers within each stream. Each round reads a window of revisions
 that starts at the next watcher's position, and all watchers within that window share the read. As a result, even a

@@ -30,8 +30,8 @@ def enqueue(hub: Hub, batch: EventBatch) -> None:
     hub.raft_term = max(hub.raft_term, batch.raft_term)
     fresh = [item for item in batch.revisions if item.revision > hub.queue_revision]
     expected = range(hub.queue_revision + 1, batch.current_revision + 1)
-    # Compare the lengths first, because the expected range can be huge. Forcing a new cluster skips a billion
-    # revisions.
+    # Compare the lengths first, because the expected range can be huge. For example, forcing a new cluster skips a
+    # billion revisions.
     is_complete = len(fresh) == len(expected) and [it.revision for it in fresh] == list(expected)
     size = sum(map(revision_bytes, fresh))
     # Large revisions bypass the queue and are read from the store in slices.

@@ -68,8 +68,8 @@ class WatchOptions:
     #: Maximum total size of the queued batches. If the queue overflows, synced watchers catch up from the store
     #: instead.
     queue_bytes_max: int = 64 * _MIB
-    #: Maximum size of a `WatchDelivery`. The last response is added with all of its fragments, so it may exceed the
-    #: limit.
+    #: Maximum size of a `WatchDelivery`. A delivery may exceed this limit, because its last response is added with all
+    #: of its fragments.
     delivery_bytes_max: int = 1 * _MIB
     #: A stream's initial credit in messages and bytes, as defined by the protocol.
     credit_initial: tuple[int, int] = WATCH_CREDIT_INITIAL
@@ -284,7 +284,8 @@ class Hub:
         watcher.state = WatcherState.VICTIM
         watcher.pending, watcher.pending_bytes, watcher.pending_since = chunks, size, now
         watcher.stream.victims[watcher] = None
-        # Called for its side effect of queuing the stream if it is blocked only because the gateway is full.
+        # Called for its side effect. If the stream has credit but the gateway is full, the call adds the stream to the
+        # gateway's wait list.
         watcher.stream.has_credit()
         self.victim_bytes += size
         self.victims.append((now, watcher))

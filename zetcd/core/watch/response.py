@@ -33,7 +33,7 @@ assert _FIELDS[3:] == (
     "events",
 )
 _TAG: Final = WatchResponse.__struct_config__.tag
-#: The MessagePack array header for a response, which consists of the tag and nine fields.
+#: The MessagePack array header for a response. The array consists of the tag and nine fields.
 _ARRAY: Final = bytes((0x90 | (1 + len(_FIELDS)),)) + encode(_TAG)
 #: The encoded defaults for ``created``, ``canceled``, the compact revision and the cancel reason. These fields precede
 #: ``fragment``.

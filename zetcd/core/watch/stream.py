@@ -129,7 +129,7 @@ class Stream:
         self.watchers: dict[WatchID, Watcher] = {}
         self.unsynced: dict[Watcher, None] = {}
         self.victims: dict[Watcher, None] = {}
-        #: Responses to client requests that are queued until the stream has credit. They have not been assigned
+        #: Responses to client requests. They are queued here until the stream has credit, and have not been assigned
         #: sequence numbers yet.
         self.answers: deque[WatchResponse] = deque()
         #: The large revision currently being sent to a watcher, if any. Other watchers on the stream are blocked until

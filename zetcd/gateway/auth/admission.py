@@ -73,7 +73,7 @@ class Admission:
             options.audit.user_of = self.identity.user_of
 
     def admit(self, pending: Pending) -> None:
-        """Admit or reject a request. A rejection may be delayed until it has been confirmed."""
+        """Admit or reject a request. A rejection may be delayed until this member has caught up."""
         then = partial(self._decided, pending)
         self.guard.ask(pending.credentials, pending.request, pending.started, then)
 

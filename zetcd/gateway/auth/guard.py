@@ -196,7 +196,9 @@ class Guard:
     def refusal_of(
         self, caller: Caller, credentials: Credentials, request: Message, now: float
     ) -> ZetcdError | None:
-        """Reauthorize a running watch or recipe against the local state, and return an error if it must stop.
+        """Reauthorize a running watch, lock or election call against the local state.
+
+        Return an error if the call must stop.
 
         If the call started while authentication was disabled, the caller is now identified from its credentials.
         """

@@ -1,7 +1,8 @@
 """Identifies the user behind each request.
 
 This module produces a `Caller`, but does not check permissions. `zetcd.core.auth.Permissions` does that, using auth
-records read together with the keys. It is therefore harmless to identify a caller from slightly stale state.
+records that are read at the same time as the keys. It is therefore harmless to identify a caller from slightly stale
+state.
 
     authentication off    → `ANONYMOUS`; tokens are not even looked at, as clients keep sending old ones
     a token               → the user who logged in, or InvalidAuthToken: never the certificate instead

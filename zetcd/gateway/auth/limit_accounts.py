@@ -17,7 +17,8 @@ REFUSAL_SECONDS: Final = 0.1
 REFUSAL_SECONDS_MAX: Final = 1.0
 #: The default burst size. The actual burst size is clamped to between 10% and 100% of the per-second limit.
 BURST_REQUESTS: Final = 100
-#: The burst size for resumed watches. It lets a session resume all of its watches after its previous member stops.
+#: The burst size for resumed watches. It lets a session resume all of its watches after the member it was connected to
+#: stops.
 BURST_RESUMED_WATCHES: Final = 10_000
 #: The burst allowance for written bytes, expressed in seconds at the allowed rate.
 BURST_WRITE_SECONDS: Final = 1.0
@@ -74,7 +75,7 @@ class Rate:
 
 
 class Account:
-    """Tracks the request and write rates, watches and connections of a user or prefix that has a limit."""
+    """Tracks usage for a user or prefix that has a limit: request rate, write rate, watches and connections."""
 
     __slots__ = (
         "_connections",

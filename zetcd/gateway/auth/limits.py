@@ -13,14 +13,15 @@ A request is charged to a prefix only if the user is authorized to make the requ
 team's limit.
 
 `zetcd.api.calls` specifies which limits each request type counts toward. An administrative request from a regular user
-is counted even though it is denied. A lease renewal is free if the lease exists and has not just been renewed. This
+is counted even though it is denied. Renewing an existing lease is free unless the lease was renewed very recently. This
 ensures that a user who hits the limit does not lose a lease, while a user who renews in a tight loop cannot keep the
 leader busy.
 
-A connection counts toward a user's limit from the user's first request on that connection until the connection closes.
+A connection starts counting toward a user's limit when the user first sends a request on it. It stops counting when it
+closes.
 
-Open watches are counted exactly only when a watch limit appears to have been reached. Until then, the number of watches
-created serves as an upper bound.
+An exact count of the open watches is taken only when a watch limit appears to have been reached. Until then, the number
+of watches created serves as an upper bound.
 """
 
 from __future__ import annotations
@@ -316,7 +317,7 @@ class Limits:
     def refusal_of_watch(
         self, user: str, request: WatchCreateRequest, now: float, connection: int = 0
     ) -> ZetcdError | None:
-        """Count a new watch against the limits, and return an error if it exceeds one, or None otherwise."""
+        """Count a new watch against the limits. Return an error if a limit would be exceeded, or None otherwise."""
         try:
             self._admit_connection(self._concerned(user, ()), connection)
         except LimitReached as refusal:

@@ -1,4 +1,4 @@
-"""Charges writes against the byte rate limits, and corrects each charge when the result arrives.
+"""Charges each write against the byte rate limits, and corrects the charge when the result arrives.
 
 A write is charged before it is proposed, and the charge is refunded if the write is known to have had no effect.
 

@@ -13,7 +13,7 @@ How it works
     share a single ReadIndex.
 
     Calls from the JSON gateway (`zetcd.gateway.transport.http`) have already been converted to protobuf when they reach
-    this package. They differ from gRPC calls only in their tokens, which determine where the responses are sent.
+    this package. They differ from gRPC calls only in `Call.token`, which determines where the response is sent.
 
 Worked example
     Suppose a client puts "a" = "1". The transport recognizes the header block and yields
@@ -34,8 +34,8 @@ Slow clients
     reading its keep-alive requests.
 
 Failure handling
-    Failures are handled the same way as in the native gateway. A client stream survives a restart of the watch actor
-    unless only some of a revision's events have been sent. In that case, the stream is closed with UNAVAILABLE, and
+    Failures are handled the same way as in the native gateway. A client stream normally survives a restart of the watch
+    actor. However, if the stream is partway through sending a revision's events, it is closed with UNAVAILABLE, and
     etcd clients resume it automatically.
 
 Limits

@@ -1,7 +1,7 @@
 """The HTTP endpoints for version, health, readiness, metrics and variables.
 
 Response bodies, status codes and check names match etcd's, because orchestrators and dashboards depend on them. Checks
-that read from the store are generators that yield a read request and are sent back an error, or None on success.
+that read from the store are generators. Each yields a read request and then receives an error, or None on success.
 """
 
 from __future__ import annotations

@@ -380,7 +380,7 @@ class EtcdGateway(Gateway):
                 self._fail_call(call.token, error)
 
     def _read_large_txn(self, message: bytes) -> Message:
-        """Parse a large transaction, stopping at the first error because it could contain a million operations."""
+        """Parse a large transaction. It could contain a million operations, so stop at the first error."""
         check_size(len(message), self._options.request_bytes_max)
         return read_large_txn(message, self._options.txn_ops_max)
 

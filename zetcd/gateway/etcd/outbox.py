@@ -1,4 +1,4 @@
-"""Queues outgoing messages in order until they have been encoded and the client is ready to receive them.
+"""Holds outgoing messages until they are encoded and the client is ready for them. Their order is preserved.
 
 The transport rejects a message if the stream's queue is full. A message that is slow to encode is queued as a *job*.
 Jobs run in short steps, interleaved with the jobs of other calls, and only make progress while the client is reading.

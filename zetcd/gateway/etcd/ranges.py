@@ -56,7 +56,7 @@ from zetcd.messages.kv import (
 
 #: Maximum size of a response that is buffered in memory. Larger ranges are read twice.
 KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
-#: Maximum total size of all buffered responses. Once this is exceeded, smaller ranges are read twice as well.
+#: Maximum total size of all buffered responses. Once this is exceeded, smaller ranges are also read twice.
 ALL_KEPT_BYTES_MAX: Final = 16 * KEPT_BYTES_MAX
 #: Protobuf tag of the only field in RangeStreamResponse.
 _RANGE_RESPONSE_TAG: Final = b"\x0a"
@@ -124,7 +124,7 @@ class RangeAsker(TakesEncodedRanges):
         return collected
 
     def answered(self, pending: Pending, response: Message) -> None:
-        """Send the buffered response, or start the second pass if it was too large to buffer."""
+        """Send the buffered response. If the response was too large to buffer, start the second pass instead."""
         response = cast(RangeResponse, response)
         token = pending.request_id
         collected = self._take_collected(token)

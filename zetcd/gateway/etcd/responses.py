@@ -115,7 +115,7 @@ class Responses:
         """Return the encoded ``header`` field, which is the first field of every response."""
         revision, term = header.revision, header.raft_term
         if revision != self._last_revision or term != self._last_term or not self._last_header:
-            # The header is encoded by hand for speed, because every put has a new revision.
+            # Every put has a new revision and therefore needs a new header, so the header is encoded by hand for speed.
             data = self._ids
             if revision:
                 data += b"\x18" + varint(revision)

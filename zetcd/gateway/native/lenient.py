@@ -31,7 +31,7 @@ _decode_tag: Final = msgspec.msgpack.Decoder(int).decode
 
 
 class LenientDecoder:
-    """A decoder for a union of message types that accepts ``str`` in place of ``bin``."""
+    """A decoder for a union of message types. It accepts ``str`` in place of ``bin``."""
 
     def __init__(self, union: UnionType) -> None:
         self._union = union

@@ -2,7 +2,7 @@
 
 Invariants
     - Visitors receive full keys, and only keys that the caller is allowed to read. ``next`` consists of the last
-      visited index key and entry, so it also refers only to a readable key.
+      visited index key and entry, so it never refers to a key that the caller may not read.
     - A walk is not pinned to a revision, so compaction cannot interrupt it. Each key is seen in whatever state it has
       when the walk reaches it.
     - Keys are visited in index order. Keys that share their first 470 bytes are adjacent, but their relative order is

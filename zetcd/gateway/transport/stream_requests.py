@@ -47,7 +47,7 @@ class RequestStreams:
         socket_of: Callable[[int], asyncio.Transport | None],
         wake: Callable[[], None],
     ) -> None:
-        """Set up forwarding of requests to ``adopt``. ``wake`` is called whenever there is output to send."""
+        """Forward requests to the ``adopt`` callback. ``wake`` is called whenever there is output to send."""
         self.transport = transport
         self.wake = wake
         self._adopt = adopt

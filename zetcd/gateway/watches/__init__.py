@@ -1,4 +1,4 @@
-"""Manages a gateway's watch streams for both client protocols, as well as for locks and elections.
+"""Manages a gateway's watch streams, which serve the two client protocols as well as locks and elections.
 
 Watches are implemented by the watch actor. The gateway authorizes them and relays requests and responses. Each protocol
 subclasses `WatchSession` to define its encoding, its flow-control credit, and whether a rejection cancels only the

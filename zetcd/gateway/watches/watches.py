@@ -3,7 +3,8 @@
 Invariants
     - Responses are delivered only for watchers that have been authorized since the most recent permission change.
     - Each incarnation of the watch actor receives a stream's requests exactly once and in order.
-    - A stream never has more than `UNANSWERED_MAX` outstanding requests, so the watch actor never has to drop it.
+    - A stream never has more than `UNANSWERED_MAX` outstanding requests, so the watch actor never has to drop a stream
+      for having too many.
 """
 
 from __future__ import annotations
@@ -239,7 +240,7 @@ class Watches:
         return stream
 
     def grant(self, stream: Stream, messages: int, size: int) -> None:
-        """Grant credit immediately, bypassing the request queue, because queued requests may be waiting for it."""
+        """Grant credit immediately, bypassing the request queue, because queued requests may need that credit."""
         stream.credit_messages = min(stream.credit_messages + messages, INT64_MAX)
         stream.credit_bytes = min(stream.credit_bytes + size, INT64_MAX)
         stream.granted_messages = min(stream.granted_messages + messages, INT64_MAX)

@@ -31,7 +31,8 @@ _GROWTH_SHARE_MIN: Final = 0.1
 #: A suggested limit allows `_CUT` times the heavy client's load, plus `_ROOM` times the load of the other clients.
 _CUT: Final = 0.1
 _ROOM: Final = 2
-#: A write rate or watcher limit is suggested only if the client reaches the corresponding threshold.
+#: A limit on the write rate or on the number of watchers is suggested only if the client reaches the corresponding
+#: threshold.
 _WRITE_RATE_MIN: Final = 64 * 1024
 _WATCHERS_MIN: Final = 1_000
 #: Traffic from one user and address is treated as several clients (behind a proxy, for example) if it uses more than
@@ -128,7 +129,7 @@ def _limiting(text: str, place: Limit, numbers: dict[str, int], limits: Sequence
 
 
 def _suspect(flows: Sequence[Flow], *, needs_user: bool = False) -> tuple[list[Flow], Limit | None]:
-    """Return the flows from the heaviest client that fall under a suggested limit, and the limit's target."""
+    """Return the heaviest client's flows that a suggested limit would cover, along with the limit's target."""
     own = _heaviest_client([each for each in flows if each.user or not needs_user])
     place = _place_for(own, flows) if own else None
     return [each for each in own if place is None or _covers(place, each)], place
@@ -217,7 +218,7 @@ def _is_heavy(own: Sequence[Flow], flows: Sequence[Flow], seconds: int) -> bool:
 def _numbers(
     place: Limit, own: set[Flow], gateways: Sequence[GatewayTraffic], seconds: int
 ) -> dict[str, int]:
-    """Return the suggested limit values. Limits are enforced per gateway, so the busiest gateway is used."""
+    """Return the suggested limit values, based on the busiest gateway because limits are enforced per gateway."""
     requests = write_rate = watches = 0.0
     for gateway in gateways:
         covered = [each for each in gateway.flows if _covers(place, each)]

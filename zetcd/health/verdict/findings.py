@@ -137,7 +137,7 @@ def _leadership(roster: Roster) -> Iterator[Finding]:
 
 
 def _leader_elsewhere(roster: Roster) -> MemberHealth | None:
-    """Return the leader that a peer follows in this term or a later one, if this member cannot reach it."""
+    """Return a leader that this member cannot reach but that a peer follows in this term or a later one."""
     followed = [
         f"{report.leader:x}"
         for report in roster.reports.values()

@@ -124,7 +124,7 @@ def _repaired(member: MemberHealth, report: MemberReport) -> Finding:
 
 def _gave_up(member: MemberHealth, roster: Roster) -> Finding:
     name = label(member)
-    text = f"{name} has probably shut down after repeated damage, which indicates a faulty disk or faulty memory."
+    text = f"{name} has probably shut down after repeated data corruption. Its disk or memory may be faulty."
     steps = [Step("Check its log to see whether it gave up on repairs:", READ_LOG)]
     if roster.has_quorum:
         command = f"zetcdctl member replace {argument(member, roster.members)}"

@@ -103,7 +103,7 @@ def roster_of(view: ClusterView) -> Roster:
 
 
 def foreign_of(reports: Iterable[MemberReport]) -> dict[int, str]:
-    """Map each member that is reported to have a different cluster history to that history."""
+    """Return the cluster history of each member that is reported to have a different one, keyed by member id."""
     return {member: history for report in reports for member, history in report.foreign}
 
 

@@ -18,7 +18,7 @@ def survivors_of(members: Sequence[MemberHealth]) -> list[MemberHealth]:
 
 
 def survivor_step(members: Sequence[MemberHealth]) -> Step:
-    """Return the last-resort recovery step, including the best survivor if all reachable members have reported."""
+    """Return the last-resort recovery step. It names the best survivor if all reachable members have reported."""
     text = f"Follow {_LOST_QUORUM} only if quorum is permanently lost. In that case, do so before you stop any member."
     unknown = [e for e in members if e.recoverable is None and e.state is not MemberState.UNSTARTED]
     best = next(iter(survivors_of(members)), None)

@@ -11,7 +11,8 @@ How it works
         hash         compare the HashKV of the two stores at the same revision
         table …      compare every key and value in the two stores
 
-    The store's applied index determines the point at which it is compared with the replayed store (`plan`):
+    The member's store is compared with the replayed store at a point that depends on the member's applied index
+    (`plan`):
 
         store at        log           what is compared
         index 90        commit 100    all data at index 90, after which the replay continues to 100

@@ -96,8 +96,8 @@ def _merged(
 def _meta_differs(key: bytes, found: list[bytes], expected: list[bytes]) -> bool:
     """Return whether a META record differs, ignoring differences that are normal between members.
 
-    Members can legitimately differ in their compaction progress, their encryption state, and records that earlier
-    versions did not store.
+    Members can legitimately differ in their compaction progress, in their encryption state, and in any records that
+    earlier versions did not store.
     """
     if key in (ENCRYPTION_KEY, FORMER_KEYS_KEY, COUNTED_AT_KEY) or key.startswith(
         (LOG_VERSION_PREFIX, FENCE_PREFIX)

@@ -20,7 +20,7 @@ from zetcd.operator.spec import Json, bytes_of
 from zetcd.operator.world import Claim, Node, Pod, Record
 
 _TEXT_MAX: Final = 600
-#: The reasons for a container's Waiting state that are not reported as startup problems.
+#: If a container is in the Waiting state for one of these reasons, no startup problem is reported.
 _ORDINARY_WAITS: Final = ("ContainerCreating", "PodInitializing", "CrashLoopBackOff")
 
 

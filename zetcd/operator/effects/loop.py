@@ -36,7 +36,7 @@ _WATCHED: Final = ("EtcdCluster", "Pod", "PersistentVolumeClaim", *CACHED_KINDS)
 #: pass.
 _PAUSE_SECONDS: Final = 0.2
 _RETRY_SECONDS: Final = 2.0
-#: The maximum number of concurrent reconcile passes. Each pass uses one thread and one connection per member.
+#: The maximum number of concurrent reconcile passes. For each member, a pass uses one thread and one connection.
 _PASSES_AT_ONCE: Final = 32
 
 

@@ -70,7 +70,7 @@ def damage_of(cluster: Cluster, replica: Replica) -> str:
 
 
 def death_of(cluster: Cluster, replica: Replica) -> str:
-    """Return the reason why a member is considered dead, or an empty string otherwise."""
+    """Return the reason why a member is considered dead, or an empty string if it is not considered dead."""
     pod, node = replica.pod, replica.node
     if pod is None or replica.answers:
         return ""

@@ -120,8 +120,8 @@ def _is_newest(order: Restore | None, backup: Backup, found: dict[str, str]) -> 
     """Return whether a restore is known to target the latest archived data and therefore cannot be stale.
 
     Even if the archive contains only one cluster, an earlier run of this restore may have created that cluster, and the
-    original may since have been removed. A cluster created in that way has no times or revisions from before the
-    restore, but it might have a mark with the same name.
+    original may since have been removed. Such a cluster cannot be restored to a time or revision from before that run.
+    However, it might have a mark with the same name as the requested mark.
     """
     if order is None or order.source.snapshot:
         return False

@@ -260,8 +260,8 @@ def _why(cluster: Cluster) -> str:
 
 def _await_others(cluster: Cluster, chosen: Replica | None) -> Step | None:
     for each in cluster.replicas:
-        # The new template may be what is denying the operator access, so do not roll the template out to the other
-        # members.
+        # The member may be denying the operator access because of the new template, so do not roll the template out to
+        # the other members.
         if each.answer.is_denied and each not in _outdated(cluster):
             return denied(cluster)
         is_next = each is chosen and each.pod is not None and not each.pod.is_terminating

@@ -38,7 +38,7 @@ def read_hold(path: str) -> Hold | None:
 
 
 def waited_seconds(wal_dir: Path, archived: Index, wall_seconds: float) -> float:
-    """Return how long the oldest unarchived entry has waited, based on state saved before the restart."""
+    """Return how long the oldest unarchived entry has waited, based on state saved before the member restarted."""
     memory = read_remembered(wal_dir / MEMORY_NAME, MEMORY_DECODER)
     is_known = memory.own_index == archived and memory.waits_since
     return max(0.0, wall_seconds - memory.waits_since) if is_known else 0.0

@@ -373,8 +373,8 @@ class CheckpointFiles:
     ) -> CheckpointInfo:
         """Restore a checkpoint to an empty store directory, verifying the checkpoint as it is read.
 
-        The store file is not synced, because a store is never trusted after an operating system crash. The file is
-        given the name that LMDB expects only after it is complete and the digest has been verified.
+        The store file is not synced, because a store is never trusted after an operating system crash. The file is not
+        given its LMDB file name until it is complete and the digest has been verified.
 
         Raises:
             CorruptCheckpoint: the checkpoint is damaged. No store file is left in the directory.

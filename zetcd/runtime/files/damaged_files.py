@@ -28,8 +28,8 @@ from zetcd.runtime.files.log_scan import PREPARED_NAME, segment_names
 DAMAGED_NAME: Final = "damaged"
 #: How long damaged files are retained after a repair.
 _KEPT_SECONDS: Final = 7 * 86_400
-#: The number of recent repairs per component for which damaged files are retained. Older files can still be useful
-#: because the replacement data may have the same damage.
+#: Damaged files are retained from this many recent repairs of each component. Older files can still be useful because
+#: the replacement data may have the same damage.
 _KEPT_REPAIRS: Final = 3
 
 

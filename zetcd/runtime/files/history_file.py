@@ -2,8 +2,8 @@
 
 This state is stored in a separate file that versions 0.1.0 and 0.2.0 ignore, so it survives a rollback. An old version
 might create a different log in the same directory, so the file includes the log id to prevent the state from being
-applied to that log. The file also records this member's promises, which cannot be recovered from any other member. A
-second copy of the file is therefore maintained in case the first is damaged or missing.
+applied to that log. The file also records facts that this member has promised to remember. They cannot be recovered
+from any other member, so a second copy of the file is maintained in case the first is damaged or missing.
 """
 
 from __future__ import annotations

@@ -334,7 +334,8 @@ class LogStorage:
     def _zero_ahead(self, segment: Segment) -> None:
         """Write zeros after the end of the log, so that later syncs need not update file metadata.
 
-        The file system flags preallocated blocks as unwritten, and the first sync of each block must clear that flag.
+        Preallocated blocks are flagged as unwritten by the file system, and the first sync of each block must clear
+        that flag.
         """
         start = segment.end.offset
         self._zeroed_end = min(start + self._options.zeroed_bytes, segment.header.segment_bytes)
@@ -363,7 +364,7 @@ class LogStorage:
         self.written_bytes += draft.length
 
     def _count_bytes(self, marked_index: Index, batch_bytes: int) -> None:
-        """Add a batch to the number of bytes written since the latest checkpoint mark.
+        """Add a batch's size to the number of bytes written since the latest checkpoint mark.
 
         ``marked_index`` is the index of the latest mark before the batch was replayed.
         """
@@ -511,8 +512,8 @@ class LogStorage:
         """Start a new segment in the previous release's format. The log must already contain ``index``.
 
         Returns:
-            The index through which to release the log so that no segment in the newer format remains, or 0 if there are
-            no such segments.
+            The last index that must be released to remove all segments in the newer format, or 0 if there are no such
+            segments.
         """
         self._refuse_after_failure()
         self._is_upgraded = False

@@ -30,7 +30,7 @@ from zetcd.runtime.files.log_scan import WINDOW_BYTES, read_padded, segment_name
 class LogTail:
     """Tails a log as it grows, starting from a given segment.
 
-    Unless `forget` is called, memory usage grows at the same rate as the member's own log index.
+    Unless `forget` is called, memory usage grows at the same rate as the member's own in-memory index of the log.
     """
 
     def __init__(self, filesystem: FileSystem, directory: str, low: Index) -> None:

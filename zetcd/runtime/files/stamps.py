@@ -5,9 +5,9 @@ its checkpoints there, and has separate directories for the log and the store. T
 contains a stamp with a shared random id and a counter that is incremented on every startup and shutdown. Older releases
 ignore these files.
 
-The stamp in ``member/`` is written first, so its counter is never behind the log's and at most one ahead, even after a
-crash. The store is a cache. It is stamped only at shutdown, because a copy of the store is trusted only after a clean
-shutdown.
+The stamp in ``member/`` is written first, so its counter is always equal to the log's counter or one ahead of it, even
+after a crash. The store is a cache. It is stamped only at shutdown, because a copy of the store is trusted only after a
+clean shutdown.
 
 Copying an older backup over the directories overwrites every stamp but does not delete any files. To detect this, the
 log's stamp is also encoded in the *name* of an empty marker file that survives the copy. ``member/`` has a marker file

@@ -433,7 +433,7 @@ class LmdbWriteTransaction:
         keys: EncryptionKeys | None = None,
         observe_commit: Callable[[float], None] | None = None,
     ) -> None:
-        """Wrap an LMDB write transaction, using ``keys`` to encrypt values and ``file`` in error messages."""
+        """Wrap an LMDB write transaction. Values are encrypted with ``keys``, and error messages name ``file``."""
         self.file = file
         self.keys = keys
         self._observe_commit = observe_commit

@@ -6,8 +6,9 @@ damage once encryption is complete.
 
 Invariants
     - Each value is valid only for its own table and key, so one revision's record cannot be substituted for another's.
-    - A store with checksums reports a missing key or a complete scan only if the adjacent rows on both sides are
-      intact. If a damaged key misdirects a search, the search ends next to that key, so the damage is detected.
+    - A store with checksums reports that a key is missing, or that a scan is complete, only if the adjacent rows on
+      both sides are intact. If a damaged key misdirects a search, the search ends next to that key, so the damage is
+      detected.
 """
 
 from __future__ import annotations

@@ -82,7 +82,7 @@ class LmdbReadTable:
         An empty key means the start or end of the table. The cursor must be positioned on ``before``.
         """
         # A cursor searches its current page first, so it could fail to notice that the page is misplaced. To avoid
-        # this, start each search from the other key or from the opposite end of the table.
+        # this, start the search for each of the two keys from the other one, or from the opposite end of the table.
         cursor = self._cursor
         if after:
             if not before:
@@ -128,7 +128,7 @@ class LmdbReadTable:
         if not cursor.set_range(start):
             return [], None
         values = list(islice(cursor.iternext_nodup(False, True), keys_max))
-        # The cursor is on the last row that was read, or is unpositioned past the end of the table.
+        # The cursor is on the last row that was read. If it ran past the end of the table, it has no position.
         has_next = len(values) == keys_max and cursor.next_nodup()
         if stop is None:
             return values, cursor.key() if has_next else None

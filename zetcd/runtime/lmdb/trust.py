@@ -17,8 +17,8 @@ A crash never leaves an incorrect marker. The marker is written only after any c
 synced before any page can be modified.
 
 A copy taken while the store was open has torn pages even though its marker looks valid. To detect such a copy, the
-witness token includes the ctime of an empty sentinel file. Restoring the copy overwrites the sentinel, so the marker no
-longer matches.
+token in the marker includes the ctime of an empty sentinel file. Restoring the copy overwrites the sentinel, so the
+marker no longer matches.
 """
 
 from __future__ import annotations
@@ -186,7 +186,7 @@ def distrust(directory: Path, files: FileSystem = _OS_FILES) -> None:
 
 
 def is_distrusted(directory: Path, files: FileSystem = _OS_FILES) -> bool:
-    """Return whether the store file will be untrusted on the next startup because of damage or removal."""
+    """Return whether the next startup will reject the store file because of damage or removal."""
     marker = _read(directory, files)
     return marker is None or marker.startswith(_RESTORE)
 
@@ -219,14 +219,14 @@ def mark_clean(directory: Path, files: FileSystem = _OS_FILES) -> None:
 def mark_open(directory: Path) -> None:
     """Mark a copy of a trusted store as open, so that it is trusted in the same way as the original.
 
-    The marker is not synced, because the file is not trusted after an operating system crash anyway.
+    The marker is not synced, because the store file is not trusted after an operating system crash anyway.
     """
     (directory / _SENTINEL).touch(0o600)
     (directory / _MARKER).write_text(witness(directory), encoding="ascii")
 
 
 def _is_on_disk(directory: Path, files: FileSystem) -> bool:
-    """Return whether the store file exists and syncs successfully, to detect earlier writeback failures."""
+    """Return whether the store file exists and can be synced. The sync detects earlier writeback failures."""
     if _TABLES not in files.list_names(str(directory)):
         return False
     try:

@@ -2,8 +2,8 @@
 
     value ──► compress (large records only) ──► encrypt (if enabled) ──► add checksum ──► split into parts
 
-The checksum is added after encryption, so it can be verified without the encryption key. Only key history records are
-compressed (see `zetcd.core.mvcc.compression`) and split.
+The checksum is added after encryption, so it can be verified without the encryption key. Only the records that hold
+MVCC key history are compressed (see `zetcd.core.mvcc.compression`) and split.
 
 Invariant: a checksum is valid only for the table and key that it was computed for.
 """

@@ -38,7 +38,7 @@ _TRY: Final = struct.Struct(">I")
 _RECEIVER: Final = struct.Struct(">QI")
 #: The maximum number of queued frames per connection. If frames are dropped, the receiver requests them again.
 _FRAMES_MAX: Final = 64
-#: The maximum number of frames from the raft actor that can be queued for the next event loop iteration.
+#: At most this many frames from the raft actor can be queued for the next event loop iteration.
 _ARRIVED_MAX: Final = 256
 #: The scheme for URLs that contain a member id instead of an address.
 _MEMBER_SCHEME: Final = "member://"

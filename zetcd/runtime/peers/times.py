@@ -19,8 +19,8 @@ _BYTES_PER_SECOND_MIN: Final = 32 * 1024
 class PeerTimes:
     """Peer connection timeouts, in seconds."""
 
-    #: The base unit for all timeouts. It equals the election timeout, but is never less than one second. TCP waits one
-    #: second before retransmitting a lost SYN.
+    #: The base unit for all timeouts. It equals the election timeout, but is never less than one second, because TCP
+    #: waits that long before retransmitting a lost SYN.
     unit: float = 1.0
 
     @classmethod
@@ -59,5 +59,5 @@ class PeerTimes:
         return 60 * self.unit
 
     def delivery(self, bytes_count: int) -> float:
-        """Return how long to wait for the response to a message once it reaches the head of the send queue."""
+        """Return how long to wait for a response after a message reaches the head of the send queue."""
         return 3 * self.unit + bytes_count / _BYTES_PER_SECOND_MIN

@@ -340,7 +340,7 @@ def check_files(
 def shown_serials(connection: ssl.SSLObject) -> frozenset[int]:
     """Return the serial numbers of all certificates presented by the peer.
 
-    OpenSSL has already verified the certificates, so it is also used to parse them. A stricter parser would reject some
+    The certificates are parsed by OpenSSL, which has already verified them. A stricter parser would reject some
     certificates that Go accepts.
 
     Raises:

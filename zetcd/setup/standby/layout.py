@@ -74,7 +74,7 @@ class Layout(Struct, frozen=True):
 
 
 def layout_of(etcd: LocalEtcd, port_offset: int) -> Layout:
-    """Return etcd's layout before the migration, or raise `SetupError` if etcd cannot be migrated."""
+    """Return etcd's pre-migration layout, or raise `SetupError` if etcd cannot be migrated."""
     refuse([text for _, text in obstacles(etcd)])
     config = etcd.config
     urls = config.listen_client_urls, config.advertise_client_urls

@@ -6,7 +6,7 @@ How it works
     compactions between steps do not cause false positives.
 
         state        its numbers agree; there are as many index entries as records
-        small tables every row can be read and found by its key; none is missing of those that the table counts
+        small tables every row can be read and found by its key; the table's row count shows no missing rows
         counts       each block has as many live keys as it says
         lease keys   each is live, and its record names the lease
         records      each has its index entry, and its lease knows the newest

@@ -1,7 +1,7 @@
 r"""A sans-I/O server implementation of gRPC over HTTP/2.
 
-The server turns received bytes into calls, using the current time that it is given. It also encodes the responses back
-into bytes.
+The server turns received bytes into calls, and encodes the responses back into bytes. The caller supplies the current
+time.
 
 How it works
     gRPC uses only a small subset of HTTP/2 and sends the same header blocks repeatedly. This package is optimized for
@@ -75,7 +75,7 @@ Why caching header blocks is safe
     it did not modify the table, and the cache is cleared whenever the table changes. A cached block therefore always
     decodes to the same fields.
 
-Frame, header block and message encoding is implemented in `zetcd.api.http2`, which is shared with the client.
+Frames, header blocks and messages are encoded by `zetcd.api.http2`, which is shared with the client.
 
 Sources
     RFC 9113 (HTTP/2), RFC 7541 (HPACK), "gRPC over HTTP2", gRPC proposals A8 and A9 (keep-alive).

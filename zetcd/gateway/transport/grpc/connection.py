@@ -218,8 +218,8 @@ class Connection:
         self.grants: dict[int, int] = {}
         #: The last time a window grant was released.
         self.granted_at = now
-        #: Number of bytes that `widen` added to each stream's window. This extra data is still accepted after `narrow`,
-        #: because it may already be in flight.
+        #: Number of bytes that `widen` added to each stream's window. This many extra bytes are still accepted after
+        #: `narrow`, because they may already be in flight.
         self.extra_window = 0
         self.intake_bytes = 0
         #: Total size of the fully received calls that are waiting to be processed.

@@ -25,7 +25,7 @@ class HandlingTimes:
 
 @dataclass(slots=True, eq=False)
 class MethodMetrics:
-    """Call and message counters for one gRPC method. Only the transports update these counters."""
+    """Counters for the calls and messages of one gRPC method. Only the transports update these counters."""
 
     started: int = 0
     messages_received: int = 0

@@ -44,8 +44,8 @@ class TransportOptions:
     intake_bytes_max: int = 16 * MIB
     #: Like `intake_bytes_max`, but across all connections.
     process_intake_bytes_max: int = 128 * MIB
-    #: How long a connection has to complete a large request. After that, its flow-control window grant no longer blocks
-    #: other connections.
+    #: The time allowed for a connection to complete a large request. After that, the connection's flow-control window
+    #: grant no longer blocks other connections.
     grant_timeout: float = 5.0
     #: Per-connection limit on buffered request bytes. Calls that exceed it are rejected. Flow control cannot hold back
     #: the first 64 KiB of a call, so the default allows for 8,192 concurrent large calls.

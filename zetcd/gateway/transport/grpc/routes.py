@@ -2,10 +2,10 @@
 
 There are two caches. Both are plain dictionaries that are cleared when they fill up:
     by bytes  (per connection) maps an encoded header block to its parsed head.
-               A block is cached only if decoding it did not modify the dynamic table, and the cache is cleared whenever
-               a later block does. This ensures that identical bytes decode to identical fields.
+               A block is cached only if decoding it did not modify the dynamic table. The cache is cleared whenever a
+               later block modifies the table. This ensures that identical bytes decode to identical fields.
     by fields  (per process) maps the header fields, excluding the timeout, to the parsed head.
-               Clients that set deadlines modify the dynamic table on every call, so they benefit only from the
+               If a client sets deadlines, every call modifies the dynamic table, so the client benefits only from the
                per-process cache.
 """
 
@@ -125,7 +125,7 @@ class RouteReader:
     def _decode(self, block: bytes) -> Route:
         route = self._heads.read(self._decode_fields(block))
         if self._common_name and isinstance(route[0], Head):
-            # Copy the cached `Head` before adding the common name, because it may be shared with other clients.
+            # The cached `Head` may be shared with other clients, so copy it before adding the common name.
             route = replace(route[0], common_name=self._common_name), route[1]
         if not self._decoder.has_changed and len(block) <= _KEPT_BYTES_MAX:
             if len(self._routes) >= _ROUTES_MAX:

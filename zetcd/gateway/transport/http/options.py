@@ -52,7 +52,7 @@ class HttpOptions:
 
     #: Maximum size of the request line and headers.
     header_bytes_max: int = 64 * KIB
-    #: Maximum combined size of the calls waiting for the application and all incomplete request bodies.
+    #: Maximum combined size of all incomplete request bodies and all calls that are waiting for the application.
     process_body_bytes_max: int = 1024 * MIB
     #: Maximum number of pipelined bytes that a client may send before it receives the response to its previous request.
     pipelined_bytes_max: int = 64 * KIB

@@ -136,7 +136,7 @@ def leave(connection: HttpConnection, exchange: Exchange, code: int, reason: str
 
 
 def abort(connection: HttpConnection, exchange: Exchange) -> None:
-    """Close the connection in the middle of a response, so that the client can tell that it is incomplete."""
+    """Close the connection mid-response, so that the client can tell that the response is incomplete."""
     forget(connection, exchange)
     connection.close()
 
