@@ -216,8 +216,8 @@ def _missing_member(parts: Parts, log: Stamp | None) -> str:
     keep = f"mkdir -p {shlex.quote(str(parts.member_dir))} && {_rm(parts.log_stamp)}"
     return (
         f"{parts.member_dir} was removed or replaced, but {still}. To start this member with no data, move the "
-        "wal and db directories aside as well. To keep the data, put the member/ directory back. If that "
-        f"directory has been lost, keep the data by running: {keep}"
+        "wal and db directories aside as well. To keep the data, put the member/ directory back. If "
+        f"member/ has been lost and you want to keep the data, run: {keep}"
     )
 
 
