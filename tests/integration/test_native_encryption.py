@@ -106,7 +106,7 @@ def test_zetcdctl_with_keys(encrypted: Encrypted) -> None:
         (("--cacert=members",), "with a known key"),
         (
             ("--cacert=members", "--key=bob.key"),
-            "the member does not recognize the key in bob.key (key)",
+            "the member does not recognize the key in bob.key (the key option)",
         ),
         (
             ("--cacert=bob.pub", "--key=alice.key"),

@@ -196,7 +196,7 @@ def test_gives_up_with_a_reason_when_an_actor_dies_again_and_again(node: SmallNo
     node.start()
     assert node.wait() == ExitCode.GIVE_UP
     reason = next(e["reason"] for e in node.events() if e["event"] == "the member stops")
-    assert mentions(reason, "watch-0", "1", "5", "watch-0", "30 s")
+    assert mentions(reason, "watch-0", "1", "watch-0", "5", "30 s")
 
 
 def test_a_planned_restart_is_no_warning(node: SmallNode) -> None:
