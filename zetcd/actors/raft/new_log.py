@@ -36,7 +36,7 @@ _FOUNDERS_ADVICE: Final = (
     "start the missing members, and check that their peer URLs resolve and are reachable. If the cluster has "
     "been in service before, keep every data directory, because one of them may contain the only copy of the "
     "data. Take the following step only if the cluster has never been in service and a member cannot be "
-    "started: remove that member from initial-cluster, and bootstrap the cluster in new data directories"
+    "started: leave that member out of initial-cluster, and bootstrap the cluster in new data directories"
 )
 #: This advice is only given when the member's log contains no data.
 _JOIN_INSTEAD: Final = (

@@ -73,9 +73,5 @@ def test_no_advice_is_to_delete_data(tmp_path: Path) -> None:
     advice = {each["mend"] for each in said if "mend" in each}
     assert len(advice) == 2
     assert any("keep every data directory" in each for each in advice)
-    assert not [
-        each
-        for each in advice
-        if re.search("remove(?! that member from initial-cluster)|delete|wipe", each)
-    ]
+    assert not [each for each in advice if re.search("remove|delete|wipe", each)]
     cluster.close()
