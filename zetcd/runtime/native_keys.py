@@ -39,9 +39,9 @@ _ANSWERS_PER_TURN_MAX: Final = 64
 _VERSION: Final = b"1.0"
 _REASONS: Final = {
     int(zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH): "the client is not using encryption",
-    int(
-        zmq.PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC
-    ): "the client has the wrong public key for this member",
+    int(zmq.PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC): (
+        "the client has the wrong public key for this member"
+    ),
 }
 _REFUSED: Final = "a client was refused"
 
