@@ -15,7 +15,13 @@ from pathlib import Path
 from typing import Final
 
 #: The git commit for each release.
-RELEASES: Final = {"0.1.0": "0a9f755", "0.2.0": "0011828", "0.3.0": "09eadafa", "0.4.0": "0b99ca0e"}
+RELEASES: Final = {
+    "0.1.0": "0a9f755",
+    "0.2.0": "0011828",
+    "0.3.0": "09eadafa",
+    "0.4.0": "0b99ca0e",
+    "0.5.0": "1ea72b9d",
+}
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
 #: The releases that reject the current data formats.
 OLDER_FORMATS: Final = ("0.1.0", "0.2.0", "0.3.0")
@@ -30,6 +36,7 @@ RECORDED: Final = {
     "0.2.0": ("session", "directories", "features", "surface"),
     "0.3.0": ("session", "directories", "features", "surface", "operator_record"),
     "0.4.0": ("session", "directories", "features", "surface", "operator_record"),
+    "0.5.0": ("session", "directories", "features", "surface", "operator_record"),
 }
 
 
