@@ -1,7 +1,7 @@
 /* device IMAGE_FD FILE UNDO...: serves an image as the FUSE file FILE, on which device.py puts a loop device.
  *
- * Each line of standard input is "MODE LATENCY REQUESTS_PER_SECOND BYTES_PER_SECOND LIFETIME", where 0 means no limit.
- * The answer is the number of requests and of written bytes so far. When the input ends, or LIFETIME seconds pass without
+ * Each line of standard input is "MODE LATENCY REQUESTS_PER_SECOND BYTES_PER_SECOND FLUSH_LATENCY LIFETIME"; 0 means no limit.
+ * The answer is the number of requests, written bytes and flushes so far. When the input ends, or LIFETIME seconds pass without
  * another line, the device becomes healthy, serves the command UNDO, and exits. So no fault outlives its owner.
  *
  * The device has a volatile write cache: a power loss reverts every write since the last flush.
@@ -38,8 +38,8 @@ struct request {
 };
 
 static int image, mode;
-static double latency, request_rate, byte_rate, expiry = INFINITY;
-static unsigned long requests, written;
+static double latency, request_rate, byte_rate, flush_latency, expiry = INFINITY;
+static unsigned long requests, written, flushes;
 /* The time at which the limits let the last completed request pass. */
 static double passed;
 static struct request *queue, **queue_end = &queue;
@@ -80,6 +80,7 @@ static void complete(struct request *request) {
     if (mode != WORKING) {
         fuse_reply_err(request->handle, EIO);
     } else if (request->kind == FLUSH) {
+        flushes++;
         empty_cache(0);
         fuse_reply_err(request->handle, 0);
     } else if (request->kind == READ) {
@@ -108,6 +109,8 @@ static double complete_due(void) {
             double passes = fmax(passed + cost, first->arrival);
             if (passes + latency > now()) return passes + latency;
             passed = passes;
+        } else if (mode == WORKING && first->arrival + flush_latency > now()) {
+            return first->arrival + flush_latency;
         }
         queue = first->next;
         if (!queue) queue_end = &queue;
@@ -139,10 +142,10 @@ static void on_write(fuse_req_t handle, fuse_ino_t inode, const char *bytes, siz
     memcpy(enqueue(new_request(handle, WRITE, offset, size))->bytes, bytes, size);
 }
 
-/* A flush takes no time of its own, and does not wait for writes that are still in progress. */
+/* A flush that has a latency also waits for earlier requests. Otherwise, it completes at once. */
 static void on_fsync(fuse_req_t handle, fuse_ino_t inode, int only_data, struct fuse_file_info *file) {
     struct request *flush = new_request(handle, FLUSH, 0, 0);
-    if (mode == STALLED) enqueue(flush);
+    if (mode == STALLED || flush_latency) enqueue(flush);
     else complete(flush);
 }
 
@@ -156,16 +159,16 @@ static void set_mode(int wanted) {
 static int obey(void) {
     int wanted;
     double lifetime;
-    if (scanf("%d %lf %lf %lf %lf", &wanted, &latency, &request_rate, &byte_rate, &lifetime) != 5) return 0;
+    if (scanf("%d %lf %lf %lf %lf %lf", &wanted, &latency, &request_rate, &byte_rate, &flush_latency, &lifetime) != 6) return 0;
     expiry = lifetime ? now() + lifetime : INFINITY;
     set_mode(wanted);
-    dprintf(STDOUT_FILENO, "%lu %lu\n", requests, written);
+    dprintf(STDOUT_FILENO, "%lu %lu %lu\n", requests, written, flushes);
     return 1;
 }
 
 static pid_t start_undoing(char **command) {
     pid_t child;
-    latency = request_rate = byte_rate = 0;
+    latency = request_rate = byte_rate = flush_latency = 0;
     set_mode(WORKING);
     if (posix_spawnp(&child, command[0], NULL, NULL, command, environ)) errx(1, "cannot run %s", command[0]);
     return child;

@@ -44,6 +44,8 @@ class Usage(NamedTuple):
 
     requests: int
     written_bytes: int
+    #: Cache flushes, which are not included in ``requests``.
+    flushes: int
 
 
 class _Mode(enum.IntEnum):
@@ -97,10 +99,17 @@ class Device:
         return self._mode is _Mode.STALLED or self._is_frozen
 
     def slow(
-        self, seconds: float = 0, requests_per_second: float = 0, bytes_per_second: float = 0
+        self,
+        seconds: float = 0,
+        requests_per_second: float = 0,
+        bytes_per_second: float = 0,
+        flush_seconds: float = 0,
     ) -> None:
-        """Make each read and write take ``seconds``, and limit the I/O rates. A rate of 0 means no limit."""
-        self._speed = (seconds, requests_per_second, bytes_per_second)
+        """Make each read and write take ``seconds``, and limit the I/O rates. A rate of 0 means no limit.
+
+        Each flush of the write cache takes ``flush_seconds``.
+        """
+        self._speed = (seconds, requests_per_second, bytes_per_second, flush_seconds)
         self._send(_Mode.WORKING)
 
     def stall(self) -> None:
@@ -143,7 +152,7 @@ class Device:
 
     def _mount(self) -> None:
         # Use a new loop device for each mount, because another mount namespace may still be using the previous one.
-        self._speed, self._is_frozen = (0.0, 0.0, 0.0), False
+        self._speed, self._is_frozen = (0.0, 0.0, 0.0, 0.0), False
         program, image = _program(), self._image.fileno()
         handle, file = tempfile.mkstemp(prefix="zetcd-device-")
         os.close(handle)

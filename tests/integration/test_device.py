@@ -104,3 +104,13 @@ def test_a_member_with_certificates_keeps_its_writes_through_a_power_loss(tmp_pa
         node.start_serving()
         with client_of(cluster) as client:
             assert client.get(b"key").kvs[0].value == b"value"
+
+
+def test_flushes_are_counted_and_can_be_slow(tmp_path):
+    with Device(tmp_path / "disk") as device, (device.path / "file").open("wb", 0) as file:
+        file.write(b"data")
+        device.slow(flush_seconds=0.1)
+        before, start = device.usage(), time.monotonic()
+        os.fsync(file.fileno())
+        assert time.monotonic() - start >= 0.1
+        assert device.usage().flushes > before.flushes
