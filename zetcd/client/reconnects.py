@@ -5,13 +5,19 @@ from __future__ import annotations
 from random import Random
 from typing import Final
 
+from zetcd.client.call import Call
 from zetcd.client.connection import doubling_pause
 from zetcd.client.options import ClientOptions
+from zetcd.errors import Code, ZetcdError
+from zetcd.messages.lease import LeaseKeepAliveRequest
 
 #: The number of consecutive rejected requests after which the client tries another member.
 _UNAVAILABLE_MAX: Final = 3
 #: The minimum age of a connection before rejected requests can cause the client to drop it.
 _MOVE_INTERVAL_SECONDS: Final = 1.0
+#: How long a member may complete neither a lease renewal nor a write. This is longer than an election, and shorter than
+#: the renewal timeout of a 10 s lease.
+_STALL_SECONDS: Final = 2.5
 
 
 class Reconnects:
@@ -59,6 +65,31 @@ class Liveness:
         #: The arrival times of the latest frame of any type and of the latest response.
         self.last_received = self.last_answer = now
         self.unavailable_count = 0
+        #: When the member last completed a write, or when the session began.
+        self._written_at = now
+        #: When the oldest lease renewal that has not succeeded was submitted.
+        self._renewing_since = float("inf")
+
+    def note_call(self, call: Call, now: float) -> None:
+        if type(call.request) is LeaseKeepAliveRequest:
+            self._renewing_since = min(self._renewing_since, now)
+
+    def note_answer(self, call: Call, now: float) -> None:
+        self.last_answer = now
+        self.unavailable_count = 0
+        if not call.is_repeatable:
+            self._written_at = now
+        elif type(call.request) is LeaseKeepAliveRequest:
+            self._renewing_since = float("inf")
+
+    def endangers_lease(self, call: Call, error: ZetcdError, now: float) -> bool:
+        """Return whether ``call`` is a lease renewal that has failed because the member has stopped serving."""
+        return (
+            call.is_done
+            and type(call.request) is LeaseKeepAliveRequest
+            and error.code is not Code.RESOURCE_EXHAUSTED
+            and now - max(self._renewing_since, self._written_at) >= _STALL_SECONDS
+        )
 
     def note_unavailable(self) -> bool:
         """Record a rejected request, and return whether the client should try another member."""

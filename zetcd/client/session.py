@@ -140,6 +140,8 @@ class ClientSession:
         self._inflight_max = 1
         #: The calls that are waiting for a connection or are held back by the server's concurrency limit, oldest first.
         self._waiting: deque[Call] = deque()
+        #: Set while the session waits for its writes in flight before it leaves a member. New writes are held back.
+        self._leaving: ZetcdError | None = None
         self._retry_serial = 0
         self._retries: list[tuple[float, int, Call]] = []
         self._last_turn = 0.0
@@ -170,6 +172,7 @@ class ClientSession:
     def submit(self, call: Call, now: float) -> None:
         """Send ``call`` immediately, or queue it until the session is ready and has capacity."""
         self._deadline_at = min(self._deadline_at, call.deadline)
+        self._liveness.note_call(call, now)
         if self.state is SessionState.READY and len(self._inflight) < self._inflight_max:
             self._send(call, now)
             return
@@ -200,18 +203,16 @@ class ClientSession:
             elif call.waits_for_fence:
                 self.fence.held.append(call)
                 return
-        if len(call.body) > self.welcome.request_bytes_max:
-            limit = self.welcome.request_bytes_max
-            self._fail(
-                call,
-                RequestTooLarge(f"the request is {len(call.body)} bytes, but the limit is {limit}"),
-            )
+        elif self._leaving is not None and not call.is_repeatable:
+            self.fence.held.append(call)
+            return
+        if len(call.body) > (limit := self.welcome.request_bytes_max):
+            detail = f"the request is {len(call.body)} bytes, but the limit is {limit}"
+            self._fail(call, RequestTooLarge(detail))
             return
         if call.feature and call.feature not in self.welcome.features:
-            self._fail(
-                call,
-                NotCapable(f"the member is running a version that does not support {call.feature}"),
-            )
+            detail = f"the member is running a version that does not support {call.feature}"
+            self._fail(call, NotCapable(detail))
             return
         self._last_id = call.request_id = self._last_id + 1
         call.is_sent = True
@@ -223,6 +224,8 @@ class ClientSession:
         self.outbox.append(pack_frame(_REQ, call.request_id, call.body, max(deadline_ms, 1)))
 
     def _send_waiting(self, now: float) -> None:
+        if self._leaving is not None:
+            self._move_on(self._leaving, now)
         if self.state is not SessionState.READY:
             return
         if not self._inflight_max and not self._has_unanswered_write():
@@ -347,6 +350,8 @@ class ClientSession:
         self._inflight_max = max(welcome.requests_inflight_max, 1)
         ping_interval = welcome.ping_interval_ms / 1000 or self.options.ping_interval
         self._liveness = Liveness(ping_interval, welcome.dead_after_ms / 1000, now)
+        for call in self._waiting:
+            self._liveness.note_call(call, now)
         self._revision = 0
         self._progress_at = now + _PROGRESS_SECONDS
         self.fence.welcomed(welcome)
@@ -381,8 +386,10 @@ class ClientSession:
             raise
         if call.parts is not None:
             result = joined(call.parts, result)
-        self._liveness.last_answer = now
-        self._reconnects.failures = self._liveness.unavailable_count = 0
+        self._liveness.note_answer(call, now)
+        self._reconnects.failures = 0
+        if self._leaving is not None:
+            self._resume_writes()
         self._revision = result.header.revision
         self._succeed(call, result)
         if self._waiting or not self._inflight_max:
@@ -449,8 +456,9 @@ class ClientSession:
             self._fail_or_await_fence(call, unknown_outcome(error), now)
         else:
             self._fail(call, error)
-        if error.code is Code.UNAVAILABLE and self._liveness.note_unavailable():
-            self._move_on(error, now)
+        is_urgent = self._liveness.endangers_lease(call, error, now)
+        if is_urgent or (error.code is Code.UNAVAILABLE and self._liveness.note_unavailable()):
+            self._move_on(error, now, is_urgent=is_urgent)
 
     def _stream_refused(self, stream: WatchStream, error: ZetcdError, now: float) -> None:
         stream_id = stream.stream_id
@@ -611,6 +619,7 @@ class ClientSession:
         self.connection = None
         self.outbox.clear()
         self._reconnects.ended(moves=moves)
+        self._resume_writes()
         inflight, self._inflight = self._inflight, {}
         self.watches.suspend(error)
         repeated = []
@@ -634,15 +643,24 @@ class ClientSession:
         else:
             self._connect(now)
 
-    def _move_on(self, error: ZetcdError, now: float) -> None:
+    def _move_on(self, error: ZetcdError, now: float, *, is_urgent: bool = False) -> None:
         """Switch to another member if the current one is not serving requests.
 
-        Stay connected if switching would leave the outcome of a write unknown.
+        Unless a lease is at stake, wait for the writes in flight first, since the member may only be slow.
         """
-        if len(self.options.endpoints) < 2 or self._liveness.is_young(now):
+        is_ready = self.state is SessionState.READY
+        if not is_ready or len(self.options.endpoints) < 2 or self._liveness.is_young(now):
             return
-        if self.state is SessionState.READY and not self._has_unanswered_write():
+        if is_urgent or not self._has_unanswered_write():
             self._end_connection(NotConnected(f"{self._endpoint}: {error}"), now)
+        elif error.retry is RetryClass.AMBIGUOUS and not self.fence.is_available:
+            self._leaving = error  # With a fence, new writes are already held back.
+
+    def _resume_writes(self) -> None:
+        self._leaving = None
+        if self.fence.call is None:
+            self._waiting.extendleft(reversed(self.fence.held))
+            self.fence.held.clear()
 
     def _should_leave_learner(self, error: ZetcdError) -> bool:
         """Return whether the error came from a learner and there is another endpoint to try."""
@@ -714,10 +732,8 @@ class ClientSession:
             self._progress_at = now + _PROGRESS_SECONDS
             self.watches.ask_idle()
         if self._liveness.is_dead(now):
-            reason = (
-                f"{self._endpoint}: unresponsive for {now - self._liveness.last_received:.1f} s"
-            )
-            self._end_connection(NotConnected(reason), now)
+            reason = f"unresponsive for {now - self._liveness.last_received:.1f} s"
+            self._end_connection(NotConnected(f"{self._endpoint}: {reason}"), now)
             return
         if self._liveness.needs_ping(now):
             self.outbox.append(pack_frame(_PING, 0))
@@ -727,6 +743,7 @@ class ClientSession:
         """Fail every call whose deadline has passed. This method rarely runs, because most calls complete in time."""
         self._deadline_at = _FAR
         needs_move: ZetcdError | None = None
+        is_urgent = False
         for call in (*self._inflight.values(), *self.fence.unresolved, *self._unsent()):
             if call.is_done:
                 continue
@@ -740,12 +757,13 @@ class ClientSession:
                 self._abandon(call, now)
             error = call.expired(self._obstacle())
             self._fail(call, error)
-            if is_inflight and self._liveness.last_answer < call.sent_at:
+            is_urgent = is_urgent or self._liveness.endangers_lease(call, error, now)
+            if is_urgent or (is_inflight and self._liveness.last_answer < call.sent_at):
                 needs_move = error
         self._waiting = deque(call for call in self._waiting if not call.is_done)
         self.fence.held = [call for call in self.fence.held if not call.is_done]
         if needs_move is not None:
-            self._move_on(needs_move, now)
+            self._move_on(needs_move, now, is_urgent=is_urgent)
         self._send_waiting(now)
 
     def _obstacle(self) -> ZetcdError | None:
