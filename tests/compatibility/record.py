@@ -36,7 +36,7 @@ RECORDED: Final = {
     "0.2.0": ("session", "directories", "features", "surface"),
     "0.3.0": ("session", "directories", "features", "surface", "operator_record"),
     "0.4.0": ("session", "directories", "features", "surface", "operator_record"),
-    "0.5.0": ("session", "directories", "features", "surface", "operator_record"),
+    "0.5.0": ("session", "directories", "features", "surface", "operator_record", "setup_files"),
 }
 
 

@@ -1,4 +1,4 @@
-"""Tests that everything that could be imported from 0.4.0 can still be imported."""
+"""Tests that everything that could be imported from 0.4.0 or 0.5.0 can still be imported."""
 
 from __future__ import annotations
 
@@ -27,8 +27,16 @@ DELETED = Path(__file__).parents[1] / "testdata/released/deleted-names.txt"
 
 @cache
 def released_names():
-    """Map each module in 0.4.0 to the names that it defined or listed in ``__all__``."""
-    with released.open_archive("zetcd", revision=RELEASES["0.4.0"]) as archive:
+    """Map each released module to the names that it defined or listed in ``__all__``."""
+    found = {}
+    for release in ("0.4.0", "0.5.0"):
+        for module, names in names_of(release).items():
+            found.setdefault(module, set()).update(names)
+    return found
+
+
+def names_of(release):
+    with released.open_archive("zetcd", revision=RELEASES[release]) as archive:
         return {
             each.name.removesuffix(".py").removesuffix("/__init__").replace("/", "."): sorted(
                 set(names_in(ast.parse(archive.extractfile(each).read())))

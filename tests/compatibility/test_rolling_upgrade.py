@@ -8,7 +8,7 @@ from typing import Final
 import pytest
 
 from tests.compatibility import released
-from tests.compatibility.record import DOWNGRADE_TARGET, PREVIOUS_RELEASE, RELEASES
+from tests.compatibility.record import DOWNGRADE_TARGET, OLDER_FORMATS, RELEASES
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import Stage
 from tests.robustness.faults.snapshots import NeedsSnapshot, events
@@ -53,7 +53,7 @@ class RollingUpgrade(NeedsSnapshot):
         steps = [(second, TODAY), (third, TODAY)]
         if self._release == DOWNGRADE_TARGET:
             steps = [(first, []), (first, TODAY), *steps]
-        elif self._release == PREVIOUS_RELEASE:
+        elif self._release not in OLDER_FORMATS:
             steps += [(first, []), (second, []), (third, [])]
         for node, prefix in steps:
             stage.expect(node.stop() == 0, f"{node.name} did not stop cleanly")

@@ -1,6 +1,6 @@
-"""Tests alternating between the current version and 0.4.0 on the same data directory.
+"""Tests alternating between the current version and an earlier release on the same data directory.
 
-Version 0.4.0 only supports on-disk stores.
+Version 0.4.0 only supports on-disk stores, so it rebuilds a store that was left in memory. Version 0.5.0 reuses it.
 """
 
 from __future__ import annotations
@@ -10,24 +10,39 @@ from pathlib import Path
 import pytest
 
 from tests.compatibility import released
-from tests.compatibility.record import REVISION
+from tests.compatibility.directories import unpack
+from tests.compatibility.record import REVISION, recorded
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster
 from tests.integration.test_restart_paths import last_opened
 from zetcd.client import Client
+from zetcd.runtime.lmdb import trust
+from zetcd.runtime.lmdb.places import Places
+
+
+def test_a_recorded_marker_whose_memory_is_gone_trusts_no_store(tmp_path: Path) -> None:
+    """`test_directories.py` starts these members, and checks that they rebuild all of their data."""
+    unpack(recorded("0.5.0", "directories"), "three-killed", tmp_path)
+    store = min(tmp_path.glob("three-killed/*/data/db"))
+    assert (store / "trust").read_text().startswith("memory /")
+    assert Places.left_by_kill(store, store.with_name("wal")) is None
+    assert not trust.is_trusted(store, trust.witness(store))
 
 
 @pytest.mark.integration
 @pytest.mark.timeout(300)
-def test_each_release_uses_the_newest_store_and_never_a_stale_one(tmp_path: Path) -> None:
+@pytest.mark.parametrize("release", ["0.4.0", "0.5.0"])
+def test_each_release_uses_the_newest_store_and_never_a_stale_one(
+    release: str, tmp_path: Path
+) -> None:
     if not released.is_in_history():
         pytest.skip(f"{REVISION} is not in this clone's history")
-    earlier = released.environment_of("0.4.0")
+    earlier = released.environment_of(release)
     with Cluster(tmp_path, 1) as cluster:
         (node,) = cluster.nodes
         turns = (
             (node.stop, earlier, True),
             (node.stop, {}, True),
-            (node.kill, earlier, False),
+            (node.kill, earlier, release != "0.4.0"),
             (node.kill, {}, True),
         )
         for number, (end, environment, is_trusted) in enumerate(turns):

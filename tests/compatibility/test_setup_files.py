@@ -1,0 +1,55 @@
+"""Tests that the join secret, the recovery file and the archived keys of 0.5.0 can still be used."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.compatibility.directories import unpack
+from tests.compatibility.record import recorded
+from tests.compatibility.setup_files import VALUES
+from tests.integration.test_setup import Site
+from zetcd.errors import PermissionDenied
+from zetcd.setup import recovery
+from zetcd.setup.secret import Stage, read_secret
+
+JOIN_SECRET, RECOVERY_FILE = Path("a/join.secret"), Path("a/recovery.secret")
+
+
+@pytest.fixture(autouse=True)
+def expected(tmp_path, monkeypatch):
+    found = unpack(recorded("0.5.0", "setup_files"), "site", tmp_path)
+    monkeypatch.chdir(tmp_path / "site")
+    return found
+
+
+def test_a_join_secret_is_read_whole_and_written_back_unchanged():
+    secret = read_secret(JOIN_SECRET)
+    assert (secret.stage, secret.presented.number, secret.newest.number) == (Stage.BEGIN, 1, 2)
+    assert json.loads(secret.text()) == json.loads(JOIN_SECRET.read_text())
+
+
+def test_a_recovery_file_names_the_archive_and_decrypts_its_keys_and_endpoints(expected):
+    secret = read_secret(JOIN_SECRET)
+    assert recovery.archive_named_in(RECOVERY_FILE) == secret.archive.url
+    store = recovery.opened(recovery.access_from_environment("archive"))
+    first, last = (recovery.withdraw(store, e, RECOVERY_FILE) for e in recovery.deposits(store))
+    assert (first.generations, last) == (secret.generations[1:], secret)
+    assert recovery.known_endpoints(store, last, RECOVERY_FILE) == expected["endpoints"]
+
+
+@pytest.mark.integration
+@pytest.mark.timeout(300)
+def test_a_recovery_file_restores_the_data_and_the_access_of_an_application():
+    site = Site(Path.cwd())
+    site.type("c", f"init --restore {RECOVERY_FILE} --archive archive")
+    try:
+        site.start("c")
+        with site.native_shop("c") as shop:
+            assert {each.key: each.value for each in shop.get_prefix(b"/shop/").kvs} == VALUES
+            with pytest.raises(PermissionDenied):
+                shop.get(b"/other")
+    finally:
+        site.stop("c")
