@@ -8,14 +8,12 @@ import json
 import subprocess
 from collections.abc import Iterator
 
-import grpc
 import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
 from tests.integration.cluster import Cluster, Node, assert_refuses_reads, wait_until
 from tests.integration.test_failure_policy import stopped
 from zetcd.client import Client
-from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
 
 # Building etcd's client for the first time takes minutes.
@@ -26,7 +24,7 @@ _SENT_AWAY = "sending clients to other members"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory) -> Iterator[Cluster]:
-    extra = "[supervisor]\nsilent-seconds-max = 600.0\n"
+    extra = "[supervisor]\nsilent-seconds-max = 600.0\nwal-silent-seconds-max = 600.0\n"
     with Cluster(tmp_path_factory.mktemp("aside"), extra=extra) as cluster:
         for node in cluster.nodes:
             node.wait_settled()
@@ -79,35 +77,84 @@ def test_clients_move_with_their_watches_while_status_and_probes_work(cluster):
             with Client(endpoint, timeout=60) as alone:
                 assert alone.status().raft_term
                 assert_refuses_reads(alone, "stepped aside")
+                assert alone.keep_alive_once(leases[0]).ttl == 600
+                assert alone.get(b"once", serializable=True).count == 0
         assert ask(node, "/livez")[0] == 200
         assert ask(node, "/v3/maintenance/status", "{}")[0] == 200
-        assert ask(node, "/v3/kv/put", '{"key": "YQ=="}')[0] == 503
 
 
-def test_no_call_of_clientv3_or_of_a_balancing_grpc_client_fails(cluster):
+def test_no_call_of_clientv3_fails(cluster):
     try:
         stories = build_program("stories")
     except BuildUnavailable as error:
         pytest.skip(f"no clientv3: {error}")
     command = [stories, "rolling-restart", "8", *map(url_of, cluster.nodes)]
-    target = "ipv4:" + ",".join(f"127.0.0.1:{each.client_port}" for each in cluster.nodes)
     node = cluster.followers()[1]
 
     def calls() -> int:
         return int(dict(node.actor("etcd-gateway-0").facts)["calls"])
 
-    def meet_it(call) -> None:
-        before = calls()
-        wait_until(lambda: call() and calls() >= before + 4, "calls have come to that member")
+    with (
+        aside(cluster, node),
+        subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as driver,
+    ):
+        try:
+            assert driver.stdout.readline() == b"restart\n"
+            before = calls()
+            wait_until(lambda: calls() >= before + 4, "calls have come to that member")
+            assert json.loads(driver.communicate(b"\n", timeout=120)[0])["errors"] == {}
+        finally:
+            driver.kill()
 
-    with aside(cluster, node):
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as driver:
-            try:
-                assert driver.stdout.readline() == b"restart\n"
-                meet_it(lambda: True)
-                assert json.loads(driver.communicate(b"\n", timeout=120)[0])["errors"] == {}
-            finally:
-                driver.kill()
-        with grpc.insecure_channel(target, [("grpc.lb_policy_name", "round_robin")]) as channel:
-            put = channel.unary_unary("/etcdserverpb.KV/Put", pb.PutRequest.SerializeToString)
-            meet_it(lambda: put(pb.PutRequest(key=b"a"), timeout=60, wait_for_ready=True))
+
+@pytest.mark.parametrize("cause", ["stall", "stop"])
+def test_quiet_watches_survive_a_planned_close_after_a_compaction(cluster, cause):
+    node = cluster.followers()[0]
+    with contextlib.ExitStack() as stack:
+        orders = [cluster.endpoints_from(node), node.endpoint, url_of(node)]
+        clients = [stack.enter_context(Client(each, timeout=60)) for each in orders]
+        watches = [client.watch(b"quiet") for client in clients]
+        for _ in range(3):
+            revision = clients[1].put(b"other", b"").header.revision
+        clients[1].compact(revision)
+        # The watch actor reports to the gateways more often than to the supervisor.
+        for _ in range(3):
+            wait_for_watch_actor(node, clients[1].put(b"other", b"").header.revision)
+        if cause == "stall":
+            with aside(cluster, node):
+                pass
+        else:
+            node.stop()
+            node.start_serving()
+        revision = clients[0].put(b"quiet", b"").header.revision
+        for watch in watches:
+            while not (events := watch.next(60).events):
+                pass
+            assert [each.kv.mod_revision for each in events] == [revision]
+
+
+def wait_for_watch_actor(node: Node, revision: int) -> None:
+    def has_reported() -> bool:
+        return int(dict(node.actor("watch-0").facts)["revision"]) >= revision
+
+    wait_until(has_reported, "the watch actor has reported the revision")
+
+
+def test_health_fails_at_stalled_members_and_beside_a_stalled_majority(cluster):
+    """The stalled members are the two followers, so the leader fails only because it lacks a majority."""
+    leader, followers = cluster.leader(), cluster.followers()
+    with Client(leader.endpoint, timeout=60) as client:
+        with stopped(followers[0].actor("wal-0").pid), stopped(followers[1].actor("wal-0").pid):
+            assert ask(leader, "/health")[0] == 200
+            ask(leader, "/v3/kv/put", '{"key": "YQ=="}')
+            wait_until(lambda: "no majority" in ask(leader, "/health")[1], "the leader fails")
+            wait_until(lambda: "its disk" in ask(followers[0], "/health")[1], "a follower fails")
+            for node in (leader, followers[0]):
+                assert ask(node, "/health")[0] == 503
+                assert ask(node, "/v3/maintenance/alarm", "{}")[0] == 503
+                for path in ("/livez", "/readyz", "/health?serializable=true"):
+                    assert ask(node, path)[0] == 200
+            assert client.get(b"absent").count == 0
+        wait_until(
+            lambda: all(ask(each, "/health")[0] == 200 for each in cluster.nodes), "all pass"
+        )

@@ -22,6 +22,7 @@ from zetcd.common.keys.encryption import read_keys
 from zetcd.config import Config
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.watch import Delivery, Hub, WatchOptions
+from zetcd.core.watch.positions import PositionReports
 from zetcd.errors import NotCapable, RequestTooManyRequests
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
@@ -115,6 +116,7 @@ class WatchActor(Actor):
         self._history = StoredRevisions()
         self._options = options
         self._hub = Hub(self._history, rng, options)
+        self._positions = PositionReports(self._hub)
         self._open_store = open_store
         self._close_store = close_store
         #: The time of the next attempt to open the store. Set to infinity until the apply actor reports that the store
@@ -175,6 +177,9 @@ class WatchActor(Actor):
         self._make_room()
         for delivery in self._hub.ready(now):
             self._deliver(delivery)
+        for number, positions in self._positions.take(now):
+            if not self.mailbox.backlog(self._gateways[number]):
+                self.mailbox.send(self._gateways[number], positions)
         self._history.release()
         self._tell_interest()
 
@@ -193,6 +198,7 @@ class WatchActor(Actor):
             return min(max(0.0, self._open_store_at - now), super().wait_seconds(now))
         timer = self._hub.next_timer(now)
         seconds = super().wait_seconds(now) if timer is None else max(0.0, timer - now)
+        seconds = min(seconds, max(0.0, self._positions.due_at() - now))
         return min(seconds, self._options.victim_retry_interval) if self._refused else seconds
 
     def metrics(self) -> tuple[Figure, ...]:

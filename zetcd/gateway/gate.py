@@ -84,7 +84,7 @@ def need_of(request: Message) -> Need:
     if type(request) in _FORWARDED:
         return Need.FORWARDING
     if isinstance(request, AlarmRequest) and request.action is AlarmAction.GET:
-        # `endpoint health` lists alarms, and it must fail on a non-voting member.
+        # `endpoint health` lists alarms, and it must fail on a member that cannot vote or sync.
         return Need.CURRENT_AT_VOTER
     is_local = type(request) in _LOCAL and getattr(request, "serializable", True)
     return Need.LOCAL if is_local else Need.CURRENT
@@ -101,10 +101,8 @@ def is_for_any_member(request: Message) -> bool:
 
 
 def can_move(pending: Pending) -> bool:
-    """Return whether an open client request has had no effect yet and can be retried on another member."""
-    if pending.is_proposed or pending.parts_bytes or pending.credentials is INSIDE:
-        return False
-    return is_for_any_member(pending.request)
+    """Return whether an open client request has had no effect yet, so that the client can retry it."""
+    return not (pending.is_proposed or pending.parts_bytes or pending.credentials is INSIDE)
 
 
 def passes_writes(request: Message) -> bool:

@@ -6,12 +6,16 @@ from collections import Counter
 from collections.abc import Iterable
 
 from zetcd.gateway.audit.slow_requests import SlowRequests
+from zetcd.gateway.gate import is_for_any_member, need_of
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Replies
 from zetcd.gateway.service import Service
 from zetcd.gateway.traffic import Traffic
+from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import Watches
+from zetcd.health.serving import Need
 from zetcd.messages.base import Message
+from zetcd.messages.lease import LeaseKeepAliveRequest
 from zetcd.messages.node import ActorRole, Figure
 
 
@@ -40,10 +44,12 @@ class Gateway:
             is_connected=self._is_connected,
             traffic=traffic,
         )
-        self.watches: Watches = Watches(self.service, options)
+        self.watches: Watches = Watches(self.service, options, self._move_watches)
         self.slow_requests = slow_requests
         #: Whether this member is redirecting clients to other members.
         self.is_aside = False
+        #: Whether it does so because of damage. A member that only lags still serves the requests that it can.
+        self.is_damaged = False
         self._reserve_count = options.limits.pending_requests_max // 4
 
     def _users_and_keys(self) -> Iterable[tuple[str, bytes]]:
@@ -91,9 +97,26 @@ class Gateway:
 
     def follow_standing(self, now: float) -> None:
         """Start or stop redirecting clients to other members, depending on this member's state."""
-        was_aside, self.is_aside = self.is_aside, bool(self.service.standing.why_aside())
-        if self.is_aside and not was_aside:
+        standing, before = self.service.standing, (self.is_aside, self.is_damaged)
+        self.is_aside = bool(standing.why_aside())
+        self.is_damaged = self.is_aside and standing.is_damaged
+        if (self.is_aside, self.is_damaged) > before:
             self._step_aside(now)
+
+    def _is_better_elsewhere(self, request: Message) -> bool:
+        """Return whether a request would have to wait at this member, which has stepped aside, but not at another."""
+        if not is_for_any_member(request):
+            return False
+        if not self._is_readable():
+            return True
+        return type(request) is not LeaseKeepAliveRequest and need_of(request) is not Need.LOCAL
+
+    def _is_readable(self) -> bool:
+        return self.service.standing.obstacle(Need.READING) is None
+
+    def _move_watches(self, session: WatchSession) -> None:
+        """Make a client resume its watches, so that it can choose another member."""
+        raise NotImplementedError
 
     def _step_aside(self, now: float) -> None:
         """Redirect streams and unstarted requests to other members.

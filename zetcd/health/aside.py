@@ -8,6 +8,9 @@ following kinds of delay count:
 * The member is waiting for its disk, even if it is making some progress.
 * The member is delayed for any reason while it is catching up after startup or a stall.
 
+A leader hands over as soon as it lags, because all lease renewals depend on it. Clients are sent away later, because
+they are better off waiting for a short stall to end. They are accepted again as soon as the delay is short again.
+
 A nearly full backlog is treated as a stall even before it causes a delay, so that in-flight calls can still succeed.
 
 Invariants
@@ -18,7 +21,7 @@ Invariants
 
     >>> rule = AsideRule(patience_seconds=1.0)
     >>> rule.advance(Progress(applied=7, committed=7, elsewhere=7), 0.1)
-    >>> for _ in range(12):
+    >>> for _ in range(32):
     ...     rule.advance(Progress(applied=7, committed=9, elsewhere=9), 0.1)
     >>> rule.reason
     'its store does not keep up with the cluster'
@@ -42,12 +45,9 @@ _CATCH_UP_FACTOR: Final = 1.5
 #: A member is considered to be keeping up if it applies the cluster's entries within this fraction of
 #: ``patience_seconds``.
 _KEEPS_UP_SHARE: Final = 0.5
-#: If a member stalls twice within this interval, it must keep pace with the cluster throughout a probation period
-#: before it accepts clients again.
-_RELAPSE_SECONDS: Final = 30.0
-#: Lower and upper bounds on the probation period, which doubles with each repeated stall.
-_PROBATION_SECONDS_MIN: Final = 2.0
-_PROBATION_SECONDS_MAX: Final = 16.0
+#: A lagging member steps aside when its delay reaches this multiple of ``patience_seconds``. A call with the usual
+#: deadline of 5 s then still has time to succeed at another member.
+_ASIDE_FACTOR: Final = 3.0
 
 
 class Progress(NamedTuple):
@@ -76,13 +76,14 @@ class AsideRule:
     """Tracks a member's lag and decides whether the member should step aside."""
 
     def __init__(self, patience_seconds: float) -> None:
-        """Start in the catching-up state. ``patience_seconds`` is the maximum tolerated delay."""
+        """Start in the catching-up state. ``patience_seconds`` is the delay at which a member counts as lagging."""
         self._patience_seconds = patience_seconds
-        #: The reason why this member is too far behind to serve clients, or an empty string if it is keeping up.
+        #: The reason why this member is lagging behind the cluster, or an empty string if it is keeping up.
         self.lag = ""
         #: The reason why the member is sending its clients elsewhere, or an empty string if it is not.
         self.reason = ""
-        self._now = 0.0
+        #: Whether another member that serves clients has been ahead of this one since it began to lag.
+        self._is_overtaken = False
         self._is_catching_up = True
         self._applied: Index = 0
         #: The index that the member must apply, and how long the member has been behind that index.
@@ -91,9 +92,11 @@ class AsideRule:
         #: How much of `behind_seconds` the apply actor spent idle, and how much it spent waiting for the disk.
         self._idle_seconds = 0.0
         self._disk_seconds = 0.0
-        self._late_at = 0.0
-        self._stalled_at = float("-inf")
-        self._probation_seconds = 0.0
+
+    @property
+    def should_hand_over(self) -> bool:
+        """Whether this member has stalled, and another member would be a better leader."""
+        return self.lag == STALLED and self._is_overtaken
 
     def apply_restarted(self) -> None:
         """Record that the apply actor has restarted and may have to rebuild its store."""
@@ -101,45 +104,43 @@ class AsideRule:
 
     def advance(self, progress: Progress, seconds: float) -> None:
         """Process an observation made ``seconds`` after the previous one."""
-        self._now += seconds
         if progress.applied >= self._target:
             self._take_next_target(progress)
         else:
             self._count_delay(progress, seconds)
         self._applied = progress.applied
         if progress.is_backlog_nearly_full:
-            self.lag, self._late_at = STALLED, self._now
-        if self.lag == STALLED:
-            self._stalled_at = self._now
-        if progress.elsewhere is None:
-            self.reason = ""
-        elif progress.is_contradicted:
-            self.reason = CONTRADICTED
-        elif (
-            self.reason or progress.is_backlog_nearly_full or progress.elsewhere > progress.applied
-        ):
-            # Step aside only if another member is further ahead. If none is, the others may also have stalled without
-            # reporting it yet.
-            self.reason = self.lag
+            self.lag = STALLED
+        if progress.elsewhere is None or not self.lag:
+            self._is_overtaken = False
+        elif progress.is_backlog_nearly_full or progress.elsewhere > progress.applied:
+            # If no member is further ahead, the others may also have stalled without reporting it yet.
+            self._is_overtaken = True
+        self.reason = self._next_reason(progress)
+
+    def _next_reason(self, progress: Progress) -> str:
+        if progress.is_contradicted and progress.elsewhere is not None:
+            return CONTRADICTED
+        is_due = self.reason or progress.is_backlog_nearly_full or self._is_behind(_ASIDE_FACTOR)
+        return self.lag if is_due and self._is_overtaken else ""
 
     def _take_next_target(self, progress: Progress) -> None:
-        was_prompt = self._target > 0 and not self._is_late()
-        if was_prompt and self._now - self._late_at >= self._probation_seconds:
+        if self._target > 0 and not self._is_behind(_KEEPS_UP_SHARE):
             self.lag = ""
+        if not self._is_behind(_ASIDE_FACTOR):
+            self.reason = ""
         self._target = max(progress.committed, progress.elsewhere or 0)
         self.behind_seconds = self._idle_seconds = self._disk_seconds = 0.0
         if progress.elsewhere is not None and progress.applied >= progress.elsewhere:
             self._is_catching_up = False
 
-    def _is_late(self) -> bool:
-        return self.behind_seconds >= _KEEPS_UP_SHARE * self._patience_seconds
+    def _is_behind(self, factor: float) -> bool:
+        return self.behind_seconds >= factor * self._patience_seconds
 
     def _count_delay(self, progress: Progress, seconds: float) -> None:
         # The member that reported the target index may no longer be available.
         self._target = min(self._target, max(progress.committed, progress.elsewhere or 0))
         self.behind_seconds += seconds
-        if self._is_late():
-            self._late_at = self._now
         if progress.applied != self._applied:
             self._idle_seconds = 0.0
         elif progress.is_computing:
@@ -153,10 +154,7 @@ class AsideRule:
 
     def _check_delay(self) -> None:
         if self._is_catching_up:
-            if self.behind_seconds >= _CATCH_UP_FACTOR * self._patience_seconds:
-                self.lag, self._probation_seconds = CATCHING_UP, 0.0
+            if self._is_behind(_CATCH_UP_FACTOR):
+                self.lag = CATCHING_UP
         elif max(self._idle_seconds, self._disk_seconds) >= self._patience_seconds:
-            longer = max(_PROBATION_SECONDS_MIN, 2 * self._probation_seconds)
-            is_relapse = self._now - self._stalled_at < _RELAPSE_SECONDS
-            self._probation_seconds = min(longer, _PROBATION_SECONDS_MAX) if is_relapse else 0.0
             self.lag = STALLED

@@ -44,6 +44,8 @@ from zetcd.messages.standby import Phase, StandbyRecord
 
 NO_VOTE: Final = "this member has a new log and cannot vote until a leader admits it to the quorum"
 _NO_STORE: Final = -1
+#: Health probes fail once a sync has been pending for this long.
+SYNC_STALL_SECONDS: Final = 10
 
 
 class Obstacle(Enum):
@@ -67,6 +69,8 @@ class Obstacle(Enum):
     REPAIRING = 10
     #: The member is lagging behind another member that is serving clients (see `zetcd.health.aside`).
     ASIDE = 11
+    #: The disk of this member or of a majority has stalled. Only health probes are affected.
+    SYNC_STALLED = 12
 
 
 class Need(Enum):
@@ -113,7 +117,13 @@ _OBSTACLES: Final[Mapping[Need, tuple[Obstacle, ...]]] = {
     ),
     Need.LOCAL: (Obstacle.STOPPING, *_OF_STORE),
     Need.CURRENT: (Obstacle.STOPPING, *_OF_STORE, Obstacle.LEARNER),
-    Need.CURRENT_AT_VOTER: (Obstacle.STOPPING, *_OF_STORE, Obstacle.LEARNER, Obstacle.NO_VOTE),
+    Need.CURRENT_AT_VOTER: (
+        Obstacle.STOPPING,
+        *_OF_STORE,
+        Obstacle.LEARNER,
+        Obstacle.NO_VOTE,
+        Obstacle.SYNC_STALLED,
+    ),
     Need.READING: _OF_STORE,
     Need.QUORUM_NOW: (
         Obstacle.STOPPING,
@@ -128,6 +138,18 @@ _OBSTACLES: Final[Mapping[Need, tuple[Obstacle, ...]]] = {
 }
 
 
+def sync_stall(own_seconds: float, quorum_seconds: float) -> str:
+    """Describe a disk stall, or return "" if there is none.
+
+    The arguments say how long this member has been waiting for its own disk, and the leader for a quorum.
+    """
+    if own_seconds >= SYNC_STALL_SECONDS:
+        return f"this member has been waiting for its disk for over {SYNC_STALL_SECONDS} s"
+    if quorum_seconds >= SYNC_STALL_SECONDS:
+        return f"no majority has synced the pending writes for over {SYNC_STALL_SECONDS} s"
+    return ""
+
+
 class ServingState:
     """The local state that determines whether a member may serve requests."""
 
@@ -140,6 +162,8 @@ class ServingState:
         #: The raft actor's reason for sending this member's clients elsewhere, or an empty string if it is not doing
         #: so.
         self.aside_reason = ""
+        #: The raft actor's latest result of `sync_stall`.
+        self.sync_stall = ""
         #: Whether the applied member table lists this member as a voter. The raft actor may not know this yet.
         self.is_listed_as_voter = False
         #: True once the member's log has caught up with the cluster for the first time and `needed_index` has been
@@ -205,8 +229,8 @@ class ServingState:
             return self.store_index < self.needed_index
         if obstacle is Obstacle.NOT_CAUGHT_UP:
             return not self.has_caught_up
-        if obstacle is Obstacle.ASIDE:
-            return bool(self.aside_reason)
+        if obstacle is Obstacle.ASIDE or obstacle is Obstacle.SYNC_STALLED:
+            return bool(self.aside_reason if obstacle is Obstacle.ASIDE else self.sync_stall)
         if obstacle is Obstacle.CONTRADICTED or obstacle is Obstacle.REPAIRING:
             is_repair = obstacle is Obstacle.REPAIRING
             return bool(self.repaired_part if is_repair else self.info.contradiction)
@@ -235,6 +259,7 @@ class ServingState:
             ),
             Obstacle.LEARNER: "not supported for learner",
             Obstacle.NO_VOTE: NO_VOTE,
+            Obstacle.SYNC_STALLED: self.sync_stall,
             Obstacle.NO_LEADER: NoLeader.text + (f" (waiting for {missing})" if missing else ""),
             Obstacle.HELD: HeldForCutover.text,
             Obstacle.STANDBY: IsStandby.text,
@@ -244,6 +269,11 @@ class ServingState:
         """Return the most specific known reason for sending clients to other members, or an empty string if none."""
         obstacle = self.obstacle(Need.CLIENTS)
         return "" if obstacle is None else self.explain(self.obstacle(Need.READING) or obstacle)
+
+    @property
+    def is_damaged(self) -> bool:
+        """Whether this member is under repair or has diverged, in which case requests do not wait for it."""
+        return bool(self.repaired_part or self.info.contradiction)
 
     def refusal(self, obstacle: Obstacle) -> ZetcdError:
         """Return the error to report for an obstacle.

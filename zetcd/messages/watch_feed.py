@@ -100,3 +100,12 @@ class WatchDelivery(Message, frozen=True, tag=193):
     session_id: int
     #: A list of (stream id, encoded response) pairs.
     bodies: tuple[tuple[int, bytes], ...]
+
+
+class WatchPositions(Message, frozen=True, tag=332):
+    """watch → gateway, periodically: lists streams whose watchers have been sent all events up to ``revision``."""
+
+    revision: Revision
+    compact_revision: Revision
+    #: The session id, the stream id and the sequence number of the latest response, for each stream.
+    streams: tuple[tuple[int, int, int], ...]

@@ -13,6 +13,7 @@ import re
 import sys
 import time
 from contextlib import suppress
+from itertools import takewhile
 
 #: The probe's periodSeconds.
 PERIOD_SECONDS = 2
@@ -53,13 +54,12 @@ def scrubs(member):
     return [int(each) for each in re.findall(r"\d+", member["version"])[:2]] >= [0, 4]
 
 
-def require_scrub(address):
+def require_scrub(address, verdict):
     """Fail the probe if any members are still running 0.3.0 and this member has not scrubbed its store yet.
 
     Members running 0.3.0 can all have the same corruption without detecting it. If they were all upgraded, they would
     all detect it and stop.
     """
-    verdict = json.loads(page(address, "/health/cluster"))
     running = [each for each in verdict["members"] if each["state"] not in ("missing", "unstarted")]
     earlier = [each["id"] for each in running if not scrubs(each)]
     if not earlier or verdict["seen_by"] in earlier:
@@ -70,6 +70,23 @@ def require_scrub(address):
         sys.exit(
             f"The upgrade will continue once this member has scrubbed its store: {share:.0%} done."
         )
+
+
+def require_spare(verdict):
+    """Fail the probe if the rollout would go on to restart a sound member beside a stalled one.
+
+    A stalled member stays ready as long as it serves. Pods restart in descending order, so the sound pod with the
+    lowest number never waits here, and clients always have a member to use.
+    """
+    voters = [each for each in verdict["members"] if not each["is_learner"]]
+    stalled = [each["name"] for each in voters if each["state"] in ("slow", "behind")]
+    later = takewhile(lambda each: each["id"] != verdict["seen_by"], voters)
+    if (
+        stalled
+        and not verdict["failures_tolerated"]
+        and any(each["state"] == "ok" for each in later)
+    ):
+        sys.exit(f"The rollout will continue once these members keep up: {', '.join(stalled)}.")
 
 
 def require_authentication(password):
@@ -107,6 +124,8 @@ def enable_authentication(client, password):
 
 if __name__ == "__main__":
     require_service(sys.argv[1])
-    require_scrub(sys.argv[1])
+    cluster = json.loads(page(sys.argv[1], "/health/cluster"))
+    require_scrub(sys.argv[1], cluster)
+    require_spare(cluster)
     if "ZETCD_ROOT_PASSWORD" in os.environ:
         require_authentication(os.environ["ZETCD_ROOT_PASSWORD"])

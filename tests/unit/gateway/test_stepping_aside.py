@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import Stage, options_of
 from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
@@ -26,6 +28,20 @@ def step_aside(stage, reason="it lags"):
     stage.gateway.follow_standing(stage.now)
 
 
+def repair(stage, part="store"):
+    stage.gateway.service.standing.repaired_part = part
+    stage.gateway.follow_standing(stage.now)
+
+
+def begin_as_clientv3(stage, path, request, *, is_last=True):
+    stage.gateway.transport.delay_handshakes(0.0)
+    peer = stage.peer()
+    peer.send(headers(1, header_block(f"/etcdserverpb.{path}", (b"client-api-version", b"3.7"))))
+    peer.send(data(1, message(request.SerializeToString()), is_last=is_last))
+    stage.turn()
+    return peer
+
+
 def test_only_calls_that_were_not_proposed_are_reported_as_unread():
     stage = EtcdStage(options_of(batches_inflight_max=1))
     peer = stage.peer()
@@ -35,9 +51,9 @@ def test_only_calls_that_were_not_proposed_are_reported_as_unread():
     queued = stage.begin(peer, "KV/Put", PUT)
     unfinished = stage.begin(peer, "KV/Put", PUT, is_last=False)
     stage.turn()
-    step_aside(stage)
+    repair(stage)
     stage.turn()
-    step_aside(stage, "")
+    repair(stage, "")
     peer.send(data(unfinished, b"", is_last=True))
     stage.begin(peer, "KV/Put", PUT)
     (ping,) = [frame for frame in peer.frames if frame.kind == PING]
@@ -52,18 +68,66 @@ def test_only_calls_that_were_not_proposed_are_reported_as_unread():
 
 def test_clientv3_gets_the_status_after_which_it_repeats_a_write():
     stage = EtcdStage()
-    peer = stage.peer()
     step_aside(stage)
-    peer.send(headers(1, header_block("/etcdserverpb.KV/Put", (b"client-api-version", b"3.7"))))
-    peer.send(data(1, message(PUT.SerializeToString()), is_last=True))
-    stage.turn()
+    peer = begin_as_clientv3(stage, "KV/Put", PUT)
     assert peer.status(1) == (Code.UNAVAILABLE, "there is no connection available")
     assert not stage.proposals()
 
 
-def test_a_call_over_http_gets_503_and_loses_its_connection():
+def test_a_lagging_member_serves_renewals_and_serializable_reads():
     stage = EtcdStage()
     step_aside(stage)
+    begin_as_clientv3(stage, "Lease/LeaseKeepAlive", pb.LeaseKeepAliveRequest(ID=1), is_last=False)
+    assert stage.questions()
+    peer = begin_as_clientv3(stage, "KV/Range", pb.RangeRequest(key=b"k", serializable=True))
+    assert peer.status(1)[0] == Code.OK
+
+
+def test_clients_that_may_not_retry_wait_for_a_lagging_member_and_then_reconnect():
+    stage = EtcdStage()
+    peer = stage.peer()
+    step_aside(stage)
+    call, number = stage.begin(peer, "KV/Put", PUT), stage.post("/v3/kv/put", '{"key": "aw=="}')
+    stage.finish()
+    assert peer.status(call)[0] == Code.OK
+    assert peer.goaway()
+    assert stage.heard[number].startswith(b"HTTP/1.1 200")
+    assert number in stage.closed
+
+
+@pytest.mark.parametrize(("start", "is_moved"), [(0, True), (2, False), (3, True)])
+def test_a_lagging_member_accepts_only_watches_that_resume_where_it_stopped(start, is_moved):
+    stage = EtcdStage()
+    step_aside(stage)
+    request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"k", start_revision=start))
+    peer = begin_as_clientv3(stage, "Watch/Watch", request, is_last=False)
+    assert stage.has_ended(peer, 1) == is_moved
+
+
+def test_patroni_gets_a_transport_error_during_a_repair():
+    stage = EtcdStage()
+    repair(stage)
+    head = b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nUser-Agent: Patroni/3.0.2\r\n"
+    number = stage.connect(head + b'Content-Length: 15\r\n\r\n{"key": "aw=="}')
+    stage.turn()
+    assert (stage.heard[number], stage.closed) == (b"", {number})
+    assert not stage.proposals()
+
+
+def test_a_lagging_member_keeps_the_session_of_a_rejected_native_call():
+    stage = Stage()
+    stage.hello()
+    proposed = stage.request_and_turn(PutRequest(b"proposed"))
+    step_aside(stage)
+    assert stage.error(stage.request_and_turn(PutRequest(b"refused"))).retry == RetryClass.SAFE
+    stage.turn(1.0)
+    stage.settle()
+    assert isinstance(stage.answer(proposed), PutResponse)
+
+
+def test_a_call_over_http_gets_503_and_loses_its_connection():
+    stage = EtcdStage()
+    repair(stage)
     number = stage.post("/v3/kv/put", '{"key": "aw=="}')
     stage.turn()
     assert stage.heard[number].startswith(b"HTTP/1.1 503")
@@ -84,11 +148,22 @@ def test_a_handshake_is_delayed_unless_the_client_does_not_wait_for_it():
     assert [each.number for each in transport.take_output()] == [balancer]
 
 
+def test_a_delayed_handshake_ends_as_soon_as_the_member_serves_again():
+    stage = EtcdStage()
+    step_aside(stage)
+    transport = stage.gateway.transport
+    number = transport.connect(stage.now)
+    transport.receive(number, PREFACE + pack_settings({}), stage.now)
+    assert not transport.take_output()
+    step_aside(stage, "")
+    assert [each.number for each in transport.take_output()] == [number]
+
+
 def test_a_native_session_is_sent_away_and_its_proposed_write_counts_as_read():
     stage = Stage()
     stage.hello()
     stage.request_and_turn(PutRequest(b"proposed"))
-    step_aside(stage)
+    repair(stage)
     refused = stage.request_and_turn(PutRequest(b"refused"))
     assert stage.error(refused).retry == RetryClass.SAFE
     stage.turn(0.3)

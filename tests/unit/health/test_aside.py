@@ -30,18 +30,22 @@ class Member:
         return reasons
 
 
-def test_a_store_that_stands_still_steps_aside_after_a_second_until_it_has_caught_up():
+def test_a_store_that_stands_still_steps_aside_after_three_seconds_until_it_has_caught_up():
     member = Member()
     assert not any(member.run(0.9, speed=0))
+    assert not member.rule.should_hand_over
+    assert not any(member.run(0.3, speed=0))
+    assert member.rule.should_hand_over
+    assert not any(member.run(1.7, speed=0))
     assert member.run(0.3, speed=0)[-1] == STALLED
     assert all(member.run(60, speed=0))
     assert all(member.run(50, speed=20, is_computing=True))
-    assert not member.run(12, speed=20, is_computing=True)[-1]
+    assert not member.run(14, speed=20, is_computing=True)[-1]
 
 
 def test_a_member_that_takes_no_entries_learns_from_the_others_that_it_is_behind():
     member = Member()
-    assert member.run(1.2, speed=0, committed=member.applied)[-1] == STALLED
+    assert member.run(3.2, speed=0, committed=member.applied)[-1] == STALLED
 
 
 def test_a_member_steps_aside_before_its_backlog_is_full_if_another_one_serves():
@@ -52,7 +56,7 @@ def test_a_member_steps_aside_before_its_backlog_is_full_if_another_one_serves()
 
 
 def test_a_store_that_crawls_steps_aside_only_if_it_waits_for_its_disk():
-    assert Member().run(3, speed=1, waits_for_disk=True)[-1] == STALLED
+    assert Member().run(9, speed=1, waits_for_disk=True)[-1] == STALLED
     assert not any(Member().run(60, speed=1))
 
 
@@ -78,18 +82,23 @@ def test_a_long_replay_counts_although_apply_computes():
     member = Member()
     member.rule.apply_restarted()
     member.applied = 0
-    assert member.run(1.6, speed=1, is_computing=True)[-1] == CATCHING_UP
+    assert member.run(3.2, speed=1, is_computing=True)[-1] == CATCHING_UP
     assert not member.run(0.2, speed=10_000)[-1]
 
 
-def test_a_disk_that_stalls_again_and_again_does_not_move_clients_each_time():
+def test_a_member_serves_in_every_gap_between_stalls():
     member = Member()
-    returns = 0
     for _ in range(20):
-        member.run(2, speed=0)
-        returns += not member.run(3, speed=10_000)[-1]
-    assert returns == 2
-    assert not member.run(16, speed=10)[-1]
+        assert member.run(4, speed=0)[-1] == STALLED
+        assert not member.run(0.1, speed=10_000)[-1]
+
+
+def test_a_member_with_a_short_steady_delay_serves_again_but_does_not_lead():
+    member = Member()
+    assert member.run(4, speed=0)[-1] == STALLED
+    member.applied = member.cluster - 400
+    assert not any(member.run(60, speed=10, waits_for_disk=True)[50:])
+    assert member.rule.should_hand_over
 
 
 def test_a_member_that_lags_or_replays_is_no_alternative():

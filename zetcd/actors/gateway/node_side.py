@@ -30,7 +30,7 @@ from zetcd.actors.actor import (
 from zetcd.actors.defect_log import logged_defects
 from zetcd.actors.gateway.refusals import RefusalLog, refusal_metrics
 from zetcd.actors.gateway.tokens import tokens_of
-from zetcd.actors.parts import Part, Parts, ignore, timed
+from zetcd.actors.parts import Part, Parts, ignore, plain, timed
 from zetcd.actors.run import ActorSetting
 from zetcd.actors.slow_request_log import SlowRequestLog, slow_request_seconds
 from zetcd.actors.state_text import facts_of
@@ -47,7 +47,7 @@ from zetcd.gateway.pending import Credentials
 from zetcd.gateway.traffic_report import report_of
 from zetcd.gateway.watches.pacing import Pacing
 from zetcd.gateway.watches.watches import ToWatch
-from zetcd.messages.aside import StepAside
+from zetcd.messages.aside import StepAside, SyncStall
 from zetcd.messages.base import Message
 from zetcd.messages.clock import ClockOffset
 from zetcd.messages.codec import UnionDecoder, encode
@@ -89,6 +89,7 @@ from zetcd.messages.node import (
 from zetcd.messages.standby import HoldConfirmed, Phase, RoleChanged, StandbyRecord
 from zetcd.messages.state import GatewayActorState
 from zetcd.messages.top import GatewayTraffic, TopAnswer, TopQuery, TrafficQuery
+from zetcd.messages.watch_feed import WatchPositions
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address, Mailbox
 
@@ -99,6 +100,8 @@ _Inbox = (
     | LeaderInfo
     | Repairing
     | StepAside
+    | SyncStall
+    | WatchPositions
     | ClockOffset
     | MemberTable
     | RoleChanged
@@ -302,6 +305,7 @@ class GatewayActor(Actor, Generic[G]):
         self._core.neighbour_started(neighbour.role, self.clock.now())
         if neighbour == RAFT:
             self._on_aside("", self.clock.now())
+            self._on_sync_stall(SyncStall(""))
             self._core.service.identity.set_clock_offset(0)
         if neighbour == APPLY:
             # After a restart, the apply actor may replace an untrusted store file. The file is safe to open once the
@@ -316,6 +320,8 @@ class GatewayActor(Actor, Generic[G]):
                 Repairing: timed(self._on_repairing),
                 StepAside: lambda _, aside, now: self._on_aside(aside.reason, now),
                 StoreReplaced: timed(self._on_store_replaced),
+                SyncStall: plain(self._on_sync_stall),
+                WatchPositions: plain(self._on_positions),
                 TrafficQuery: timed(self._on_traffic_query),
             }
         )
@@ -349,6 +355,7 @@ class GatewayActor(Actor, Generic[G]):
         if info.contradiction and not was_contradicted:
             # Watchers on this member would stop receiving events, so make the clients reconnect to another member.
             self._core.say_goodbye()
+        self._core.follow_standing(now)
 
     def _on_role(self) -> None:
         before, record = self._record, self._core.service.standing.record
@@ -363,6 +370,13 @@ class GatewayActor(Actor, Generic[G]):
     def _on_aside(self, reason: str, now: float) -> None:
         self._core.service.standing.aside_reason = reason
         self._core.follow_standing(now)
+
+    def _on_sync_stall(self, stall: SyncStall) -> None:
+        self._core.service.standing.sync_stall = stall.reason
+        self._core.service.gate.changed()
+
+    def _on_positions(self, positions: WatchPositions) -> None:
+        self._core.watches.record_positions(positions)
 
     def _on_repairing(self, repairing: Repairing, now: float) -> None:
         service = self._core.service

@@ -1,6 +1,6 @@
-"""Checks whether this member should send its clients to other members, and notifies the gateways.
+"""Tells the gateways when this member should step aside, and when its health probes should report a stall.
 
-The rules are defined in `zetcd.health.aside`.
+The rules for stepping aside are defined in `zetcd.health.aside`.
 
 This code must never block, because it runs in the loop that sends heartbeats.
 """
@@ -17,8 +17,10 @@ from zetcd.actors.raft.liveness import LivenessCheck
 from zetcd.config import Config
 from zetcd.core.raft.inflights import UNSYNCED_WINDOWS
 from zetcd.core.raft.raw_node import RawNode
+from zetcd.core.raft.status import CoreStatus
 from zetcd.health.aside import STALLED, AsideRule, Progress
-from zetcd.messages.aside import StepAside
+from zetcd.health.serving import sync_stall
+from zetcd.messages.aside import StepAside, SyncStall
 from zetcd.runtime.mailbox import Address, Mailbox
 
 _INTERVAL_SECONDS: Final = 0.05
@@ -42,13 +44,18 @@ class AsideCheck:
         self._liveness = liveness
         self._rule = AsideRule(max(_PATIENCE_SECONDS_MIN, config.election_timeout / 1000))
         self._observed_at = 0.0
+        self._tick_seconds = config.raft_tick_seconds()
+        self._sync_stall = ""
         self._nearly_full_bytes = _NEARLY_FULL * UNSYNCED_WINDOWS * config.raft.inflight_bytes_max
 
     def neighbour_started(self, neighbour: Address) -> None:
         if neighbour == APPLY:
             self._rule.apply_restarted()
-        elif self._rule.reason and neighbour in self._gateways:
-            self._mailbox.send(neighbour, StepAside(self._rule.reason))
+        elif neighbour in self._gateways:
+            if self._rule.reason:
+                self._mailbox.send(neighbour, StepAside(self._rule.reason))
+            if self._sync_stall:
+                self._mailbox.send(neighbour, SyncStall(self._sync_stall))
 
     def check(self, core: RawNode, now: float, *, has_store: bool) -> None:
         """Run the check if it is due. ``has_store`` is true once the apply actor has opened its store."""
@@ -56,15 +63,27 @@ class AsideCheck:
         if seconds < _INTERVAL_SECONDS:
             return
         self._observed_at, before = now, rule.reason
-        rule.advance(self._observe(core, now, has_store=has_store), min(seconds, _STEP_SECONDS_MAX))
+        status = core.status()
+        self._check_syncs(status, now)
+        progress = self._observe(core, status, now, has_store=has_store)
+        rule.advance(progress, min(seconds, _STEP_SECONDS_MAX))
         self._health.set_lagging(is_lagging=bool(rule.lag))
         # A stalled member is not healthy enough to lead, since all lease renewals depend on the leader's apply actor.
-        self._liveness.stall = STALLED if rule.reason == STALLED else ""
+        self._liveness.stall = STALLED if rule.should_hand_over else ""
         if rule.reason != before:
             self._announce(rule.reason)
 
-    def _observe(self, core: RawNode, now: float, *, has_store: bool) -> Progress:
-        status = core.status()
+    def _check_syncs(self, status: CoreStatus, now: float) -> None:
+        own_seconds = status.unstable_ticks * self._tick_seconds
+        stall = sync_stall(own_seconds, self._health.commit_wait_seconds(status, now))
+        if stall != self._sync_stall:
+            self._sync_stall = stall
+            for gateway in self._gateways:
+                self._mailbox.send(gateway, SyncStall(stall))
+
+    def _observe(
+        self, core: RawNode, status: CoreStatus, now: float, *, has_store: bool
+    ) -> Progress:
         apply = self._liveness.apply_activity() if self._rule.behind_seconds else None
         # Exclude uncommitted entries, which may be waiting for the other members' disks.
         backlog_bytes = status.unstable_bytes - status.uncommitted_bytes

@@ -107,6 +107,13 @@ class HealthExchange:
         ]
         return max(applied, default=None)
 
+    def commit_wait_seconds(self, status: CoreStatus, now: float) -> float:
+        """Return how long the leader has been waiting for a quorum to sync an entry, or 0 if that is unknown."""
+        if status.role is Role.LEADER:
+            return now - self._progress[1] if status.committed < status.last_index else 0.0
+        held = self._reports.get(status.leader)
+        return 0.0 if held is None else float(held[0].stalled_seconds)
+
     def _downgrade_progress(self) -> DowngradeProgress | None:
         version = self._peers.table.table.cluster_version
         if not version.is_downgrade:

@@ -40,7 +40,7 @@ class LivenessCheck:
         self._apply_pid = 0
         self._was_fit = True
         self._repair = ""
-        #: The kind of stall that caused this member to send its clients elsewhere, or an empty string if there is none.
+        #: The kind of stall for which this member should hand over its leadership, or an empty string if there is none.
         self.stall = ""
 
     def set_repairing(self, repairing: Repairing) -> None:

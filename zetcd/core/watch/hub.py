@@ -221,7 +221,7 @@ class Hub:
     @property
     def watchers_count(self) -> dict[str, int]:
         """The number of watchers in each group, sorted by group name."""
-        streams = list(self._streams())
+        streams = list(self.streams())
         return {
             "synced": len(self.synced),
             "unsynced": sum(len(stream.unsynced) for stream in streams),
@@ -235,7 +235,7 @@ class Hub:
 
     @property
     def streams_count(self) -> int:
-        return sum(1 for _ in self._streams())
+        return sum(1 for _ in self.streams())
 
     # --- helpers shared by the processing steps --------------------------------------------------
 
@@ -350,7 +350,7 @@ class Hub:
             self.release(watcher)
             self.settle(watcher)
 
-    def _streams(self) -> list[Stream]:
+    def streams(self) -> list[Stream]:
         return [
             stream
             for gateway in self.gateways.values()
@@ -365,7 +365,7 @@ class Hub:
         self.synced.check()
         queued = [item.revision for item in self.queue]
         assert queued == list(range(self.revision + 1, self.queue_revision + 1))
-        streams = [*self._streams(), *self.closed]
+        streams = [*self.streams(), *self.closed]
         watchers = [watcher for stream in streams for watcher in stream.watchers.values()]
         synced = [watcher for watcher in watchers if watcher.state is WatcherState.SYNCED]
         assert len(watchers) == self.watchers_total

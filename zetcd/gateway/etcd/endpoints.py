@@ -129,7 +129,7 @@ def check_answer(
 
 
 def health_answer(request: Request, member: Probed, metrics: HealthMetrics) -> Probe:
-    """Report whether this member is healthy, meaning that it has no alarms, has a leader and can serve a read."""
+    """Report whether this member has no alarms, has a leader, can sync its log and can serve a read."""
     reason = yield from _health_problem(request, member)
     body = msgspec.json.encode({"health": "false" if reason else "true", "reason": reason})
     if reason:
@@ -151,6 +151,8 @@ def _health_problem(request: Request, member: Probed) -> _Reading:
         return "RAFT NO LEADER"
     if not is_liveness and member.standing.obstacle(Need.VOTE) is Obstacle.NO_VOTE:
         return "RAFT NO VOTE"
+    if not is_liveness and member.standing.sync_stall:
+        return f"SYNC STALLED:{member.standing.sync_stall}"
     reason = yield from _read(member, need)
     return f"RANGE ERROR:{reason}" if reason else ""
 

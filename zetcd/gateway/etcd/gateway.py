@@ -41,11 +41,16 @@ from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.etcd.requests import read_large_txn
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import malformed, status_of
-from zetcd.gateway.etcd.turning_away import HANDSHAKE_DELAY_SECONDS, TurningAway
+from zetcd.gateway.etcd.turning_away import (
+    HANDSHAKE_DELAY_SECONDS,
+    TurningAway,
+    is_own_client,
+    keeps_retrying,
+)
 from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, Unary, unary_methods
 from zetcd.gateway.etcd.waiting_calls import BULKY, LARGE, SMALL, WaitingCalls
 from zetcd.gateway.etcd.watch_calls import WatchCalls
-from zetcd.gateway.gate import can_move, is_for_any_member, passes_writes
+from zetcd.gateway.gate import can_move, passes_writes
 from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, begun_nothing
@@ -70,6 +75,7 @@ from zetcd.gateway.transport.http import (
     HttpRequest,
     HttpTransport,
 )
+from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import ToWatch
 from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
@@ -281,9 +287,10 @@ class EtcdGateway(Gateway):
         try:
             if unary is not None:
                 self._begin_unary(call, unary)
-            elif self.is_aside and method not in self._local and method.path != _SNAPSHOT_PATH:
-                self._turn_away(call.token, call.head)
             elif method in self._recipe_starters:
+                can_move_away = self.is_aside and method.path != _SNAPSHOT_PATH
+                if can_move_away and self._turn_away(call.token, call.head):
+                    return
                 self._refuse_without_leader(call.head)
                 if self.service.limits.is_active:
                     self._admit_recipe(call)
@@ -319,8 +326,8 @@ class EtcdGateway(Gateway):
             request = self._read_large_txn(call.message)
         else:
             request = unary.read(call.message)
-        if self.is_aside and is_for_any_member(request):
-            self._turn_away(call.token, call.head)
+        should_move = self.is_aside and self._is_better_elsewhere(request)
+        if should_move and self._turn_away(call.token, call.head):
             return
         if not self._info.leader:
             self._refuse_without_leader(call.head)
@@ -332,7 +339,8 @@ class EtcdGateway(Gateway):
             return False
         if self._lacks_leader() and call.head.get(_HAS_LEADER) == "true":
             return False
-        if (self.is_aside and has_room) or self._passes_writes(call):
+        is_rejected = self.is_damaged or (self.is_aside and keeps_retrying(call.token, call.head))
+        if (is_rejected and has_room) or self._passes_writes(call):
             return False
         if not self._waiting.add(call):
             self.transport.refusals["request-memory"] += 1
@@ -359,7 +367,7 @@ class EtcdGateway(Gateway):
 
     def _class_max(self) -> int:
         """Return the largest size class of calls that can currently be started."""
-        if self.is_aside:
+        if self.is_damaged:
             return BULKY
         if self.service.is_backed_up:
             return SMALL
@@ -437,8 +445,7 @@ class EtcdGateway(Gateway):
         self.calls_count += 1
         self._client_versions.count(event.head)
         token = event.token
-        if self.is_aside:
-            self._turn_away(token, event.head)
+        if self.is_aside and not self._is_readable() and self._turn_away(token, event.head):
             return
         needs_leader = event.head.get(_HAS_LEADER) == "true"
         error: ZetcdError | None = None
@@ -532,6 +539,9 @@ class EtcdGateway(Gateway):
     def drain(self, now: float, seconds: float) -> None:
         """Send GOAWAY. In-flight calls are still served, because etcd clients do not retry writes."""
         self.service.stop_awaiting_leader()
+        # Some clients close their watches as soon as they receive GOAWAY.
+        for session in self._watch.sessions():
+            self.watches.send_positions(session)
         self.transport.drain(now, seconds)
         self.http.drain(now, seconds)
         # Keep-alive streams would prevent the gateway from ever becoming idle.
@@ -556,19 +566,41 @@ class EtcdGateway(Gateway):
         While clients are being redirected, new handshakes are delayed so that load balancers prefer other members.
         """
         super().follow_standing(now)
-        self.transport.handshake_delay = HANDSHAKE_DELAY_SECONDS if self.is_aside else 0.0
+        self.transport.delay_handshakes(HANDSHAKE_DELAY_SECONDS if self.is_aside else 0.0)
 
     def _step_aside(self, now: float) -> None:
         self._now = self._replies.now = now
         error = Unhealthy(self.standing.why_aside())
-        for token, credentials in self._streams().items():
+        writers: set[int] = set()
+        for pending in list(self._replies.waiting()):
+            token, head = pending.request_id, cast(Head, pending.credentials)
+            if token < 0:
+                # The request is part of a multi-step call, which may already have written data.
+                continue
+            if pending.is_proposed:
+                writers.add(self._connection_of(token))
+            should_move = can_move(pending) and self._is_better_elsewhere(pending.request)
+            if should_move and self._turn_away(token, head):
+                self._replies.fail(pending, error)
+        for session in self._watch.sessions():
+            self._move_watch_call(session, has_writes=session.connection in writers)
+        for token, credentials in self._streams().items() if self.is_damaged else ():
             self._away.leave(token, cast(Head, credentials), now)
             self._end_stream(token, Stopped())
-        for pending in list(self._replies.waiting()):
-            # A negative id means that the request is part of a multi-step call, which may already have written data.
-            if pending.request_id >= 0 and can_move(pending):
-                self._turn_away(pending.request_id, cast(Head, pending.credentials))
-                self._replies.fail(pending, error)
+
+    def _move_watches(self, session: WatchSession) -> None:
+        if self._watch.has(session):
+            self._move_watch_call(session, has_writes=False)
+
+    def _move_watch_call(self, session: WatchSession, *, has_writes: bool) -> None:
+        token, head = session.call, cast(Head, session.credentials)
+        resumes, is_own = keeps_retrying(token, head), is_own_client(head)
+        if resumes or self.is_damaged:
+            self.watches.send_positions(session, to_all=resumes and not is_own)
+        # The zetcd client would lose the results of its writes with the connection. It moves when they time out.
+        if resumes and not (is_own and has_writes):
+            self._away.leave(token, head, self._now)
+            self._end_stream(token, Stopped())
 
     def _send_to_primary(self, pending: Pending, refusal: ZetcdError) -> None:
         token = self.call_of(pending.request_id)
@@ -580,8 +612,13 @@ class EtcdGateway(Gateway):
         """Record that the cluster has just become a standby."""
         self._away.demoted_at = now
 
-    def _turn_away(self, token: int, head: Head) -> None:
-        self._away.refuse(token, head, self.standing.why_aside(), self._now)
+    def _turn_away(self, token: int, head: Head) -> bool:
+        """Steer a client to another member, and return whether its call was rejected."""
+        reason = self.standing.why_aside()
+        if not self.is_damaged:
+            return self._away.divert(token, head, reason, self._now)
+        self._away.refuse(token, head, reason, self._now)
+        return True
 
     # --- once per event loop iteration ------------------------------------------------------------
 

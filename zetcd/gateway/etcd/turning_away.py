@@ -41,16 +41,32 @@ class TurningAway:
         if token >= HTTP_TOKENS:
             self._http.send_away(token)
         else:
-            grace_seconds = _OWN_CLIENT_GRACE_SECONDS if _is_own_client(head) else float("inf")
+            grace_seconds = _OWN_CLIENT_GRACE_SECONDS if is_own_client(head) else float("inf")
             self._grpc.send_away(token, now, grace_seconds)
+
+    def divert(self, token: int, head: Head, reason: str, now: float) -> bool:
+        """Steer a client away from this member, which lags, and return whether its call was rejected.
+
+        The client may have no other endpoint, so the call is rejected only if the client retries until its deadline.
+        Other calls wait, as they do in etcd.
+        """
+        if token < HTTP_TOKENS and is_own_client(head):
+            # This client switches endpoints by itself, and keeps the connection if it has only one.
+            self._grpc.finish(token, GrpcStatus(Unhealthy.code, Unhealthy.text, hint=reason))
+        elif keeps_retrying(token, head):
+            self.refuse(token, head, reason, now)
+        else:
+            self.leave(token, head, now)
+            return False
+        return True
 
     def refuse(self, token: int, head: Head, reason: str, now: float) -> None:
         """Reject a call that has had no effect. `leave` is called first so that the retry goes to another member."""
         self.leave(token, head, now)
         unhealthy = GrpcStatus(Unhealthy.code, Unhealthy.text, hint=reason)
         if token >= HTTP_TOKENS:
-            self._http.finish(token, unhealthy)
-        elif _is_own_client(head):
+            self._http.refuse(token, unhealthy)
+        elif is_own_client(head):
             self._grpc.finish(token, unhealthy)
         elif _is_clientv3(head):
             self._grpc.finish(token, _NOT_SENT)
@@ -82,9 +98,15 @@ class TurningAway:
         self.leave(token, head, now)
 
 
+def keeps_retrying(token: int, head: Head) -> bool:
+    """Return whether a client is known to retry rejected calls and to resume closed watches."""
+    return token < HTTP_TOKENS and (is_own_client(head) or _is_clientv3(head))
+
+
 def _is_clientv3(head: Head) -> bool:
-    return head.get("client-api-version") is not None and not _is_own_client(head)
+    return head.get("client-api-version") is not None and not is_own_client(head)
 
 
-def _is_own_client(head: Head) -> bool:
+def is_own_client(head: Head) -> bool:
+    """Return whether a call comes from zetcd's Python client."""
     return (head.get("user-agent") or "").startswith("zetcd")

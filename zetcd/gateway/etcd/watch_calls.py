@@ -6,8 +6,8 @@ requests stops receiving flow-control window updates.
 
 Invariants
     - If a client stops reading, its outstanding credit is at most `_CREDIT_MESSAGES` and `_CREDIT_BYTES`.
-    - Header revisions never decrease within a call. As in etcd, the response that cancels a watcher due to compaction
-      has no revision.
+    - Header revisions never decrease within a call, except in the notifications that precede a planned close. As in
+      etcd, the response that cancels a watcher due to compaction has no revision.
 """
 
 from __future__ import annotations
@@ -279,6 +279,13 @@ class WatchCalls:
         if call is not None:
             call.delivered(0, 0)
             self.watches.wake(call.stream)
+
+    def sessions(self) -> list[WatchSession]:
+        return list(self._calls.values())
+
+    def has(self, session: WatchSession) -> bool:
+        """Return whether a session belongs to an open Watch call rather than to a lock or an election."""
+        return self._calls.get(session.call) is session
 
     def tokens(self) -> dict[int, Credentials]:
         """Return the credentials of all open calls, keyed by call token."""

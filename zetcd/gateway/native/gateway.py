@@ -33,7 +33,7 @@ from zetcd.errors import (
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.fencing import INDEX_PING, new_secret, write_id_start
-from zetcd.gateway.gate import can_move, is_for_any_member, passes_writes
+from zetcd.gateway.gate import can_move, passes_writes
 from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.native.lenient import LenientDecoder
 from zetcd.gateway.native.replies import NativeReplies, error_frame, goaway_frame
@@ -42,6 +42,7 @@ from zetcd.gateway.native.watch_frames import WatchFrames
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, begun_nothing
 from zetcd.gateway.traffic import Traffic
+from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import ToWatch
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
@@ -323,7 +324,7 @@ class NativeGateway(Gateway):
         if header.deadline_ms:
             pending.client_deadline = now + header.deadline_ms / 1000
         self._replies.open(pending)
-        if self.is_aside and is_for_any_member(request):
+        if self.is_aside and self._is_better_elsewhere(request):
             self._turn_away(pending, now)
             return
         if len(session.pending) > self._options.limits.session_requests_max or (
@@ -353,7 +354,7 @@ class NativeGateway(Gateway):
     def _on_stream(self, session: Session, header: FrameHeader, frame: bytes) -> None:
         """Handle a frame on a watch stream. If the frame is rejected, the stream is closed."""
         stream_id, body = header.request_id, memoryview(frame)[HEADER_BYTES:]
-        if self.is_aside:
+        if self.is_damaged:
             # Send GOAWAY so that the client resumes the watch. An ERR would cancel the watch permanently.
             self._leave(session, session.last_seen)
             return
@@ -483,6 +484,8 @@ class NativeGateway(Gateway):
     def say_goodbye(self) -> None:
         """Close all sessions because the member is stopping."""
         for session in list(self._sessions.values()):
+            if self.service.is_draining:
+                self._watch.send_positions(session, self._replies.frames)
             self._dismiss(session, "the member is stopping", RECONNECT_AFTER_STOP_MS)
 
     def _step_aside(self, now: float) -> None:
@@ -490,26 +493,40 @@ class NativeGateway(Gateway):
         for session in self._watch.sessions():
             self._leave(session, now)
         for pending in list(self._replies.waiting()):
-            if can_move(pending):
+            if can_move(pending) and self._is_better_elsewhere(pending.request):
                 self._turn_away(pending, now)
 
+    def _move_watches(self, session: WatchSession) -> None:
+        self._leave(cast(Session, session.credentials), self._replies.now)
+
     def _turn_away(self, pending: Pending, now: float) -> None:
-        """Reject a request with an error that is safe to retry, and redirect the client to another member."""
+        """Reject a request with an error that is safe to retry. A client that has another endpoint then moves there."""
         self._replies.fail(pending, Unhealthy(self.service.standing.why_aside()))
-        self._leave(cast(Session, pending.owner), now)
+        if self.is_damaged:
+            self._leave(cast(Session, pending.owner), now)
 
     def _send_to_primary(self, pending: Pending, refusal: ZetcdError) -> None:
         self._replies.fail(pending, refusal)
         self._leave(cast(Session, pending.owner), self._replies.now)
 
     def _leave(self, session: Session, now: float) -> None:
-        self._leaving.setdefault(session.routing_id, now + _LEAVE_SECONDS)
+        # Proposed writes can still succeed at a member that only lags, so their session stays until they end.
+        is_lagging = self.is_aside and not self.is_damaged
+        until = now + (self._options.request_timeout_seconds if is_lagging else _LEAVE_SECONDS)
+        self._leaving[session.routing_id] = min(until, self._leaving.get(session.routing_id, until))
 
     def _end_leaving(self, now: float) -> None:
+        if not self.is_aside and self.service.gate.is_primary:
+            # The member has caught up, so the sessions that were waiting for their writes can stay.
+            self._leaving = {
+                key: at for key, at in self._leaving.items() if at <= now + _LEAVE_SECONDS
+            }
         reason = self.service.standing.why_aside() or "this member cannot serve the session"
         for routing_id, until in list(self._leaving.items()):
             session = self._sessions[routing_id]
             if now >= until or not session.pending:
+                if self.is_aside:
+                    self._watch.send_positions(session, self._replies.frames)
                 self._send_away(session, reason)
 
     # --- once per event loop iteration ------------------------------------------------------------

@@ -96,6 +96,14 @@ class WatchFrames:
         """Return the sessions that have an open stream."""
         return [client.session for client in self._clients.values() if client.streams]
 
+    def send_positions(self, session: Session, frames: list[tuple[bytes, bytes]]) -> None:
+        """Append the frames that tell a session where to resume its watches. The session must be closed next."""
+        client = self._clients.get(session.session_id)
+        if client is not None:
+            self._watches.send_positions(client)
+            if client.frames:
+                self._take_of(client, frames)
+
     def session_closed(self, session: Session) -> None:
         """Remove the session's streams from both the gateway and the watch actor."""
         client = self._clients.pop(session.session_id, None)

@@ -11,13 +11,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.common.scalars import Revision, WatchID
+from zetcd.common.scalars import Revision, Term, WatchID
 from zetcd.gateway.auth.identity import ANONYMOUS
 from zetcd.gateway.watches.body import WatchBody
 from zetcd.messages.auth import Caller
 from zetcd.messages.client import WATCH_CREDIT_INITIAL
+from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.node import WatchForward, WatchRegister, WatchResume
-from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest
+from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchResponse
 
 #: The watch id used in responses that apply to the entire stream.
 WHOLE_STREAM: Final = -1
@@ -64,6 +65,7 @@ class StreamPosition:
         "canceling_count",
         "credit_bytes",
         "credit_messages",
+        "notified_revision",
         "progress_count",
         "progress_revision",
         "revision",
@@ -85,10 +87,12 @@ class StreamPosition:
         #: Outstanding create requests and any cancel requests sent after them, oldest first.
         self.unanswered: list[Watcher | WatchCancelRequest] = []
         self.canceling_count = 0
-        #: The number of stream-wide progress notifications received so far.
+        #: The number of stream-wide progress notifications and position reports received so far.
         self.progress_count = 0
-        #: The revision of the most recent stream-wide progress notification.
+        #: The revision of the most recent one.
         self.progress_revision: Revision = 0
+        #: The revision of the most recent stream-wide progress notification, which the client has received too.
+        self.notified_revision: Revision = 0
 
     def all_watchers(self) -> list[Watcher]:
         """Return all watchers, including those that are being created."""
@@ -132,9 +136,40 @@ class StreamPosition:
             if not body.fragment and revision >= watcher.next_revision:
                 watcher.next_revision = revision + 1
         elif body.watch_id == WHOLE_STREAM:
-            self.progress_count += 1
-            self.progress_revision = revision
+            self.record_progress(revision)
+            self.notified_revision = revision
         return watcher
+
+    def record_progress(self, revision: Revision) -> None:
+        """Record that the current watchers have been sent all events up to ``revision``."""
+        self.progress_count += 1
+        self.progress_revision = revision
+
+    def final_notifications(self, compact_revision: Revision, term: Term) -> list[WatchResponse]:
+        """Return the progress notifications to send before the stream is closed.
+
+        Some applications expect an event in every response. A client that has never asked for progress is therefore
+        notified only if it would resume at or before ``compact_revision``.
+        """
+        if not self.can_move:
+            return []
+        header = ResponseHeader(self.progress_revision, term)
+        is_asking = self.notified_revision > 0
+        ids = [
+            watch_id
+            for watch_id, each in self.watchers.items()
+            if self._next_revision(each) > each.next_revision
+            and not each.is_revoked
+            and (
+                is_asking
+                or each.request.progress_notify
+                or each.next_revision <= compact_revision + 1
+            )
+        ]
+        if is_asking and ids and len(ids) == len(self.watchers):
+            # Clients that ask by themselves keep this form from their application.
+            ids = [WHOLE_STREAM]
+        return [WatchResponse(header, self.sequence + at, each) for at, each in enumerate(ids, 1)]
 
     def _created(self, body: WatchBody) -> Watcher | None:
         unanswered = self.unanswered

@@ -31,6 +31,7 @@ from zetcd.gateway.watches.position import Watcher
 from zetcd.gateway.watches.session import Held, Request, Stream, WatchSession, bytes_of
 from zetcd.health.serving import Need
 from zetcd.messages.auth import Caller
+from zetcd.messages.codec import encode
 from zetcd.messages.node import WatchDelivery, WatchForward, WatchRegister, WatchSessionClosed
 from zetcd.messages.watch import (
     WatchCancelRequest,
@@ -38,6 +39,7 @@ from zetcd.messages.watch import (
     WatchCreateRequest,
     WatchCredit,
 )
+from zetcd.messages.watch_feed import WatchPositions
 
 ToWatch = WatchForward | WatchRegister | WatchSessionClosed
 
@@ -129,8 +131,13 @@ class SharedReadIndex:
 class Watches:
     """Manages all watch streams on a gateway."""
 
-    def __init__(self, service: Service, options: GatewayOptions) -> None:
+    def __init__(
+        self, service: Service, options: GatewayOptions, move: Callable[[WatchSession], None]
+    ) -> None:
+        """``move`` is called for a session that should start its watches at another member."""
         self._service = service
+        self._move = move
+        self._positions = WatchPositions(0, 0, ())
         self._limits = options.limits
         self._index = SharedReadIndex(service, options.election_timeout_seconds, self.wake)
         self._last_session = options.incarnation << 32
@@ -284,6 +291,8 @@ class Watches:
             if held is None:
                 break
             request = session.decode(held) if isinstance(held, bytes) else held
+            if not session.watchers_count and self._is_ahead_of_stall(request):
+                self._move(session)
             if not stream.is_open:
                 break
             if _is_from_now(request) and not stream.is_confirmed:
@@ -299,6 +308,16 @@ class Watches:
                 self._take(stream, request)
         session.requests_taken(stream)
         return count
+
+    def _is_ahead_of_stall(self, request: Request | None) -> bool:
+        """Return whether this member has stepped aside, and a new watcher starts at a revision that it lacks.
+
+        A watcher that resumes where this member stopped is accepted, because its client has found no other member.
+        """
+        if not self._service.standing.aside_reason or not isinstance(request, WatchCreateRequest):
+            return False
+        revision = max(self._positions.revision, self._service.header().revision)
+        return not 0 < request.start_revision <= revision + 1
 
     def _take(self, stream: Stream, request: Request) -> None:
         if isinstance(request, WatchCreateRequest):
@@ -438,6 +457,30 @@ class Watches:
                 self.wake(stream)
         self.delivered_count += len(bodies)
         session.delivered(len(bodies), size)
+
+    def record_positions(self, positions: WatchPositions) -> None:
+        """Record the watch actor's report. It applies to a stream only if all earlier responses have arrived."""
+        self._positions = positions
+        for session_id, stream_id, sequence in positions.streams:
+            session = self._sessions.get(session_id)
+            stream = None if session is None else session.streams.get(stream_id)
+            if stream is not None and stream.sequence == sequence:
+                stream.record_progress(positions.revision)
+
+    def send_positions(self, session: WatchSession, *, to_all: bool = False) -> None:
+        """Tell a session's quiet watchers where to resume.
+
+        With ``to_all``, this includes the watchers that no compaction known to this member has passed.
+        """
+        info = self._service.standing.info
+        if info.contradiction:
+            # The same revisions hold other events on the other members.
+            return
+        compact_revision = self._positions.revision if to_all else self._positions.compact_revision
+        for stream in session.streams.values():
+            for response in stream.final_notifications(compact_revision, info.term):
+                encoded = encode(response)
+                session.send(stream, decode_body(encoded), encoded)
 
     # --- permissions ------------------------------------------------------------------------------
 

@@ -193,6 +193,14 @@ class Transport:
             start_farewell(connection, now, now + grace_seconds)
             self._touch(connection)
 
+    def delay_handshakes(self, seconds: float) -> None:
+        """Delay the handshakes of new connections. A delay of 0 also completes the handshakes that are waiting."""
+        if self.handshake_delay and not seconds:
+            for connection in [each for each in self._connections.values() if each.silent_until]:
+                connection.silent_until = 0.0
+                self._touch(connection)
+        self.handshake_delay = seconds
+
     def send_away(self, token: int, now: float, grace_seconds: float) -> None:
         """Send GOAWAY on a call's connection, and abort any of its calls that outlast the grace period."""
         connection = self._connections.get(token >> STREAM_ID_BITS)

@@ -149,6 +149,15 @@ class HttpTransport:
         if found is not None:
             found[1].is_last = True
 
+    def refuse(self, token: int, status: GrpcStatus) -> None:
+        """Reject a call that the client should retry at another member."""
+        found = self._unfinished(token)
+        if found is not None and found[1].request.header("user-agent").startswith("Patroni"):
+            # Patroni 4.0.5 and earlier leave a member after a transport error, but not after an HTTP error.
+            found[0].close()
+        else:
+            self.finish(token, status)
+
     @property
     def is_drained(self) -> bool:
         """Whether draining is complete.
