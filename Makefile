@@ -203,9 +203,9 @@ fresh: ## run the README's commands on clean Debian systems, as root (DEBIAN=tri
 ##@ Faults and models
 
 .PHONY: sim
-sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs n seeds, MILD=1, UPGRADE=1, MEETING=1, REPAIR=1)
+sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs n seeds, MILD=1, UPGRADE=1, MEETING=1, REPAIR=1, STALL=1)
 	@exec $(BIN)/python -m tests.simulation --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,100)) $(if $(MILD),--mild) \
-	  $(if $(UPGRADE),--upgrade) $(if $(MEETING),--meeting) $(if $(REPAIR),--repair) $(if $(STORY),--story $(STORY))
+	  $(if $(UPGRADE),--upgrade) $(if $(MEETING),--meeting) $(if $(REPAIR),--repair) $(if $(STALL),--stall) $(if $(STORY),--story $(STORY))
 
 .PHONY: sim-operator
 sim-operator: $(VENV)/.dev-stamp ## run the operator's rules against random faults (SEED=n replays one, COUNT=n runs n seeds)

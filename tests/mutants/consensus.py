@@ -13,6 +13,7 @@ _MEMBERSHIP: Final = "zetcd/core/raft/membership.py"
 _PERSISTENCE: Final = "zetcd/core/raft/persistence.py"
 _QUORUM: Final = "zetcd/core/raft/quorum.py"
 _REPLICATION: Final = "zetcd/core/raft/replication.py"
+_SYNC_PROBE: Final = "zetcd/core/raft/sync_probe.py"
 
 CONSENSUS: Final = (
     Mutant(
@@ -286,5 +287,17 @@ CONSENSUS: Final = (
             ("tests/unit/core/raft/test_follower.py",),
             "takes an offer that is older than a compaction",
         ),
+    ),
+    Mutant(
+        "stalled leader never leaves",
+        "a leader waits for a probe that cannot commit without a read from its own stalled disk",
+        (Edit(_SYNC_PROBE, "return quorum.has_majority(r.conf.voters, synced)", "return False"),),
+        Seeds(options=("--stall",)),
+    ),
+    Mutant(
+        "stalled leader leaves too early",
+        "a follower that is far behind counts as able to vote without having tested its disk",
+        (Edit(_SYNC_PROBE, "        r.life = replace(r.life)\n", ""),),
+        Seeds(options=("--stall",)),
     ),
 )

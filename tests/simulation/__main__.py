@@ -5,6 +5,7 @@ python -m tests.simulation --seed 42 --trace         one seed, event by event
 python -m tests.simulation --seed 42 --upgrade       one seed of a rolling upgrade
 python -m tests.simulation --seed 42 --meeting       one seed in which two histories meet
 python -m tests.simulation --seed 42 --repair        one seed in which members repair damaged files
+python -m tests.simulation --seed 42 --stall         one seed in which disks stall indefinitely
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from tests.simulation.cluster import Result, run_seed
 from tests.simulation.meetings import STORIES, run_meeting
 from tests.simulation.quiet import quiet_log
 from tests.simulation.repair.accident import run_accident
+from tests.simulation.stalls import run_stall
 
 #: The number of seeds between progress reports in a long run.
 _PROGRESS_SEEDS = 250
@@ -31,6 +33,7 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--upgrade", action="store_true", help="from the released version on")
     parser.add_argument("--meeting", action="store_true", help="restores and second foundings")
     parser.add_argument("--repair", action="store_true", help="damage, and the real repair")
+    parser.add_argument("--stall", action="store_true", help="disks that stall indefinitely")
     parser.add_argument("--story", type=int, choices=range(len(STORIES)), help="of a meeting")
     parser.add_argument("--trace", action="store_true", help="print every event")
     parser.add_argument("--digest", action="store_true", help="print the digest of each run")
@@ -45,7 +48,11 @@ def main() -> int:
     totals: dict[str, int] = {}
     slowest = 0.0
     started = time.monotonic()
-    kinds = [kind for kind in ("mild", "upgrade", "meeting", "repair") if getattr(arguments, kind)]
+    kinds = [
+        kind
+        for kind in ("mild", "upgrade", "meeting", "repair", "stall")
+        if getattr(arguments, kind)
+    ]
     hint = "".join(f" {kind.upper()}=1" for kind in kinds)
     hint += "" if arguments.story is None else f" STORY={arguments.story}"
     for seed in range(arguments.seed, arguments.seed + arguments.count):
@@ -79,6 +86,8 @@ def main() -> int:
 
 
 def _run(seed: int, arguments: argparse.Namespace) -> Result:
+    if arguments.stall:
+        return run_stall(seed, is_traced=arguments.trace)
     if arguments.repair:
         return run_accident(seed, is_traced=arguments.trace)
     if arguments.meeting:

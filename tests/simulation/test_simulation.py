@@ -16,6 +16,7 @@ from tests.simulation.cluster import run_seed
 from tests.simulation.invariants.answers import MODELS
 from tests.simulation.meetings import STORIES, run_meeting
 from tests.simulation.quiet import quiet_log
+from tests.simulation.stalls import run_stall
 
 pytestmark = pytest.mark.simulation
 
@@ -29,6 +30,8 @@ _SEEDS_MAX = 160
 _FIRST = 1
 #: The number of seeds to run for each scenario with two histories.
 _MEETINGS = 5
+#: The number of seeds to run with disks that stall indefinitely.
+_STALLS = 16
 _KINDS = (
     "change",
     "checkpoint",
@@ -151,6 +154,19 @@ def test_histories_that_meet_stay_apart(story: int) -> None:
             error.add_note(f"replay: make sim SEED={number} MEETING=1 STORY={story}")
             raise
         assert result.counts.keys() & {"lost disk", "old copy"}
+
+
+@pytest.mark.timeout(600)
+def test_a_sound_majority_writes_during_a_stall_and_otherwise_the_leader_stays() -> None:
+    seen: set[str] = set()
+    for number in range(_FIRST, _FIRST + _STALLS):
+        try:
+            with quiet_log():
+                seen.update(run_stall(number).counts)
+        except BaseException as error:
+            error.add_note(f"replay: make sim SEED={number} STALL=1")
+            raise
+    assert {"majority writes", "leader stays"} <= seen
 
 
 @pytest.mark.timeout(600)

@@ -347,6 +347,9 @@ class Heartbeat(Message, frozen=True, tag=137):
     stamp: int = 0
     counts_since: Index = 0
     known: KnownLogs | None = None
+    #: The index of the entry that tests the voters' disks before a leadership transfer, or 0 if there is none. A
+    #: receiver that lacks the entry syncs another write, and reports `HeartbeatResp.has_backlog` until it is done.
+    probe_index: Index = 0
 
 
 class HeartbeatResp(Message, frozen=True, tag=138):
@@ -378,6 +381,8 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     #: If so, appends up to ``agreed_index`` no longer count toward the leader's limit on inflight messages. Releases
     #: older than 0.5.0 never set this field.
     has_backlog: bool = False
+    #: The heartbeat's ``probe_index``. Releases up to 0.5.0 never set this field.
+    probe_index: Index = 0
 
 
 class InstallSnapshot(Message, frozen=True, tag=139):

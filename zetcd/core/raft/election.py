@@ -16,6 +16,7 @@ from zetcd.core.raft import (
     recovery,
     refill,
     replication,
+    sync_probe,
 )
 from zetcd.core.raft.quorum import VoteResult
 from zetcd.messages.node import Role
@@ -405,7 +406,14 @@ def hand_over_if_due(r: Raft) -> None:
             # Discard the probe result, since it would be stale by the next transfer attempt.
             r.fitness.probe_index = 0
         return
+    sync_probe.start(r)
+    is_committed = r.log.committed >= r.fitness.probe_index
     if not _has_majority_synced(r):
+        return
+    if not is_committed:
+        # A transfer cannot finish without this member's disk, but the others can hold an election.
+        r.say("cannot commit, and leaves the election to the others")
+        r.become_follower(r.term, 0)
         return
     if fitness.may_keep_leading(r):
         r.say(
@@ -415,7 +423,9 @@ def hand_over_if_due(r: Raft) -> None:
     else:
         r.say("is not fit to lead")
     r.fitness.next_try = r.fitness.now + 2 * r.options.election_ticks
-    _start_transfer(r, target)
+    # A transfer to a peer that cannot catch up would only block proposals.
+    if not (fitness.is_storage_stalled(r) and sync_probe.needs_leader_disk(r, r.progress[target])):
+        _start_transfer(r, target)
 
 
 def _due_successor(r: Raft) -> NodeID:
@@ -430,21 +440,16 @@ def _due_successor(r: Raft) -> NodeID:
 
 
 def _has_majority_synced(r: Raft) -> bool:
-    """Return whether a majority of voters have working disks, as required for an election.
-
-    A member cannot detect a stalled disk until it has something to write, so the leader appends an empty entry as a
-    probe.
-    """
+    """Return whether a majority of voters have working disks, as required for an election (see `sync_probe`)."""
     own = r.fitness
-    if not own.probe_index:
-        proposal.append_entries(r, ((EntryType.NORMAL, b""),))
-        own.probe_index, own.probed_at = r.log.last_index, own.now
-    if r.log.committed < own.probe_index:
+    if r.log.committed < own.probe_index and (
+        fitness.may_keep_leading(r) or not sync_probe.can_others_elect(r)
+    ):
         return False
     own.probe_index = 0
     if own.now - own.probed_at > r.options.unstable_ticks_max:
-        # The probe was slow to commit, so the other members' disks must also have stalled and then recovered. Postpone
-        # the transfer in case this leader's disk recovers too.
+        # The probe was slow, so the other members' disks may also have stalled and then recovered. Postpone the
+        # transfer in case this leader's disk recovers too.
         own.next_try = own.now + 2 * r.options.election_ticks
         return False
     return True

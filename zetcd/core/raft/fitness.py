@@ -5,7 +5,7 @@ commit entries through its followers. However, its clients receive no responses,
 memory without limit. A member that is unfit to lead therefore behaves as follows:
 
 * As leader, it transfers leadership if another voter is fit to lead and a majority of voters have working disks
-  (`election.hand_over_if_due`).
+  (`election.hand_over_if_due`). If that majority cannot commit without this member's disk, it steps down instead.
 * As a follower, it skips its first few campaigns so that another member can win.
 * In every heartbeat response, it reports that it is unfit to lead, so that leadership is not transferred to it.
 
@@ -50,6 +50,7 @@ class Fitness:
     """
 
     __slots__ = (
+        "announced_index",
         "confirmed_count",
         "held_back",
         "is_able",
@@ -86,6 +87,8 @@ class Fitness:
         self.probe_index: Index = 0
         #: The tick at which the entry at ``probe_index`` was appended.
         self.probed_at: Ticks = 0
+        #: On a follower, the latest probe of the current leader for which it has tested its disk (`sync_probe`).
+        self.announced_index: Index = 0
         #: Number of campaigns that this member has skipped since it last heard from a leader.
         self.held_back = 0
 

@@ -13,6 +13,7 @@ from zetcd.core.raft import (
     priority,
     recovery,
     refill,
+    sync_probe,
 )
 from zetcd.core.raft.inflights import UNSYNCED_WINDOWS
 from zetcd.messages.node import Role
@@ -115,6 +116,7 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
     log_id = 0
     if recovery.is_taken_for_recovering(r, m):
         agreed_index, log_id = recovery.agreed_index(r), r.life.id
+    is_sync_pending = sync_probe.is_sync_pending(r, m.probe_index)
     r.messages.append(
         HeartbeatResp(
             r.node_id,
@@ -127,7 +129,8 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
             log_id,
             priority=priority.offered(r),
             wanted_snapshot=r.applying.wanted_snapshot,
-            has_backlog=fitness.unstable_ticks(r) > r.options.heartbeat_ticks,
+            has_backlog=is_sync_pending or fitness.unstable_ticks(r) > r.options.heartbeat_ticks,
+            probe_index=m.probe_index,
         )
     )
 

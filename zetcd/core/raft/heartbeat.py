@@ -30,7 +30,8 @@ def send_heartbeat(r: Raft, peer: NodeID, known: KnownLogs | None = None) -> Non
     if known is None:
         known = old_logs.known_for(r, progress)
     round_id = r.read_only.round_id
+    probe = r.fitness.probe_index
     r.messages.append(
-        Heartbeat(r.node_id, peer, r.term, commit, round_id, *admitted, True, 0, 0, known)
+        Heartbeat(r.node_id, peer, r.term, commit, round_id, *admitted, True, 0, 0, known, probe)
     )
     progress.sent_commit = max(progress.sent_commit, commit)

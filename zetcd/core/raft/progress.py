@@ -51,6 +51,7 @@ class Progress:
 
     __slots__ = (
         "admission_index",
+        "answered_probe",
         "awaited_index",
         "caught_up_at",
         "goal_at",
@@ -69,6 +70,7 @@ class Progress:
         "match_index",
         "must_send",
         "next_index",
+        "no_backlog_at",
         "offered",
         "pending_snapshot",
         "priority",
@@ -103,6 +105,10 @@ class Progress:
         self.recent_active = False
         #: Whether the peer reports that it is fit to lead (`fitness`).
         self.is_fit = True
+        #: The latest probe that the peer has echoed in a heartbeat response (`sync_probe`).
+        self.answered_probe: Index = 0
+        #: The tick of the latest response with that probe, or 0 if the response reported a backlog of writes.
+        self.no_backlog_at: Ticks = 0
         #: The priority that the peer advertises. The next four fields are maintained only while it is nonzero (see
         #: `priority`).
         self.priority = 0

@@ -258,6 +258,7 @@ class Raft:
             self.log.agreed = 0
             if leader:
                 self.fitness.held_back = 0
+                self.fitness.announced_index = 0
                 self.deference = 0
                 self.say(f"leader is {leader:x}")
 

@@ -263,6 +263,9 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
     progress.recent_active = True
     progress.is_awaited = m.is_awaited
     progress.is_fit = m.is_fit
+    if m.probe_index >= progress.answered_probe:
+        progress.answered_probe = m.probe_index
+        progress.no_backlog_at = 0 if m.has_backlog else r.fitness.now
     progress.wanted_snapshot = m.wanted_snapshot
     priority.note_answer(r, progress, m.priority)
     progress.is_probe_sent = False

@@ -1,0 +1,75 @@
+"""Finds out which voters can sync to disk before a leader gives up leadership.
+
+An election needs a majority of working disks, and a member cannot detect a stalled disk until it has something to
+write. The leader therefore appends an empty entry, the *probe*. If the probe commits, a majority can sync.
+
+A leader with a stalled disk cannot deliver the probe to a follower that first needs old entries or a snapshot from that
+disk. Heartbeats therefore announce the probe, and a follower that lacks it tests its disk with another write::
+
+    leader with a stalled disk                      follower that is far behind
+    Heartbeat probe_index=900 ───────────────────►  writes its log id again
+                              ◄───────────────────  HeartbeatResp has_backlog=True
+    Heartbeat probe_index=900 ───────────────────►  the write has been synced
+                              ◄───────────────────  HeartbeatResp has_backlog=False
+
+Releases up to 0.5.0 ignore the announcement, so their disks are assumed to work unless they report a backlog.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from zetcd.core.raft import membership, proposal, quorum
+from zetcd.core.raft.progress import ProgressState
+from zetcd.messages.raft import EntryType
+
+if TYPE_CHECKING:
+    from zetcd.common.scalars import Index
+    from zetcd.core.raft.progress import Progress
+    from zetcd.core.raft.raft import Raft
+
+
+def start(r: Raft) -> None:
+    """Append a probe, unless the leader is already waiting for one."""
+    own = r.fitness
+    if not own.probe_index:
+        proposal.append_entries(r, ((EntryType.NORMAL, b""),))
+        own.probe_index, own.probed_at = r.log.last_index, own.now
+
+
+def is_sync_pending(r: Raft, probe_index: Index) -> bool:
+    """Start one write for each announced probe that this follower lacks, and return whether it is still pending."""
+    # A log that release 0.1.0 created has no id, and that release could not read the record after a rollback.
+    if probe_index <= r.log.agreed or not r.life.id:
+        return False
+    if probe_index > r.fitness.announced_index:
+        r.fitness.announced_index = probe_index
+        # Unlike an unchanged hard state, a new `Life` object is always written.
+        r.life = replace(r.life)
+    return not r.persistence.is_state_durable(r)
+
+
+def needs_leader_disk(r: Raft, progress: Progress) -> bool:
+    """Return whether a peer needs a snapshot or entries that the leader no longer has in memory."""
+    return progress.state is ProgressState.SNAPSHOT or progress.next_index < r.log.tail.first_index
+
+
+def can_others_elect(r: Raft) -> bool:
+    """Return whether the probe is overdue, although the other voters that have synced form a majority."""
+    # By this time, a peer that understands the announcement has responded to it.
+    due = r.fitness.probed_at + r.options.election_ticks
+    if r.fitness.now < due or r.node_id in membership.future_pair(r):
+        return False
+    synced = [
+        peer
+        for peer, progress in r.progress.items()
+        if progress.recent_active
+        and not progress.recovering_log_id
+        and (
+            progress.match_index >= r.fitness.probe_index
+            or (needs_leader_disk(r, progress) and progress.no_backlog_at >= due)
+        )
+    ]
+    return quorum.has_majority(r.conf.voters, synced)
