@@ -12,6 +12,7 @@ Each line consists of a member name followed by any of these keywords:
     lag=N  stalled=SECONDS  elections=N  restarts=N  fsync=MS  store=PERCENT  expires=DAYS
     alarm=NAME,NAME  version=V  url=URL  keyless=N  required
     live=PERCENT  grows=LIVE,HISTORY (percent an hour)  compacts  disarms
+    budget=MIB (of a store on disk)  short=SHORTAGE,SHORTAGE
     fails=CAUSE,CAUSE  archived  waited=SECONDS  silent=SECONDS
     standby=LAG_MS  obstacle=CODE  detail=WORD
 """
@@ -79,6 +80,8 @@ class Described:
             QUOTA * history // 100,
             self.has("compacts"),
             self.has("disarms"),
+            self.number("budget") << 20 if self.has("budget") else None,
+            tuple(filter(None, self.words.get("short", "").split(","))),
         )
 
     def standby(self):

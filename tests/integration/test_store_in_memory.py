@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 import pytest
@@ -79,25 +80,89 @@ class Cgroup:
         return "oom_kill 0" not in self._events.read_text()
 
 
-@pytest.fixture
-def limited(tmp_path: Path) -> Iterator[tuple[Node, Cgroup]]:
-    """Yield a member whose memory limit leaves about 60 MiB for the store."""
-    small = f"[raft]\nlog-tail-bytes-max = {MIB}\ninflight-bytes-max = {8 * MIB}\nunstable-bytes-max = {8 * MIB}\n"
-    cluster = Cluster(tmp_path, 1, f"{small}[gateway]\nread-memory-bytes-max = {16 * MIB}")
+@contextlib.contextmanager
+def under_limit(cluster: Cluster, limit_bytes: int) -> Iterator[tuple[Node, Cgroup]]:
+    """Run the only member of a cluster under a memory limit."""
     (node,), group = cluster.nodes, Cgroup()
     with contextlib.ExitStack() as stack:
         try:
             group.path.mkdir()
             stack.callback(wait_until, group.try_removal, "the cgroup is empty")
-            group.limit(reserve_bytes(node.config) + 320 * MIB)
+            group.limit(limit_bytes)
         except OSError:
             pytest.skip("this system delegates no memory cgroup")
-        stack.callback(cluster.kill_all)
+        finally:
+            stack.push(cluster)
         node.start()
         group.add(node.process.pid)
         wait_until(lambda: node.is_serving() and place(node) == "memory", "it serves from memory")
         node.wait_settled()
         yield node, group
+
+
+@pytest.fixture
+def limited(tmp_path: Path) -> Iterator[tuple[Node, Cgroup]]:
+    """Yield a member whose memory limit leaves about 60 MiB for the store."""
+    small = f"[raft]\nlog-tail-bytes-max = {MIB}\ninflight-bytes-max = {8 * MIB}\nunstable-bytes-max = {8 * MIB}\n"
+    cluster = Cluster(tmp_path, 1, f"{small}[gateway]\nread-memory-bytes-max = {16 * MIB}")
+    with under_limit(cluster, reserve_bytes(cluster.nodes[0].config) + 320 * MIB) as running:
+        yield running
+
+
+@pytest.fixture
+def container(tmp_path: Path) -> Iterator[dict[str, str]]:
+    """Yield the environment of a member whose tmpfs is as large as a container's /dev/shm."""
+    if missing := mount_missing():
+        pytest.skip(missing)
+    with contextlib.closing(Tmpfs(tmp_path / "memory", 64 * MIB)):
+        yield {"RUNTIME_DIRECTORY": str(tmp_path / "memory")}
+
+
+def test_a_store_outgrows_a_small_tmpfs_without_failing_a_call(tmp_path: Path, container) -> None:
+    cluster = Cluster(tmp_path, 1)
+    (node,) = cluster.nodes
+    node.environment = container
+    with cluster, client_of(node) as client, ThreadPoolExecutor(8) as pool:
+        node.wait_settled()
+        before = node.actors()
+        fill(client, range(28))
+        assert place(node) == "memory"
+
+        # There is no room for two copies, so the new file is written to disk and then returns.
+        client.defragment()
+        wait_until(lambda: "has moved into memory" in node.log(), "the store returns")
+
+        list(pool.map(lambda first: fill(client, range(first, 80, 8)), range(28, 36)))
+        assert_filled(client, 80)
+        wait_until(lambda: "shm_size" in str(node.status()), "the verdict names the setting")
+        assert place(node) == "disk"
+        assert node.actors() == before
+
+
+@pytest.mark.parametrize(("limit", "store", "backlog"), [(256, 6, 12), (512, 28, 80)])
+def test_a_small_store_leaves_room_for_lists_and_a_backlog(
+    tmp_path: Path, container, limit, store, backlog
+) -> None:
+    """All sizes are in MiB. A full backlog does not fit in 256 MiB, wherever the store is."""
+    cluster = DeviceCluster(tmp_path, 1)
+    cluster.nodes[0].environment = container
+    with (
+        under_limit(cluster, limit * MIB) as (node, group),
+        client_of(node) as client,
+        ThreadPoolExecutor(backlog) as pool,
+    ):
+        fill(client, range(store))
+        assert place(node) == "memory"
+        assert set(pool.map(lambda _: len(client.get_prefix(b"0").kvs), range(3))) == {store}
+        node.device.freeze()
+        try:
+            # Each put waits until it times out, or is refused because the backlog is full.
+            wait([pool.submit(client.put, b"backlog", value(0)) for _ in range(backlog)])
+        finally:
+            node.device.heal()
+        wait_until(node.is_serving, "it has caught up")
+        assert_filled(client, store)
+        assert not group.has_killed()
 
 
 def test_a_store_that_outgrows_a_memory_limit_moves_to_the_disk(limited) -> None:

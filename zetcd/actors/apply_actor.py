@@ -565,6 +565,7 @@ class ApplyActor(Actor):
             cluster_version=applier.version.current,
             encryption=None if self._encryption is None else self._encryption.progress(),
             role=self._standby.role() if self._standby.is_active else None,
+            shortages=() if self._upkeep.moves is None else self._upkeep.moves.shortages,
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:

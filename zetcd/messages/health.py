@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
 from typing import Annotated
 
 from msgspec import Meta
@@ -94,6 +95,18 @@ class Service(Message, frozen=True):
     has_log_files: bool = False
 
 
+class Shortage(StrEnum):
+    """A resource that is too small for a store to be kept in memory."""
+
+    #: A tmpfs that has the default size of a container's /dev/shm.
+    CONTAINER_TMPFS = "container-tmpfs"
+    TMPFS = "tmpfs"
+    #: The memory limit of a cgroup.
+    LIMIT = "limit"
+    #: The machine's free memory.
+    MACHINE = "machine"
+
+
 class StoreSpace(Message, frozen=True):
     """A member's store usage and growth rate. No key names are included, because the verdict is public."""
 
@@ -111,6 +124,8 @@ class StoreSpace(Message, frozen=True):
     disarms: bool = False
     #: The memory budget if the store is kept on disk because it does not fit in memory, and None otherwise.
     memory_budget_bytes: int | None = None
+    #: Each `Shortage` that keeps the store on disk. These are strings so that a later release can add values.
+    shortages: tuple[str, ...] = ()
 
 
 class NodeCondition(Message, frozen=True, tag=253):

@@ -109,6 +109,8 @@ class ApplyActorState(msgspec.Struct, frozen=True, tag="apply"):
     encryption: EncryptionProgress | None = None
     #: The cluster's role, or None for a primary that has never been part of a cutover.
     role: ClusterRole | None = None
+    #: Each `zetcd.messages.health.Shortage` that keeps the store on disk.
+    shortages: tuple[str, ...] = ()
 
     @property
     def standby_phase(self) -> Phase | None:

@@ -156,6 +156,7 @@ class NodeHealth:
             compacts=self._compacts,
             disarms=self._disarm is not None,
             memory_budget_bytes=budget if self._wants_memory else None,
+            shortages=apply.shortages if apply else (),
         )
 
     def _condition(

@@ -1,4 +1,4 @@
-"""Monitors an in-memory store, and moves it to disk when it outgrows its memory budget.
+"""Moves a store to disk when it outgrows its memory budget, and back into memory when it fits again.
 
 The store is moved by defragmenting it, so the member continues to serve requests. If memory runs out before the copy is
 complete, the apply actor stops applying entries and copies the whole file at once.
@@ -7,21 +7,33 @@ complete, the apply actor stops applying entries and copies the whole file at on
 from __future__ import annotations
 
 from collections.abc import Callable
+from concurrent.futures import Future
 from typing import Final
 
 import structlog
 
 from zetcd.actors.apply.answers import Answers
 from zetcd.actors.apply.background_work import BackgroundWork, Store
+from zetcd.actors.apply.store_return import ReturnRule
 from zetcd.messages.node import Figure
+from zetcd.runtime.files.background import in_background
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
-from zetcd.runtime.lmdb.placement import MemoryPlacement
+from zetcd.runtime.lmdb.memory_budget import with_growth
+from zetcd.runtime.lmdb.placement import STORE_BYTES_MIN, MemoryPlacement
 from zetcd.telemetry.metrics import sample
 
 #: How often to check the memory budget while the apply actor is busy. When idle, it checks once per status report.
 _CHECK_SECONDS: Final = 0.2
+#: How often to check the budget, even when idle, while the store uses memory that the member's processes may need.
+_RESERVE_CHECK_SECONDS: Final = 0.05
+#: The budget is also checked whenever the file has grown by this much. A small tmpfs can fill up between timed checks.
+_CHECK_BYTES: Final = 1024 * 1024
 #: How long to wait before retrying a failed move. The usual cause of failure is a full disk.
 _RETRY_SECONDS: Final = 10.0
+#: How often to measure an on-disk store. Measuring walks the free page list.
+_MEASURE_SECONDS: Final = 5.0
+#: A store does not return while a sync takes longer than this, because the move ends with syncs that block writes.
+_SYNC_SECONDS_MAX: Final = 1.0
 
 
 def moves_of(store: Store, background: BackgroundWork, answers: Answers) -> StoreMoves | None:
@@ -68,47 +80,89 @@ class StoreMoves:
         self.is_in_memory = placement.places.is_in_memory()
         self.budget = placement.budget(placement.held_bytes())
         self._next_copy = 0.0
-        #: Whether to try moving the store back into memory. It might have been moved to disk just because there was not
-        #: enough memory for both the store and a copy.
-        self._may_return = False
+        self._next_check = 0.0
+        self._checked_bytes = 0
+        #: The shortages that keep the store on disk.
+        self.shortages: tuple[str, ...] = ()
+        self._rule = ReturnRule()
+        if placement.was_refused():
+            self._rule.evicted()
+        #: Whether it counts as an eviction if the store is on disk when the running copy ends. It does not count if the
+        #: store leaves memory only because there is no room for two copies.
+        self._counts_as_eviction = False
+        self._used_bytes = 0
+        self._next_measure = 0.0
+        #: The test of the disk that precedes a return.
+        self._probe: Future[float] | None = None
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
-    def check(self, now: float) -> float:
-        """Start moving the store if necessary, and return the time of the next check.
+    def advance(self, now: float) -> None:
+        """Check the budget if a check is due. Call this only between transactions."""
+        size = self._placement.file_bytes() if self.is_in_memory else 0
+        if now >= self._next_check or size >= self._checked_bytes + _CHECK_BYTES:
+            self._checked_bytes = size
+            self._next_check = self.check(now)
 
-        Call this only between transactions.
-        """
+    def wake_at(self) -> float:
+        return self._next_check if self._uses_reserve() else float("inf")
+
+    def _uses_reserve(self) -> bool:
+        return self.is_in_memory and self.budget.uses_reserve
+
+    def check(self, now: float) -> float:
+        """Start moving the store if necessary, and return the time of the next check."""
         held = self._placement.held_bytes()
         self.budget = self._placement.budget(held)
         if held > self.budget.hard_bytes:
-            self._leave_at_once(held)
+            self._leave_at_once()
         elif self._store.is_defragmenting:
             if held > self.budget.soft_bytes:
                 self._background.copy_pace.hurry_from(now)
+        elif not self.is_in_memory and self._placement.prefers_memory:
+            self._consider_return(now)
         elif held > self.budget.soft_bytes and now >= self._next_copy:
             self._log.info(
                 "the store exceeds its memory budget", bytes=held, budget=self.budget.soft_bytes
             )
+            self._counts_as_eviction = with_growth(self._measure()) > self.budget.soft_bytes
             self._background.begin_defragmentation()
-        elif self._may_return:
-            self._may_return = False
-            if self._placement.admits_copy(self._store.size().used_bytes):
+        return now + (_RESERVE_CHECK_SECONDS if self._uses_reserve() else _CHECK_SECONDS)
+
+    def _measure(self) -> int:
+        return max(self._store.size().used_bytes, STORE_BYTES_MIN)
+
+    def _consider_return(self, now: float) -> None:
+        """Start moving the store into memory once it has fitted for long enough and the disk responds."""
+        if now >= self._next_measure:
+            self._used_bytes, self._next_measure = self._measure(), now + _MEASURE_SECONDS
+            self.shortages = self._placement.shortages(self._rule.needed_bytes(self._used_bytes))
+        is_due = self._rule.is_due(self._used_bytes, self.budget, now)
+        probe = self._probe
+        if probe is None:
+            if is_due and now >= self._next_copy:
+                self._probe = in_background(self._placement.sync_seconds)
+        elif probe.done():
+            self._probe = None
+            if probe.exception() is not None or probe.result() > _SYNC_SECONDS_MAX:
+                self._next_copy = now + _RETRY_SECONDS
+            elif is_due and self._placement.admits_copy(self._measure()):
+                self._counts_as_eviction = True
                 self._background.begin_defragmentation()
-        return now + _CHECK_SECONDS
 
     def file_ended(self, failure: str, now: float) -> None:
         """Handle the end of a defragmentation. ``failure`` is the error text, or empty on success."""
         if failure:
             self._next_copy = now + _RETRY_SECONDS
-        else:
-            self._note_place()
-            self._may_return = not self.is_in_memory
+        self._note_place()
 
-    def _leave_at_once(self, held: int) -> None:
+    def _leave_at_once(self) -> None:
         if self._store.is_defragmenting:
             self._store.cancel_defragmentation("memory is running low")
             self._background.abort_defragmentation()
-        if not self._placement.places.is_in_memory():
+        held = self._placement.held_bytes()
+        if held <= self.budget.hard_bytes:
+            # Discarding the copy has freed enough memory.
+            self._next_copy = 0.0
             return
         self._log.warning(
             "memory is short: writes wait while the store moves to the disk",
@@ -117,10 +171,17 @@ class StoreMoves:
         )
         self._store.reopen_after(self._placement.move_to_disk)
         self._on_replaced()
+        self._counts_as_eviction = True
         self._note_place()
 
     def _note_place(self) -> None:
         was_in_memory, self.is_in_memory = self.is_in_memory, self._placement.places.is_in_memory()
+        if self._counts_as_eviction and not self.is_in_memory:
+            self._rule.evicted()
+        else:
+            self._rule.end_wait()
+        self._counts_as_eviction, self._probe = False, None
+        self._next_measure, self.shortages = 0.0, ()
         if was_in_memory and not self.is_in_memory:
             self._log.warning("the store has moved to the disk: a slow disk now delays calls")
         elif self.is_in_memory and not was_in_memory:

@@ -1,4 +1,4 @@
-"""Coordinates store maintenance: compaction, format conversion, encryption, and moving from memory to disk.
+"""Coordinates store maintenance: compaction, format conversion, encryption, and moving between memory and disk.
 
 Converting, re-encrypting and moving the store all require a new file, which is created by running a defragmentation.
 Only one defragmentation can run at a time.
@@ -53,7 +53,6 @@ class StoreUpkeep:
             on_defragmented=self._on_defragmented,
         )
         self.moves = moves_of(backend, self.background, answers)
-        self._next_budget = 0.0
 
     def as_part(self) -> Part:
         return Part(
@@ -76,13 +75,15 @@ class StoreUpkeep:
         if self._conversion is not None:
             self._convert(self._conversion, now)
         self.background.advance(now)
-        if self.moves is not None and now >= self._next_budget:
-            self._next_budget = self.moves.check(now)
+        if self.moves is not None:
+            self.moves.advance(now)
         if self._encryption is not None:
             self._encrypt(self._encryption, now)
 
     def _wake_at(self) -> float:
         due = self.background.wake_at()
+        if self.moves is not None:
+            due = min(due, self.moves.wake_at())
         if self._encryption is not None:
             due = min(due, self._encryption.wake_at())
         return due if self._conversion is None else min(due, self._conversion.wake_at())

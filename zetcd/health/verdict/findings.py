@@ -18,6 +18,7 @@ from zetcd.health.verdict.repairs import is_repairing, repair_findings
 from zetcd.health.verdict.roster import STALLED_SECONDS, Roster, foreign_of, obstacle_of
 from zetcd.health.verdict.service import READ_LOG, START
 from zetcd.health.verdict.standby import standby_findings
+from zetcd.health.verdict.store_location import store_findings
 from zetcd.health.verdict.survivors import survivor_step, survivors_of
 from zetcd.health.words import argument, counted, label, listed, timestamp
 from zetcd.messages.cluster import AlarmType
@@ -53,7 +54,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_encryption(roster),
         *_disks(roster),
         *network_findings(roster),
-        *_stores_on_disk(roster),
+        *store_findings(roster, SLOW_FSYNC_MS),
         *backup_findings(roster),
         *standby_findings(roster),
         *_restarts(roster),
@@ -340,23 +341,6 @@ def _disks(roster: Roster) -> Iterator[Finding]:
     else:
         text = f"Some disks are slow, but they are not currently delaying writes. Time per fdatasync: {times}."
         yield Finding("disk-slow", Severity.NOTE, text, steps, _ids(list(slow)))
-
-
-def _stores_on_disk(roster: Roster) -> Iterator[Finding]:
-    budgets = {
-        each: budget
-        for each in roster.members
-        if each.id in roster.reports
-        and (budget := roster.reports[each.id].condition.space.memory_budget_bytes) is not None
-    }
-    if budgets:
-        sizes = ", ".join(f"{label(each)} {budget >> 20} MiB" for each, budget in budgets.items())
-        text = (
-            "A member's store did not fit in memory and is on disk instead, so a slow disk will delay calls to "
-            f"that member. Memory budget: {sizes}."
-        )
-        steps = (Step('See "The budget" in `zetcd manual store-in-memory`.'),)
-        yield Finding("store-on-disk", Severity.NOTE, text, steps, _ids(list(budgets)))
 
 
 def _restarts(roster: Roster) -> Iterator[Finding]:

@@ -3,13 +3,22 @@
 The kernel cannot reclaim memory used by a store on a tmpfs, so the store is limited to a fraction of the currently free
 memory. The budget shrinks as more memory is used by the member's processes or by other members that share the same
 memory limit.
+
+A large store may only use memory beyond a reserve for the member's worst case. A small store may also use a little of
+that reserve, because moving it to disk would free almost nothing.
 """
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from zetcd.config import Config
+from zetcd.config.sections import MIB
+
+#: The size up to which a store may use part of the reserve. It is half of a container's default /dev/shm.
+SMALL_STORE_BYTES: Final = 32 * MIB
+#: The free memory must be at least this many times the size of a store that uses the reserve.
+_SMALL_STORE_SHARE: Final = 8
 
 
 class Budget(NamedTuple):
@@ -20,11 +29,23 @@ class Budget(NamedTuple):
     #: If the combined size of the store and its copy exceeds this limit, writes are blocked until the store has moved
     #: to disk.
     hard_bytes: int
+    #: Whether the store uses part of the reserve, and must therefore give way quickly if the member needs the memory.
+    uses_reserve: bool = False
 
     def admits_copy(self, copy_bytes: int, held_bytes: int) -> bool:
-        """Return whether a copy fits in the budget on top of ``held_bytes``, with room to grow by a third."""
-        wanted = copy_bytes * 4 // 3
+        """Return whether a copy fits in the budget on top of ``held_bytes``.
+
+        A copy that is alone in memory has the same budget as a store at startup. A second copy needs room to grow.
+        """
+        if not held_bytes:
+            return copy_bytes <= self.soft_bytes
+        wanted = with_growth(copy_bytes)
         return wanted < self.soft_bytes and held_bytes + wanted < self.hard_bytes
+
+
+def with_growth(store_bytes: int) -> int:
+    """Return the budget that leaves a store enough room to grow by a third."""
+    return store_bytes * 4 // 3
 
 
 def reserve_bytes(config: Config) -> int:
@@ -39,4 +60,9 @@ def reserve_bytes(config: Config) -> int:
 def budget_of(*, free_bytes: int, reserved_bytes: int, tmpfs_bytes: int) -> Budget:
     """Compute the budget from the free memory and tmpfs space, counting the store's own usage as free."""
     spare = max(0, free_bytes - reserved_bytes)
-    return Budget(min(spare // 3, tmpfs_bytes // 2), min(spare // 2, tmpfs_bytes * 3 // 4))
+    small = min(SMALL_STORE_BYTES, max(0, free_bytes) // _SMALL_STORE_SHARE)
+    return Budget(
+        min(max(spare // 3, small), tmpfs_bytes // 2),
+        min(max(spare // 2, 2 * small), tmpfs_bytes * 3 // 4),
+        uses_reserve=small > spare // 3,
+    )

@@ -9,6 +9,9 @@ from __future__ import annotations
 import errno
 import os
 import shutil
+import sys
+import tempfile
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -18,6 +21,7 @@ import structlog
 
 from zetcd.config import Config
 from zetcd.errors import DiskFailed
+from zetcd.messages.health import Shortage
 from zetcd.runtime.files.runtime_directory import make_private_directory
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.memory_budget import Budget, budget_of, reserve_bytes
@@ -30,10 +34,10 @@ _COPY_INFIX: Final = ".defragmented-"
 #: The part of a directory name that marks it as a replaced store.
 _OLD_INFIX: Final = ".replaced-"
 #: A marker file that is created in the memory directory after a tmpfs write fails. It causes the next apply process to
-#: put the store on disk.
+#: put the store on disk, and is removed when the store returns.
 _REFUSED_NAME: Final = "refused"
 #: The approximate size of an empty store and its lock file.
-_STORE_BYTES_MIN: Final = 256 * 1024
+STORE_BYTES_MIN: Final = 256 * 1024
 #: The default size of /dev/shm in container runtimes.
 _CONTAINER_DEFAULT_BYTES: Final = 64 * 1024 * 1024
 
@@ -93,10 +97,23 @@ class MemoryPlacement(Placement):
         """Create the policy without accessing the store. ``memory`` provides this process's memory limits."""
         super().__init__(places.disk)
         self.places = places
-        self._location = config.apply.store_location
+        self.prefers_memory = config.apply.store_location != "disk"
         self._reserved_bytes = reserve_bytes(config)
         self._memory = memory or Memory()
         self._copy = places.memory_dir / "db.copy"
+        self._refused = places.memory_dir / _REFUSED_NAME
+        self._tables = str(places.memory / TABLES_NAME)
+
+    def was_refused(self) -> bool:
+        """Return whether the store left memory because a write to the tmpfs failed."""
+        return self._refused.exists()
+
+    def file_bytes(self) -> int:
+        """Return the size of the in-memory store's file. This is cheap enough to call after every transaction."""
+        try:
+            return os.lstat(self._tables).st_size
+        except FileNotFoundError:
+            return 0
 
     def held_bytes(self) -> int:
         """Return the amount of memory used by the store and its copy."""
@@ -105,30 +122,52 @@ class MemoryPlacement(Placement):
 
     def budget(self, held_bytes: int) -> Budget:
         """Return the current memory budget."""
+        if not self.prefers_memory:
+            return Budget(0, 0)
+        return self._budget(self._memory.free_bytes(held_bytes), self._tmpfs(held_bytes)[1])
+
+    def _budget(self, free: int = sys.maxsize, room: int = sys.maxsize) -> Budget:
+        return budget_of(free_bytes=free, reserved_bytes=self._reserved_bytes, tmpfs_bytes=room)
+
+    def _tmpfs(self, held_bytes: int) -> tuple[int, int]:
+        """Return the size of the tmpfs, and how much of it is available to the store."""
         try:
             tmpfs = os.statvfs(self.places.memory_dir)
         except FileNotFoundError:
-            return Budget(0, 0)
-        if not self._may_use(tmpfs):
-            return Budget(0, 0)
-        free = self._memory.free_bytes(held_bytes)
-        room = tmpfs.f_bavail * tmpfs.f_frsize + held_bytes if tmpfs.f_blocks else free
-        return budget_of(free_bytes=free, reserved_bytes=self._reserved_bytes, tmpfs_bytes=room)
+            return 0, 0
+        if not tmpfs.f_blocks:
+            return sys.maxsize, sys.maxsize
+        return tmpfs.f_blocks * tmpfs.f_frsize, tmpfs.f_bavail * tmpfs.f_frsize + held_bytes
 
-    def _may_use(self, tmpfs: os.statvfs_result) -> bool:
-        """Return whether the store may be kept in memory.
+    def shortages(self, needed_bytes: int) -> tuple[str, ...]:
+        """Return each `Shortage` that keeps the budget of an on-disk store below ``needed_bytes``."""
+        size, room = self._tmpfs(0)
+        found = []
+        if self._budget(room=room).soft_bytes < needed_bytes:
+            is_default = size == _CONTAINER_DEFAULT_BYTES
+            found.append(Shortage.CONTAINER_TMPFS if is_default else Shortage.TMPFS)
+        if self._budget(free=self._memory.machine_free_bytes()).soft_bytes < needed_bytes:
+            found.append(Shortage.MACHINE)
+        elif self._budget(free=self._memory.free_bytes(0)).soft_bytes < needed_bytes:
+            found.append(Shortage.LIMIT)
+        return tuple(each.value for each in found)
 
-        In a container, this is allowed only if there is a memory limit or a dedicated volume for the store.
+    def sync_seconds(self) -> float:
+        """Measure how long the disk takes to sync a new file. This blocks for as long as the disk is stalled.
+
+        Raises:
+            OSError: the disk is full or has failed.
         """
-        if self._location != "auto":
-            return self._location != "disk"
-        is_default = tmpfs.f_blocks * tmpfs.f_frsize == _CONTAINER_DEFAULT_BYTES
-        return not is_default or self._memory.is_limited()
+        began = time.monotonic()
+        with tempfile.TemporaryFile(dir=self._disk, buffering=0) as file:
+            file.write(b"\0")
+            os.fsync(file.fileno())
+        return time.monotonic() - began
 
     def admits_copy(self, copy_bytes: int) -> bool:
         """Return whether a copy of the given size would be created in memory."""
         held = self.held_bytes()
-        return self.budget(held).admits_copy(max(copy_bytes, _STORE_BYTES_MIN), held)
+        return self.budget(held).admits_copy(max(copy_bytes, STORE_BYTES_MIN), held)
 
     def settle(self, rebuilt_bytes: Callable[[], int]) -> None:
         """Before the apply actor opens the store, move the store to memory if it fits, or to disk if not.
@@ -149,9 +188,8 @@ class MemoryPlacement(Placement):
         is_usable = lmdb_trust.is_usable(home, lmdb_trust.witness(home))
         if not is_usable:
             (home / TABLES_NAME).unlink(missing_ok=True)
-        size = max(_file_bytes(home) if is_usable else rebuilt_bytes(), _STORE_BYTES_MIN)
-        refused = places.memory_dir / _REFUSED_NAME
-        fits = not refused.exists() and size <= self.budget(self.held_bytes()).soft_bytes
+        size = max(_file_bytes(home) if is_usable else rebuilt_bytes(), STORE_BYTES_MIN)
+        fits = not self.was_refused() and size <= self.budget(self.held_bytes()).soft_bytes
         if home == places.memory and not fits:
             places.save()
         elif home == places.disk and fits:
@@ -162,7 +200,6 @@ class MemoryPlacement(Placement):
             (places.disk / CHECKSUM_NAME).unlink(missing_ok=True)
             if not is_usable:
                 places.clear_memory()
-        refused.unlink(missing_ok=True)
 
     def _load(self, *, is_usable: bool) -> None:
         try:
@@ -198,6 +235,7 @@ class MemoryPlacement(Placement):
         if copy == self._copy:
             leaves_disk = not places.is_in_memory()
             if leaves_disk:
+                self._refused.unlink(missing_ok=True)
                 places.tie()
             places.put_in_memory(copy)
             return self._set_file_aside() if leaves_disk else None

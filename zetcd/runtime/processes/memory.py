@@ -1,6 +1,7 @@
 """Measures how much memory is available on the machine and within this process's cgroups.
 
-The page cache counts as free memory because the kernel can reclaim it. Files on tmpfs count as used memory.
+The page cache and ZFS's cache count as free memory because the kernel can reclaim them. Files on tmpfs count as used
+memory.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ class Memory:
     def __init__(self, cgroups: Path = Path("/sys/fs/cgroup"), proc: Path = Path("/proc")) -> None:
         """Find this process's cgroup and its ancestors. In a container, the container's cgroup is the root."""
         self._meminfo = proc / "meminfo"
+        self._arcstats = proc / "spl/kstat/zfs/arcstats"
         self._groups: list[tuple[Path, _Names]] = []
         for line in _text(proc / "self/cgroup").splitlines():
             _, controllers, name = line.split(":", 2)
@@ -42,16 +44,19 @@ class Memory:
             levels = [root / each for each in (own, *own.parents)]
             self._groups += [(each, names) for each in levels if _text(each / names.limits[0])]
 
-    def is_limited(self) -> bool:
-        """Return whether any of the process's cgroups has a memory limit."""
-        return any(_limit(group, names) < _LIMIT_MAX for group, names in self._groups)
+    def machine_free_bytes(self) -> int:
+        """Return the amount of memory available on the machine, ignoring any limits."""
+        # MemAvailable omits ZFS's cache (the ARC), which shrinks on demand until it reaches its minimum size.
+        arc = _text(self._arcstats)
+        reclaimable = max(0, _field(arc, "size", column=1) - _field(arc, "c_min", column=1))
+        return 1024 * _field(_text(self._meminfo), "MemAvailable:") + reclaimable
 
     def free_bytes(self, own_bytes: int) -> int:
         """Return the amount of memory available under the most restrictive limit.
 
         ``own_bytes`` is the size of the caller's own tmpfs files, which are counted as available.
         """
-        free = 1024 * _field(_text(self._meminfo), "MemAvailable:") + own_bytes
+        free = self.machine_free_bytes() + own_bytes
         for group, names in self._groups:
             if (limit := _limit(group, names)) < _LIMIT_MAX:
                 stat = _text(group / "memory.stat")
@@ -68,10 +73,10 @@ def _limit(group: Path, names: _Names) -> int:
     return min((int(each) for each in texts if each.isdecimal()), default=sys.maxsize)
 
 
-def _field(text: str, name: str) -> int:
-    """Return the number on the line that starts with ``name``, or 0 if there is no such line."""
-    words = f"\n{text}".partition(f"\n{name} ")[2].split(None, 1)
-    return int(words[0]) if words else 0
+def _field(text: str, name: str, column: int = 0) -> int:
+    """Return a number from the line that starts with ``name``, or 0 if there is no such line."""
+    words = f"\n{text}".partition(f"\n{name} ")[2].split(None, column + 1)
+    return int(words[column]) if len(words) > column else 0
 
 
 def _text(path: Path) -> str:

@@ -27,7 +27,6 @@ from zetcd.runtime.files.history_file import write_history_state
 from zetcd.runtime.files.synced_end import SYNCED_NAME
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
-from zetcd.runtime.lmdb.memory_budget import budget_of
 from zetcd.runtime.lmdb.memory_directory import (
     default_bases,
     remove_orphans,
@@ -231,10 +230,3 @@ def test_a_failed_exchange_on_the_disk_keeps_the_store_and_its_lock_file(killed:
 def test_a_path_must_be_on_a_tmpfs(killed: Config) -> None:
     with pytest.raises(ConfigError, match=r"apply\.store-location.*tmpfs"):
         has_row(located(killed, "/usr"))
-
-
-def test_members_that_share_a_limit_never_take_its_reserve() -> None:
-    free = 1_000_000
-    for _ in range(9):
-        free -= budget_of(free_bytes=free, reserved_bytes=400_000, tmpfs_bytes=1 << 40).hard_bytes
-    assert 400_000 < free < 500_000

@@ -38,4 +38,13 @@ def test_the_tightest_limit_counts_and_the_page_cache_is_free(
         (tmp_path / name).write_text(f"{text}\n")
     memory = Memory(tmp_path, tmp_path)
     assert memory.free_bytes(own_bytes=30) == (free or 2048 + 30)
-    assert memory.is_limited() is (free is not None)
+
+
+@pytest.mark.parametrize(("size", "free"), [(5000, 2048 + 4000), (700, 2048)])
+def test_the_cache_of_zfs_is_free_down_to_its_minimum(tmp_path: Path, size, free) -> None:
+    rows = {"c": 6000, "c_min": 1000, "compressed_size": 9, "size": size, "l2_size": 7}
+    arcstats = tmp_path / "spl/kstat/zfs/arcstats"
+    arcstats.parent.mkdir(parents=True)
+    arcstats.write_text("".join(f"{name:<32}4    {value}\n" for name, value in rows.items()))
+    (tmp_path / "meminfo").write_text("MemAvailable:   2 kB\n")
+    assert Memory(tmp_path, tmp_path).free_bytes(own_bytes=0) == free

@@ -1,0 +1,38 @@
+"""Tests for the memory budget. All sizes in the tables are in MiB."""
+
+import pytest
+
+from zetcd.config.sections import MIB
+from zetcd.runtime.lmdb.memory_budget import budget_of
+
+
+def budget(free, tmpfs=1 << 20):
+    return budget_of(free_bytes=free * MIB, reserved_bytes=512 * MIB, tmpfs_bytes=tmpfs * MIB)
+
+
+@pytest.mark.parametrize(
+    ("free", "tmpfs", "soft", "hard", "uses_reserve"),
+    [
+        (8000, 64, 32, 48, False),
+        (2012, 4000, 500, 750, False),
+        (450, 4000, 32, 64, True),
+        (128, 64, 16, 32, True),
+        (16, 64, 2, 4, True),
+        (-1, 64, 0, 0, False),
+    ],
+)
+def test_only_a_small_store_uses_the_reserve(free, tmpfs, soft, hard, uses_reserve):
+    assert budget(free, tmpfs) == (soft * MIB, hard * MIB, uses_reserve)
+
+
+def test_members_that_share_a_limit_take_at_most_a_quarter_of_the_remaining_reserve():
+    for free in range(0, 4000, 4):
+        assert free - budget(free).hard_bytes / MIB >= min(free, 512) * 3 / 4
+
+
+def test_a_copy_that_is_alone_has_the_whole_budget_and_a_second_one_needs_room_to_grow():
+    found = budget(2012)
+    assert found.admits_copy(500 * MIB, 0)
+    assert not found.admits_copy(501 * MIB, 0)
+    assert found.admits_copy(300 * MIB, 300 * MIB)
+    assert not found.admits_copy(350 * MIB, 350 * MIB)
