@@ -107,6 +107,7 @@ def test_a_member_with_certificates_keeps_its_writes_through_a_power_loss(tmp_pa
 
 
 def test_flushes_are_counted_and_can_be_slow(tmp_path):
+    require_devices()
     with Device(tmp_path / "disk") as device, (device.path / "file").open("wb", 0) as file:
         file.write(b"data")
         device.slow(flush_seconds=0.1)

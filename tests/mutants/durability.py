@@ -91,8 +91,8 @@ DURABILITY: Final = (
         (
             Edit(
                 _LOG_STORAGE,
-                '{header.name}")\n        self._sync_directory()',
-                '{header.name}")',
+                "            self._sync_directory()\n        else:",
+                "            pass\n        else:",
             ),
         ),
     ),

@@ -61,7 +61,7 @@ DEFAULT_RELEASE: Final = ReleaseOptions()
 
 
 class LogReleaser:
-    """Deletes log segments one at a time, because each deletion blocks on disk I/O."""
+    """Releases the log segments that nobody needs, one at a time."""
 
     def __init__(self, storage: LogStorage, options: ReleaseOptions) -> None:
         """Nothing is deleted until the other actors have reported which entries they need."""

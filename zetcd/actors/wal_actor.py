@@ -57,15 +57,10 @@ from zetcd.messages.storage import (
 )
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.birth import birth_mark
-from zetcd.runtime.files.durable import ReadFailed
-from zetcd.runtime.files.gradual_removal import GradualFileSystem
-from zetcd.runtime.files.log_storage import (
-    LOCK_NAME,
-    TAIL_BYTES,
-    ZEROED_BYTES,
-    LogOptions,
-    LogStorage,
-)
+from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
+from zetcd.runtime.files.log_background import LogBackground
+from zetcd.runtime.files.log_options import TAIL_BYTES, LogOptions
+from zetcd.runtime.files.log_storage import LOCK_NAME, ZEROED_BYTES, LogStorage
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.peers.links import PeerSender, ZmqPeerSender
 from zetcd.runtime.peers.routes import PeerRoutes
@@ -123,10 +118,11 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     if config.unsafe_no_fsync:
         log.warning("unsafe-no-fsync is on: a power loss loses acknowledged writes")
     started = setting.clock.now()
-    filesystem = GradualFileSystem()
-    storage = open_usable_log(setting, filesystem, _log_options(config))
+    storage = open_usable_log(setting, OSFileSystem(), _log_options(config))
     if isinstance(storage, UnusableLog):
         return storage, ()
+    if not config.unsafe_no_fsync:
+        storage.background = LogBackground(config.wal_dir, config.wal.segment_bytes)
     if storage.is_pristine and config.initial_cluster_state == "new" and config.identity is None:
         storage.append([founding_append(config)])
     log.info(
@@ -152,7 +148,6 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         node_id=config.member_id(),
         sender=sender,
         release=ReleaseOptions.of(config).beside(config.wal_dir),
-        removals=filesystem,
     ), ()
 
 
@@ -203,7 +198,6 @@ class WalActor(Actor):
         node_id: NodeID,
         sender: PeerSender,
         release: ReleaseOptions = DEFAULT_RELEASE,
-        removals: GradualFileSystem | None = None,
     ) -> None:
         """Take ownership of the recovered log and of the sender used to respond to peers.
 
@@ -215,7 +209,6 @@ class WalActor(Actor):
             node_id: This member's id.
             sender: Sends responses to other members.
             release: Controls how much of the log is retained.
-            removals: The file system used by the log, if it frees disk blocks gradually.
         """
         super().__init__(mailbox, clock)
         self._node_id = node_id
@@ -223,8 +216,6 @@ class WalActor(Actor):
         self._peer_urls: dict[NodeID, tuple[str, ...]] = {}
         #: The leaders and candidates that this actor has responded to. It connects only to these members.
         self._answered: set[NodeID] = set()
-        self._removals = removals or GradualFileSystem()
-        self._next_removal = self._removals.wake_at()
         #: The responses that have not been sent to the raft actor yet.
         self._held: list[PeerMessage] = []
         #: The number of batches covered by the buffered responses.
@@ -322,10 +313,6 @@ class WalActor(Actor):
         if self._releaser.is_due and self._releaser.step():
             # Notify the raft actor, so that it does not try to send deleted entries.
             self.mailbox.send(RAFT, self._marked())
-            self._next_removal = now
-        if now >= self._next_removal:
-            self._removals.advance(now, self._pressure.pause_seconds)
-            self._next_removal = self._removals.wake_at()
         if now >= self._next_log_size:
             self._tell_log_size(now)
 
@@ -334,7 +321,7 @@ class WalActor(Actor):
         if self._pending or self._releaser.is_due:
             return 0.0
         due = min(self._tell_at, self._next_log_size) if self._held_batches else self._next_log_size
-        return min(max(0.0, min(due, self._next_removal) - now), super().wait_seconds(now))
+        return min(max(0.0, due - now), super().wait_seconds(now))
 
     def _take_group(self) -> tuple[list[StorageAppend], list[LogRead]]:
         """Dequeue a batch of appends and any reads interleaved with them. The first append is always included.
@@ -369,6 +356,7 @@ class WalActor(Actor):
                 time.sleep(delay_seconds)
             self._storage.sync()
             fsync_us = int((self.clock.now() - started) * 1_000_000)
+            self._storage.note_duration(started - began + fsync_us / 1_000_000 - delay_seconds)
             if fsync_us > _SLOW_SYNC_SECONDS * 1_000_000:
                 structlog.get_logger().warning(
                     "slow fdatasync",
@@ -429,7 +417,7 @@ class WalActor(Actor):
         repair = self._repair
         if repair.step(now):
             self.mailbox.send(RAFT, self._marked())
-            self._next_removal = self._next_report = now
+            self._next_report = now
         elif repair.damage is not None:
             self._next_report = now
         if repair.has_lost_entries:
@@ -449,6 +437,8 @@ class WalActor(Actor):
         if progress := self._format.step():
             self.mailbox.send(RAFT, progress)
         self._pressure.end_period()
+        if storage.background is not None:
+            storage.background.pause_seconds = self._pressure.pause_seconds
         size = LogSize(
             storage.last_index,
             storage.snapshot.index,

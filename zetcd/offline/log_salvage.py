@@ -16,6 +16,7 @@ from zetcd.core.wal.batch import (
     BATCH_ALIGNMENT_BYTES,
     BATCH_MAGIC,
     Batch,
+    BatchFlag,
     Cursor,
     Stop,
     decode_batch_header,
@@ -23,13 +24,18 @@ from zetcd.core.wal.batch import (
 )
 from zetcd.core.wal.log_index import Location, LogIndex
 from zetcd.core.wal.record import decode_records
-from zetcd.core.wal.segment import SEGMENT_HEADER_BYTES, SegmentHeader, decode_segment_header
+from zetcd.core.wal.segment import (
+    SEGMENT_HEADER_BYTES,
+    SegmentHeader,
+    decode_segment_header,
+    segment_name,
+)
 from zetcd.errors import WalCorruption
 from zetcd.health.survivor import LogRun, Source
 from zetcd.offline.check.log_check import LogContent, Progress, no_progress
 from zetcd.runtime.files.durable import File, FileSystem
 from zetcd.runtime.files.log_reader import LogReader, Segment
-from zetcd.runtime.files.log_scan import WINDOW_BYTES, read_padded, segment_names
+from zetcd.runtime.files.log_scan import WINDOW_BYTES, open_segment, read_padded, segment_names
 
 #: The page size. A single bad sector makes an entire page unreadable.
 _PAGE_BYTES: Final = 4096
@@ -94,11 +100,14 @@ def _valid_batches(
         # If the member is running, it may release a segment during the scan.
         with (
             suppress(WalCorruption, FileNotFoundError),
-            closing(filesystem.open(f"{directory}/{name}", is_read_only=True)) as file,
+            closing(open_segment(filesystem, directory, name)) as file,
         ):
             segment = decode_segment_header(_read(file, SEGMENT_HEADER_BYTES, 0), name)
             seed = segment.seed
-            yield from ((segment, seed, each) for each in _batches_in(file, segment, seed))
+            for batch in _batches_in(file, segment, seed):
+                yield segment, seed, batch
+                if name == names[-1] and batch.header.flags & BatchFlag.NEXT_IS_PREPARED:
+                    names.append(segment_name(segment.number + 1, batch.header.last_index + 1))
         progress("damaged log segments", count, len(names))
 
 

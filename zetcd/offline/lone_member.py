@@ -52,7 +52,8 @@ from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.damaged_files import DAMAGED_NAME, has_later_format, set_log_aside
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import HISTORY_NAME
-from zetcd.runtime.files.log_storage import LogOptions, open_log
+from zetcd.runtime.files.log_options import LogOptions
+from zetcd.runtime.files.log_storage import open_log
 from zetcd.runtime.files.runtime_directory import DataDirectory
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend

@@ -29,7 +29,13 @@ from zetcd.offline.rebuild import whole_log
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history_state, write_history_state
-from zetcd.runtime.files.log_scan import BatchFound, LogScan, SegmentBegin, segment_names
+from zetcd.runtime.files.log_scan import (
+    PREPARED_NAME,
+    BatchFound,
+    LogScan,
+    SegmentBegin,
+    segment_names,
+)
 from zetcd.runtime.lmdb import trust as lmdb_trust
 
 
@@ -79,7 +85,8 @@ def _cut(wal_dir: Path, name: str, offset: int) -> str:
     later = [each for each in segment_names(OSFileSystem(), str(wal_dir)) if each > name]
     aside = _move_aside(wal_dir, later, wal_dir)
     # Log recovery will extend the truncated segment back to its full size.
-    with (wal_dir / name).open("r+b") as segment:
+    path = wal_dir / (name if (wal_dir / name).exists() else PREPARED_NAME)
+    with path.open("r+b") as segment:
         segment.truncate(offset)
         os.fsync(segment.fileno())
     return aside

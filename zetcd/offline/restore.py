@@ -35,7 +35,8 @@ from zetcd.offline.new_history import content_digest, restored_history
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.given_directories import take_directory
-from zetcd.runtime.files.log_storage import LogOptions, open_log
+from zetcd.runtime.files.log_options import LogOptions
+from zetcd.runtime.files.log_storage import open_log
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
 from zetcd.runtime.files.stamps import Parts, stamp_new
 from zetcd.runtime.lmdb.backend import LmdbBackend

@@ -29,7 +29,8 @@ from zetcd.messages.state import WalActorState
 from zetcd.messages.storage import StorageAppend
 from zetcd.runtime.files.damaged_files import refuse_later_format
 from zetcd.runtime.files.durable import FileSystem, ReadFailed
-from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
+from zetcd.runtime.files.log_options import LogOptions
+from zetcd.runtime.files.log_storage import LogStorage, open_log
 from zetcd.runtime.mailbox import Address
 
 #: The base delay between attempts to open the log. The actual delay adds `_REST_FACTOR` times the duration of the

@@ -21,6 +21,8 @@ FILE_MODE: Final = 0o600
 _RESERVE_SHARE: Final = 20
 #: The maximum amount of disk space to reserve for the log and the store.
 _RESERVE_BYTES_MAX: Final = 64 * 1024 * 1024
+#: The most that `OSFile.prefetch` reads, which is a log segment of the default size.
+_PREFETCH_BYTES_MAX: Final = 64 * 1024 * 1024
 
 
 class ReadFailed(OSError):
@@ -175,6 +177,13 @@ class OSFile:
         This starts writeback of any dirty pages in the range, but does not wait for it to complete.
         """
         os.posix_fadvise(self._descriptor, offset, size, os.POSIX_FADV_DONTNEED)
+
+    def prefetch(self) -> None:
+        """Start reading the beginning of the file with concurrent requests, so that their latencies overlap."""
+        # The kernel shortens each range to the device's request size, so a second pass asks for what was left out.
+        for step in (1024 * 1024, 128 * 1024):
+            for offset in range(0, min(self.size(), _PREFETCH_BYTES_MAX), step):
+                os.posix_fadvise(self._descriptor, offset, step, os.POSIX_FADV_WILLNEED)
 
     def size(self) -> int:
         return os.fstat(self._descriptor).st_size

@@ -8,7 +8,7 @@ from any other member, so a second copy of the file is maintained in case the fi
 
 from __future__ import annotations
 
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Final
 
 import google_crc32c
@@ -97,6 +97,15 @@ def write_history_state(
         filesystem.rename(draft, f"{directory}/{name}")
     if is_synced:
         filesystem.sync_directory(directory)
+
+
+def renew_history(filesystem: FileSystem, directory: str, log_id: int, state: HistoryState) -> None:
+    """Rewrite the history file and its copy, unless both contain ``state``."""
+    with suppress(WalCorruption, ReadFailed):
+        is_right = read_history_file(filesystem, directory)[1] == state
+        if is_right and has_equal_copies(filesystem, directory):
+            return
+    write_history_state(filesystem, directory, log_id, state)
 
 
 def remove_history(filesystem: FileSystem, directory: str) -> None:

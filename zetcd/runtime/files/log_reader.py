@@ -25,7 +25,7 @@ from zetcd.core.wal.segment import SEGMENT_HEADER_BYTES, SegmentHeader
 from zetcd.errors import InvariantViolation, WalCorruption
 from zetcd.messages.raft import LogEntry
 from zetcd.runtime.files.durable import File, FileSystem
-from zetcd.runtime.files.log_scan import read_padded
+from zetcd.runtime.files.log_scan import open_segment, read_padded
 
 #: The number of bytes to read from disk at a time when searching for entries.
 READ_BYTES: Final = 128 * 1024
@@ -103,7 +103,7 @@ class LogReader:
             self.close()
             name = self._segments[number].header.name
             self._number = number
-            self._file = self._filesystem.open(f"{self._directory}/{name}", is_read_only=True)
+            self._file = open_segment(self._filesystem, self._directory, name)
         return read_padded(self._file, size, offset)
 
     def close(self) -> None:

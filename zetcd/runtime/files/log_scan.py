@@ -7,7 +7,7 @@ buffers only one read window at a time, or one batch if the batch is larger.
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, TypeAlias
 
@@ -23,7 +23,7 @@ from zetcd.core.wal.segment import (
     segment_name,
 )
 from zetcd.errors import WalCorruption
-from zetcd.runtime.files.durable import FileSystem, ReadableFile, ReadFailed
+from zetcd.runtime.files.durable import File, FileSystem, OSFile, ReadableFile, ReadFailed
 
 #: The number of bytes that a scan reads at a time.
 WINDOW_BYTES: Final = 1024 * 1024
@@ -81,6 +81,20 @@ def segment_names(filesystem: FileSystem, directory: str) -> list[str]:
     return [
         name for name in filesystem.list_names(directory) if parse_segment_name(name) is not None
     ]
+
+
+def open_segment(filesystem: FileSystem, directory: str, name: str) -> File:
+    """Open a segment of the log for reading. After a crash, the last one may still have its temporary name."""
+    with suppress(FileNotFoundError):
+        return filesystem.open(f"{directory}/{name}", is_read_only=True)
+    with suppress(FileNotFoundError, WalCorruption), ExitStack() as on_failure:
+        file = filesystem.open(f"{directory}/{PREPARED_NAME}", is_read_only=True)
+        on_failure.callback(file.close)
+        decode_segment_header(file.pread(SEGMENT_HEADER_BYTES, 0), name)
+        on_failure.pop_all()
+        return file
+    # A running member may have renamed the segment in the meantime.
+    return filesystem.open(f"{directory}/{name}", is_read_only=True)
 
 
 def corruption(where: str, reason: str, member_id: NodeID) -> WalCorruption:
@@ -209,9 +223,17 @@ class LogScan:
         if end is not None and end.trailer is not None and end.is_next_prepared:
             # Either the switch to a new segment was interrupted before the rename, or the new segment has been lost.
             name = segment_name(end.trailer.next_number, end.trailer.next_index)
-            if PREPARED_NAME not in self.filesystem.list_names(self.directory):
+            if not self._has_prepared_segment():
                 raise self.error(f"the next segment, {name}, is missing")
             yield from self._file(PREPARED_NAME, name, end, is_last=True)
+
+    def _has_prepared_segment(self) -> bool:
+        """Return whether ``next.tmp`` exists and is more than a spare file of zeros."""
+        if PREPARED_NAME not in self.filesystem.list_names(self.directory):
+            return False
+        path = f"{self.directory}/{PREPARED_NAME}"
+        with closing(self.filesystem.open(path, is_read_only=True)) as file:
+            return any(file.pread(SEGMENT_HEADER_BYTES, 0))
 
     def _file(
         self, file_name: str, name: str, previous: SegmentEnd | None, *, is_last: bool
@@ -224,6 +246,8 @@ class LogScan:
             if not is_read_only:
                 file.fdatasync()
                 file.drop_cache()
+                if isinstance(file, OSFile):
+                    file.prefetch()
             readable: ReadableFile = file
             if self.skips_damage:
                 readable = _MaskedFile(file, self)

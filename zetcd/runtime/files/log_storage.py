@@ -11,17 +11,17 @@ Invariants
 
 from __future__ import annotations
 
-import secrets
-from collections.abc import Callable, Sequence
+import mmap
+from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from itertools import pairwise, takewhile
 from typing import Final, NoReturn
 
-from zetcd.common.scalars import Index, NodeID, Term
+from zetcd.common.scalars import Index, Term
 from zetcd.core.wal.batch import (
     BATCH_BYTES_MAX,
     TRAILER_BATCH_BYTES,
+    Batch,
     BatchDraft,
     BatchFlag,
     Cursor,
@@ -50,8 +50,11 @@ from zetcd.runtime.files.history_file import (
     has_equal_copies,
     read_history_file,
     remove_history,
+    renew_history,
     write_history_state,
 )
+from zetcd.runtime.files.log_background import LogBackground
+from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_reader import LogReader, Segment
 from zetcd.runtime.files.log_recovery import recover_log
 from zetcd.runtime.files.log_scan import (
@@ -64,43 +67,10 @@ from zetcd.runtime.files.log_scan import (
 )
 from zetcd.runtime.files.synced_end import SyncedEnd
 
-#: The segment size, which is the same as etcd's. It is large enough that new segments are rarely needed, and small
-#: enough to preallocate.
-SEGMENT_BYTES: Final = 64 * 1024 * 1024
-#: The number of bytes of recent entries that recovery passes to the raft actor.
-TAIL_BYTES: Final = 4 * 1024 * 1024
 #: The number of bytes to zero at a time past the end of the log. See `LogStorage._zero_ahead`.
 ZEROED_BYTES: Final = 128 * 1024
 #: The name of the lock file in the log's directory.
 LOCK_NAME: Final = "lock"
-
-
-@dataclass(frozen=True, slots=True)
-class LogOptions:
-    """The storage options for a log."""
-
-    cluster_id: int
-    member_id: NodeID
-    segment_bytes: int = SEGMENT_BYTES
-    tail_bytes: int = TAIL_BYTES
-    #: Whether to skip all syncs. This is fast, but a machine crash may lose or damage the log.
-    unsafe_no_fsync: bool = False
-    #: The number of bytes to zero in advance when writing small batches, or 0 to disable this.
-    zeroed_bytes: int = 0
-    #: Each segment is closed early by a random number of bytes, up to this limit. Starting a new segment takes four
-    #: syncs, so commits would be delayed if all members switched segments at the same entry.
-    stagger_bytes: int = 0
-    #: A function that returns 64 random bits for use as a segment salt or a new log id.
-    salt: Callable[[], int] = lambda: secrets.randbits(64)
-    #: A function that returns a number distinguishing the locked directory from any copy of it. Members set this to
-    #: enable data loss detection (see `SyncedEnd` and `LogStorage.check_files`). Offline tools pass None to accept the
-    #: log as is.
-    place: Callable[[], int] | None = None
-    #: Like `place`, but computes the number in the same way as version 0.4.0.
-    former_place: Callable[[], int | None] = lambda: None
-    #: Whether to accept a log that has a gap, provided that the end of the log is intact. The caller must then check
-    #: `LogStorage.recovered`.
-    skips_damage: bool = False
 
 
 class LogStorage:
@@ -130,8 +100,9 @@ class LogStorage:
         self._file: File | None = None
         self._lock: File | None = lock
         self._synced = synced
-        #: The end offset of the region that this process has zeroed in advance in the current segment.
+        #: The end offset of the region that is known to be zeroed in advance in the current segment.
         self._zeroed_end = 0
+        self._batch_bytes = 0
         self._is_sync_due = False
         self._has_failed = False
         #: The total size of the batches written since the newest checkpoint mark first appeared in the log.
@@ -142,6 +113,8 @@ class LogStorage:
         self.cut_bytes = 0
         #: The cluster history that this log belongs to.
         self.history = found.history
+        #: If set, it prepares, names and deletes segments. Otherwise, the caller waits for these operations.
+        self.background: LogBackground | None = None
 
     # --- state ---------------------------------------------------------------------------------
 
@@ -292,7 +265,19 @@ class LogStorage:
         assert self._is_sync_due, "there is no batch to sync"
         self._sync(self._current_file())
         self._is_sync_due = False
+        self._check_background()
         self._note_synced()
+
+    def note_duration(self, seconds: float) -> None:
+        """Record how long the last batch took to write and sync, which decides whether a spare segment is prepared."""
+        if self.background is not None:
+            segment = self._segments[max(self._segments)]
+            size = segment.header.segment_bytes
+            is_needed = self._zeroed_end < size or segment.end.offset > size // 4
+            try:
+                self.background.note_batch(self._batch_bytes, seconds, needs_spare=is_needed)
+            except OSError as error:
+                self._fail(error)
 
     def _note_synced(self) -> None:
         if self._synced is not None and not self._options.unsafe_no_fsync:
@@ -320,14 +305,14 @@ class LogStorage:
                 f"a batch of {draft.length} bytes exceeds the limit of {BATCH_BYTES_MAX} bytes"
             )
         segment = self._segments[max(self._segments)]
-        room = segment.header.segment_bytes - TRAILER_BATCH_BYTES - segment.end.offset
-        if draft.length > room - segment.header.salt % (self._options.stagger_bytes + 1):
-            try:
-                segment = self._cut(segment, draft.length)
-            except OSError as error:
-                self._fail(error)
-        self._write_batch(self._current_file(), segment, draft)
-        self._is_sync_due = True
+        try:
+            if self._is_cut_due(segment, draft.length):
+                segment = self._cut(segment, draft)
+            else:
+                self._write_batch(segment, draft)
+        except OSError as error:
+            self._fail(error)
+        self._is_sync_due, self._batch_bytes = True, draft.length
         if segment.end.offset > self._zeroed_end and draft.length < self._options.zeroed_bytes // 4:
             self._zero_ahead(segment)
 
@@ -344,7 +329,7 @@ class LogStorage:
         except OSError as error:
             self._fail(error)
 
-    def _write_batch(self, file: File, segment: Segment, draft: BatchDraft, flags: int = 0) -> None:
+    def _write_batch(self, segment: Segment, draft: BatchDraft) -> None:
         """Write one batch at the end of a segment and replay it in memory."""
         # Replay the batch first, so that a batch that recovery would reject is never written to disk.
         marked_index = self._index.snapshot.index
@@ -355,13 +340,24 @@ class LogStorage:
                 f"refusing to write an invalid batch: {error.detail}"
             ) from None
         self._count_bytes(marked_index, draft.length)
-        batch = encode_batch(draft, segment.end, last_index=self._index.last_index, flags=flags)
+        batch = encode_batch(draft, segment.end, last_index=self._index.last_index)
+        self._extend(self._current_file(), segment, batch)
+
+    def _extend(self, file: File, segment: Segment, batch: Batch) -> None:
+        self._pwrite(file, segment.header, batch_bytes(batch, segment.seed), segment.end.offset)
+        segment.end = batch.end
+        self.written_bytes += batch.header.length
+
+    def _pwrite(self, file: File, header: SegmentHeader, content: bytes, offset: int) -> None:
+        """Write at the end of a segment's contents."""
+        if self.background is not None:
+            # A spare segment is not cached, and the kernel would read a page from disk before writing a part of it.
+            end = offset + len(content)
+            content += bytes(min(-end % mmap.PAGESIZE, header.segment_bytes - end))
         try:
-            file.pwrite(batch_bytes(batch, segment.seed), segment.end.offset)
+            file.pwrite(content, offset)
         except OSError as error:
             self._fail(error)
-        segment.end = batch.end
-        self.written_bytes += draft.length
 
     def _count_bytes(self, marked_index: Index, batch_bytes: int) -> None:
         """Add a batch's size to the number of bytes written since the latest checkpoint mark.
@@ -374,47 +370,62 @@ class LogStorage:
 
     # --- segments ------------------------------------------------------------------------------
 
-    def _cut(self, segment: Segment, batch_bytes_next: int) -> Segment:
-        """Close ``segment`` with a trailer, and start a new segment that has room for the next batch.
+    def _is_cut_due(self, segment: Segment, batch_bytes_next: int) -> bool:
+        """Return whether ``segment`` is full, or lacks the zeros that a spare segment has."""
+        size, options = segment.header.segment_bytes, self._options
+        stagger = segment.header.salt % (options.stagger_bytes * size // options.segment_bytes + 1)
+        if batch_bytes_next > size - TRAILER_BATCH_BYTES - segment.end.offset - stagger:
+            return True
+        background = self.background
+        return background is not None and self._zeroed_end < size and background.has_filled_spare
+
+    def _cut(self, segment: Segment, draft: BatchDraft | None) -> Segment:
+        """Close ``segment`` with a trailer, and start a new segment that contains ``draft``.
 
         The new segment is made durable before the trailer that refers to it is written. If a trailer refers to a
         missing segment, recovery can therefore be sure that the segment was created and then lost.
         """
         number, last_index = segment.header.number + 1, self._index.last_index
-        draft, flags = (
-            draft_batch([TrailerRecord(number, last_index + 1)]),
-            BatchFlag.NEXT_IS_PREPARED,
-        )
-        trailer = encode_batch(draft, segment.end, last_index=last_index, flags=flags)
+        closing = draft_batch([TrailerRecord(number, last_index + 1)])
+        flags = BatchFlag.NEXT_IS_PREPARED
+        trailer = encode_batch(closing, segment.end, last_index=last_index, flags=flags)
+        self._bytes_after_mark += closing.length
         full = self._current_file()
         self._filesystem.make_directory(self._directory)
-        following = self._prepare(number, trailer.end, batch_bytes_next)
-        self._sync_directory()
-        self._write_batch(full, segment, draft, flags)
+        zeroed = None if self.background is None else self.background.take_spare()
+        following = self._prepare(number, trailer.end, draft, has_spare=zeroed is not None)
+        if zeroed is None:
+            self._sync_directory()
+        self._extend(full, segment, trailer)
         self._sync(full)
         full.close()
         self._name(following.header)
-        self._zeroed_end = 0
+        self._zeroed_end = zeroed or 0
         return following
 
     def _begin(self, number: int, cursor: Cursor) -> None:
         """Create segment ``number`` without linking to it from an earlier segment's trailer."""
-        self._name(self._prepare(number, cursor, 0).header)
+        self._name(self._prepare(number, cursor, None, has_spare=False).header)
 
-    def _prepare(self, number: int, cursor: Cursor, batch_bytes_next: int) -> Segment:
-        """Create segment ``number`` under a temporary name.
+    def _prepare(
+        self, number: int, cursor: Cursor, draft: BatchDraft | None, *, has_spare: bool
+    ) -> Segment:
+        """Write segment ``number`` under a temporary name: a header, a batch with the log's state, and ``draft``.
 
-        The segment starts with a header and a batch that records the log's current state.
+        Both batches can share a sync, because the file is not part of the log yet.
         """
         index = self._index
-        opening = draft_batch(self._opening_records())
-        least = SEGMENT_HEADER_BYTES + opening.length + batch_bytes_next + TRAILER_BATCH_BYTES
+        drafts = [draft_batch(self._opening_records()), *([] if draft is None else [draft])]
+        least = SEGMENT_HEADER_BYTES + sum([each.length for each in drafts]) + TRAILER_BATCH_BYTES
+        path = f"{self._directory}/{PREPARED_NAME}"
+        self._file = self._filesystem.open(path, is_new=not has_spare)
+        size = self._file.size()
         header = SegmentHeader(
             cluster_id=self._options.cluster_id,
             member_id=self._options.member_id,
             number=number,
             # Enlarge the segment if the batch would not fit into a normal one.
-            segment_bytes=max(self._options.segment_bytes, least),
+            segment_bytes=max(size or self._options.segment_bytes, least),
             first_index=index.last_index + 1,
             previous_term=index.last_term,
             first_sequence=cursor.sequence,
@@ -423,20 +434,24 @@ class LogStorage:
             format_version=self._format_version,
             is_upgraded=self._is_upgraded,
         )
-        self._file = self._filesystem.open(f"{self._directory}/{PREPARED_NAME}", is_new=True)
-        self._file.preallocate(header.segment_bytes)
-        self._file.pwrite(header.encode(), 0)
+        if size < header.segment_bytes:
+            self._file.preallocate(header.segment_bytes)
+        self._pwrite(self._file, header, header.encode(), 0)
         segment = Segment(header, header.seed, start_of(header))
-        self._write_batch(self._file, segment, opening)
+        for each in drafts:
+            self._write_batch(segment, each)
         self._sync(self._file)
         self._segments[number] = segment
         return segment
 
     def _name(self, header: SegmentHeader) -> None:
-        """Durably rename the prepared segment to its final name."""
+        """Give the prepared segment its final name. Until that is durable, recovery finds it through the trailer."""
         directory = self._directory
         self._filesystem.rename(f"{directory}/{PREPARED_NAME}", f"{directory}/{header.name}")
-        self._sync_directory()
+        if self.background is None:
+            self._sync_directory()
+        else:
+            self.background.sync_name()
 
     def _opening_records(self) -> list[Record]:
         records: list[Record] = []
@@ -450,8 +465,8 @@ class LogStorage:
     def release(self, index: Index, *, segments_max: int | None = None) -> int:
         """Delete the segments that have no entries after ``index``, oldest first, and return the number deleted.
 
-        Each deletion blocks on the disk, so ``segments_max`` limits the number of deletions per call. ``index`` must be
-        covered by a checkpoint mark, because released entries can no longer be replayed.
+        ``segments_max`` limits the number of deletions per call. ``index`` must be covered by a checkpoint mark,
+        because released entries can no longer be replayed.
         """
         assert index <= self._index.snapshot.index, (
             "only entries covered by a checkpoint can be released"
@@ -466,6 +481,9 @@ class LogStorage:
 
     def _delete(self, name: str) -> None:
         self._reader.close()
+        if self.background is not None:
+            self.background.remove(name)
+            return
         try:
             with suppress(FileNotFoundError):
                 self._filesystem.unlink(f"{self._directory}/{name}")
@@ -523,6 +541,7 @@ class LogStorage:
 
         if not is_readable(self._segments[max(self._segments)]):
             self._cut_now()
+        self._await_background()
         readable = list(takewhile(is_readable, reversed(self._segments.values())))
         return 0 if len(readable) == len(self._segments) else readable[-1].header.first_index - 1
 
@@ -567,6 +586,7 @@ class LogStorage:
         """
         if self._synced is None:
             return None
+        self._check_background()
         names: set[str] = set()
         with suppress(FileNotFoundError):
             names = set(self._filesystem.list_names(self._directory))
@@ -578,16 +598,8 @@ class LogStorage:
             self._cut_now()
         if self.history != HistoryState():
             with suppress(OSError):
-                self._renew_history()
+                renew_history(self._filesystem, self._directory, self.life.id, self.history)
         return lost
-
-    def _renew_history(self) -> None:
-        filesystem, directory = self._filesystem, self._directory
-        with suppress(WalCorruption, ReadFailed):
-            is_right = read_history_file(filesystem, directory)[1] == self.history
-            if is_right and has_equal_copies(filesystem, directory):
-                return
-        write_history_state(filesystem, directory, self.life.id, self.history)
 
     def seal(self, number: int) -> Index | None:
         """Seal segment ``number`` and switch to a new segment.
@@ -607,9 +619,11 @@ class LogStorage:
     def _cut_now(self) -> None:
         self._refuse_after_failure()
         try:
-            self._cut(self._segments[max(self._segments)], 0)
+            self._cut(self._segments[max(self._segments)], None)
         except OSError as error:
             self._fail(error)
+        # The previous segment may be damaged, so recovery must not depend on its trailer.
+        self._await_background()
 
     def drop_through(self, number: int) -> None:
         """Delete sealed segment ``number`` and all earlier segments, including any that recovery skipped."""
@@ -621,6 +635,7 @@ class LogStorage:
         for name in segment_names(self._filesystem, self._directory):
             if name < segment_name(number + 1, 0):
                 self._delete(name)
+        self._await_background()
         for each in [each for each in self._segments if each <= number]:
             del self._segments[each]
         self._index.release(number + 1)
@@ -665,11 +680,13 @@ class LogStorage:
     def _settle_prepared(self, end: SegmentEnd | None) -> None:
         """Finish an interrupted switch to a new segment, or remove a prepared segment that was never used."""
         names = self._filesystem.list_names(self._directory)
-        if PREPARED_NAME not in names:
-            return
         if end is not None and end.header.name not in names:
             self._name(end.header)
-        else:
+            return
+        if end is not None:
+            # The previous process may have left a rename unsynced. The removal below does not have to be durable.
+            self._sync_directory()
+        if PREPARED_NAME in names:
             self._filesystem.unlink(f"{self._directory}/{PREPARED_NAME}")
 
     def _continue(self, end: SegmentEnd) -> None:
@@ -679,13 +696,18 @@ class LogStorage:
             self._begin(end.trailer.next_number, end.cursor)
             return
         self._file = self._filesystem.open(f"{self._directory}/{name}")
-        if self._file.size() < end.header.segment_bytes:
+        is_short = self._file.size() < end.header.segment_bytes
+        if is_short:
             self._file.preallocate(end.header.segment_bytes)
         if end.verdict.tail is Tail.TORN:
             self.cut_bytes = end.verdict.dirty_bytes
             self._zero(end.cursor.offset, end.verdict.dirty_bytes)
-        self._sync(self._file)
-        self._sync_directory()
+        # The scan has already synced everything that it read.
+        if is_short or end.verdict.tail is Tail.TORN:
+            self._sync(self._file)
+        if end.header.segment_bytes < self._options.segment_bytes:
+            # A small segment was a spare one. Leaving it early would waste a segment at every restart.
+            self._zeroed_end = end.header.segment_bytes
 
     def _zero(self, offset: int, size: int) -> None:
         end = offset + size
@@ -712,6 +734,18 @@ class LogStorage:
         if not self._options.unsafe_no_fsync:
             self._filesystem.sync_directory(self._directory)
 
+    def _await_background(self) -> None:
+        if self.background is not None:
+            self.background.wait()
+            self._check_background()
+
+    def _check_background(self) -> None:
+        try:
+            if self.background is not None:
+                self.background.check()
+        except OSError as error:
+            self._fail(error)
+
     def _refuse_after_failure(self) -> None:
         if self._has_failed:
             raise DiskFailed(
@@ -729,7 +763,7 @@ class LogStorage:
     def close(self) -> None:
         """Close all files, releasing the lock last."""
         self._reader.close()
-        for file in (self._synced, self._file, self._lock):
+        for file in (self.background, self._synced, self._file, self._lock):
             if file is not None:
                 file.close()
         self._file = self._lock = None

@@ -24,7 +24,7 @@ from zetcd.errors import DataDirMismatch, WalCorruption
 from zetcd.messages.raft import LogEntry
 from zetcd.runtime.files.durable import File, FileSystem
 from zetcd.runtime.files.log_reader import LogReader, Segment
-from zetcd.runtime.files.log_scan import WINDOW_BYTES, read_padded, segment_names
+from zetcd.runtime.files.log_scan import WINDOW_BYTES, open_segment, read_padded, segment_names
 
 
 class LogTail:
@@ -64,7 +64,7 @@ class LogTail:
         raise DataDirMismatch(f"no write-ahead log was found in {self._directory}")
 
     def _opened(self, name: str) -> tuple[File, SegmentHeader]:
-        file = self._filesystem.open(f"{self._directory}/{name}", is_read_only=True)
+        file = open_segment(self._filesystem, self._directory, name)
         try:
             return file, decode_segment_header(read_padded(file, SEGMENT_HEADER_BYTES, 0), name)
         except BaseException:
@@ -101,8 +101,6 @@ class LogTail:
                 return False
             self._take(segment, scan.batch)
         with suppress(FileNotFoundError):
-            # The next segment may not exist under this name yet, because it is renamed shortly after the trailer is
-            # written.
             file, header = self._opened(self._next_name)
             self._file.close()
             self._file, self._segment, self._next_name = file, self._add(header), ""

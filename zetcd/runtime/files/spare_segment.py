@@ -1,0 +1,113 @@
+"""Fills the file for the log's next segment with zeros, if the disk is slow enough for that to pay off.
+
+The first write to an allocated block changes the file's metadata, so its sync waits for the file system's journal.
+Overwriting zeros takes a single request. This module blocks on the disk, and runs in a thread of `log_background`.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import mmap
+import os
+import threading
+import time
+from typing import Final
+
+from zetcd.runtime.files.durable import FILE_MODE
+
+#: A disk is slow if a synced write takes at least this long.
+SLOW_SECONDS: Final = 0.002
+#: The limits of one write of zeros. Every write is a multiple of the minimum, except at the end of the file.
+STEP_BYTES_MIN: Final = 128 * 1024
+STEP_BYTES_MAX: Final = 8 * 1024 * 1024
+#: The bandwidth that is assumed for the first write.
+_INITIAL_BYTES_PER_SECOND: Final = 4 * 1024 * 1024
+#: Filling is abandoned after this many consecutive writes that were not twice as fast as the log grows.
+_LAGGING_STEPS_MAX: Final = 4
+#: The statfs(2) types of ext4, XFS and overlayfs. Copy-on-write file systems gain nothing from zeros.
+_OVERWRITING_TYPES: Final = (0xEF53, 0x58465342, 0x794C7630)
+
+
+class FillPace:
+    """Sizes the writes of zeros so that a sync of the log waits behind one for about one request's latency at most."""
+
+    def __init__(self, latency: float, log_bytes_per_second: float) -> None:
+        self._latency = latency
+        self._log_bytes_per_second = log_bytes_per_second
+        self._lagging_steps = 0
+        self.step_bytes = _step_near(latency * _INITIAL_BYTES_PER_SECOND)
+
+    @property
+    def lacks_bandwidth(self) -> bool:
+        """Whether the zeros would take bandwidth that the log needs."""
+        return self._lagging_steps >= _LAGGING_STEPS_MAX
+
+    def wrote(self, seconds: float) -> float:
+        """Record the duration of one step, and return how long to leave the disk to the log."""
+        size, transfer_seconds = self.step_bytes, max(0.0, seconds - self._latency)
+        if transfer_seconds < self._latency / 4:
+            self.step_bytes = _step_near(size * 2)
+        elif transfer_seconds > self._latency:
+            self.step_bytes = _step_near(size / 2)
+        is_lagging = self.step_bytes <= size < 2 * self._log_bytes_per_second * seconds
+        self._lagging_steps = self._lagging_steps + 1 if is_lagging else 0
+        return min(transfer_seconds, 4 * self._latency)
+
+
+def _step_near(size: float) -> int:
+    return min(max(1, int(size // STEP_BYTES_MIN)) * STEP_BYTES_MIN, STEP_BYTES_MAX)
+
+
+def overwrites_in_place(directory: str) -> bool:
+    """Return whether the file system is known to overwrite a block without changing metadata."""
+    status = (ctypes.c_long * 32)()
+    has_failed = ctypes.CDLL(None).statfs(os.fsencode(directory), status)
+    return not has_failed and status[0] in _OVERWRITING_TYPES
+
+
+def create_spare(
+    path: str, size: int, log_bytes_per_second: float, stop: threading.Event
+) -> int | None:
+    """Create a file of ``size`` bytes, and write zeros until it is full, bandwidth is short or ``stop`` is set.
+
+    Return the number of bytes filled, or None if the disk is not slow. The caller must sync or remove the file.
+    """
+    # Direct writes leave no dirty pages behind, and their duration is that of the disk.
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_DIRECT, FILE_MODE)
+    try:
+        os.posix_fallocate(descriptor, 0, size)
+        latency = _latency(descriptor, stop, is_synced=False)
+        if latency < SLOW_SECONDS:
+            # A disk with a write cache is slow only when the cache is flushed.
+            latency = _latency(descriptor, stop, is_synced=True)
+        if latency < SLOW_SECONDS:
+            return None
+        pace, filled, pause = FillPace(latency, log_bytes_per_second), 0, 0.0
+        while filled < size and not pace.lacks_bandwidth and not stop.wait(pause):
+            began = time.monotonic()
+            filled += _write_zeros(descriptor, min(pace.step_bytes, size - filled), filled)
+            pause = pace.wrote(time.monotonic() - began)
+        return filled
+    finally:
+        os.close(descriptor)
+
+
+def _latency(descriptor: int, stop: threading.Event, *, is_synced: bool) -> float:
+    """Return the shortest time that writing a page takes in up to 16 attempts, or 0 if ``stop`` is already set."""
+    times: list[float] = []
+    for _ in range(16):
+        # The first attempt also changes metadata, so it does not count toward the time limit.
+        if stop.is_set() or sum(times[1:]) > 100 * SLOW_SECONDS:
+            break
+        began = time.monotonic()
+        _write_zeros(descriptor, mmap.PAGESIZE, 0)
+        if is_synced:
+            os.fdatasync(descriptor)
+        times.append(time.monotonic() - began)
+    return min(times, default=0.0)
+
+
+def _write_zeros(descriptor: int, size: int, offset: int) -> int:
+    # A private mapping is aligned for direct I/O, and takes no memory as long as it is only read.
+    with mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE) as zeros:
+        return os.pwrite(descriptor, zeros, offset)
