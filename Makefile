@@ -194,7 +194,7 @@ test-all: ## run everything that CI runs, in about an hour
 
 .PHONY: test-long
 test-long: ## run the pre-release suites, which take several hours: mutants, all faults, search, lifecycle, fuzzing, S3, built clients, Kubernetes
-	@for target in test-overlapping mutants robustness damage disk-faults search lifecycle cutovers failovers test-setup test-sources test-load fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
+	@for target in test-overlapping mutants robustness damage disk-faults layouts search lifecycle cutovers failovers test-setup test-sources test-load fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: fresh
 fresh: ## run the README's commands on clean Debian systems, as root (DEBIAN=trixie PYTEST=tests/unit for a short run)
@@ -264,6 +264,11 @@ damage: $(VENV)/.dev-stamp ## corrupt members' files under load and check that t
 .PHONY: disk-faults
 disk-faults: $(VENV)/.dev-stamp ## slow, stall and fail real devices under load, with kills and power losses, as root (SEED=n replays one, COUNT=n runs n seeds)
 	@exec $(BIN)/python -m tests.robustness.disk_faults --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,50))
+
+.PHONY: layouts
+layouts: $(VENV)/.dev-stamp ## compare deployments on slow disks with etcd and 0.5.0, as root (SEED=n COUNT=n JOBS=2 SYSTEMS="tree etcd" ROW="store=disk" CASE=hiccups KEEP=1)
+	@exec $(BIN)/python -m tests.layouts --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,30)) $(if $(JOBS),--jobs $(JOBS)) \
+	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(addprefix --,$(ROW)) $(if $(CASE),--case $(CASE)) $(if $(KEEP),--keep)
 
 .PHONY: test-sources
 test-sources: $(VENV)/.dev-stamp ## test replication and cutover from etcd 3.5, 3.6, the pinned 3.7, and the current and previous zetcd

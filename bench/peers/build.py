@@ -76,6 +76,7 @@ PROGRAMS: Final[dict[str, Program]] = {
         flags=("-gcflags=k8s.io/...=-N -l -dwarf=false", "-ldflags=-s -w"),
     ),
     "stories": Program("tests/differential/load/driver"),
+    "layouts": Program("tests/layouts/driver"),
 }
 
 
