@@ -7,6 +7,7 @@ import http.client
 import json
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -112,8 +113,9 @@ def test_quiet_watches_survive_a_planned_close_after_a_compaction(cluster, cause
     node = cluster.followers()[0]
     with contextlib.ExitStack() as stack:
         orders = [cluster.endpoints_from(node), node.endpoint, url_of(node)]
+        threads = stack.enter_context(ThreadPoolExecutor(len(orders)))
         clients = [stack.enter_context(Client(each, timeout=60)) for each in orders]
-        watches = [client.watch(b"quiet") for client in clients]
+        results = [threads.submit(first_revision, client.watch(b"quiet")) for client in clients]
         for _ in range(3):
             revision = clients[1].put(b"other", b"").header.revision
         clients[1].compact(revision)
@@ -127,10 +129,11 @@ def test_quiet_watches_survive_a_planned_close_after_a_compaction(cluster, cause
             node.stop()
             node.start_serving()
         revision = clients[0].put(b"quiet", b"").header.revision
-        for watch in watches:
-            while not (events := watch.next(60).events):
-                pass
-            assert [each.kv.mod_revision for each in events] == [revision]
+        assert [each.result(60) for each in results] == [revision] * 3
+
+
+def first_revision(watch) -> int:
+    return next(event.kv.mod_revision for response in watch for event in response.events)
 
 
 def wait_for_watch_actor(node: Node, revision: int) -> None:
