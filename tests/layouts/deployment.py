@@ -6,9 +6,11 @@ import base64
 import http.client
 import json
 import os
+import re
 import socket
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -32,6 +34,8 @@ PATIENCE_SECONDS = 180
 #: Every system has its own network namespace, so all use the same ports.
 _BASE_PORT = 12_000
 _BEHIND_MIB = 90
+_WRITERS = 4
+_OOM_FILES = ("memory.oom_control", "memory.events")
 _CONTAINER_BYTES = 512 << 20
 _ENTER = 'echo $$ >"$0/cgroup.procs" && mount -t tmpfs -o size=64m shm /dev/shm && exec "$@"'
 
@@ -50,6 +54,7 @@ class Deployment(Cluster):
             made = zetcd_cluster(directory, _BASE_PORT, layout.size)
         super().__init__(system, [each.plan for each in made.members], directory)
         self.layout = layout
+        self._cgroups: list[Path] = []
         if layout.store == "disk":
             for file in directory.path.glob("*/config.toml"):
                 file.write_text(f'{file.read_text()}\n[apply]\nstore-location = "disk"\n')
@@ -57,7 +62,8 @@ class Deployment(Cluster):
         for member in self.members:
             member.log = logs / member.log.name
             if layout.store == "container":
-                _wrap(member, "unshare", "--mount", "sh", "-c", _ENTER, _cgroup(member, stack))
+                self._cgroups.append(_cgroup(member, stack))
+                _wrap(member, "unshare", "--mount", "sh", "-c", _ENTER, str(self._cgroups[-1]))
             stack.callback(member.stop, 0)
         for device in self.devices:
             stack.callback(device.heal)
@@ -81,11 +87,23 @@ class Deployment(Cluster):
         if self.layout.members in ("one-down", "one-behind"):
             self.members[-1].stop(PATIENCE_SECONDS)
         if self.layout.members == "one-behind":
-            with Client((self.native or [f"http://{self.endpoints[0]}"])[0], timeout=30) as client:
-                for _ in range(_BEHIND_MIB):
-                    self.wait(lambda: _grow_log(client), "the log grows", PATIENCE_SECONDS)
+            self._advance_log()
         if self.layout.store != "container" and self.stores() not in ("", self.layout.store):
             raise ClusterFailed(f"the store's location is {self.stores()}, not {self.layout.store}")
+
+    def _advance_log(self) -> None:
+        def write(_: int) -> None:
+            self.wait(lambda: _grow_log(client), "the log grows", PATIENCE_SECONDS)
+
+        url = self.native[0] if self.native else f"http://{self.endpoints[0]}"
+        with Client(url, timeout=30) as client, ThreadPoolExecutor(_WRITERS) as pool:
+            list(pool.map(write, range(_BEHIND_MIB)))
+
+    def oom_kills(self) -> int:
+        """Return how many processes the kernel has killed for exceeding a container's memory limit."""
+        files = (path / name for path in self._cgroups for name in _OOM_FILES)
+        text = "".join(each.read_text() for each in files if each.exists())
+        return sum(map(int, re.findall(r"oom_kill (\d+)", text)))
 
     def bring_back(self) -> None:
         """Start the member that is behind, and return when it opens its peer port, before it can catch up."""
@@ -164,7 +182,7 @@ def _wrap(member: Member, *prefix: str) -> None:
     member.plan = replace(member.plan, command=(*prefix, *member.plan.command))
 
 
-def _cgroup(member: Member, stack: ExitStack) -> str:
+def _cgroup(member: Member, stack: ExitStack) -> Path:
     """Create a memory cgroup below this process's own, and return its path."""
     own = dict(
         each.split(":", 2)[1:] for each in Path("/proc/self/cgroup").read_text().splitlines()
@@ -176,4 +194,4 @@ def _cgroup(member: Member, stack: ExitStack) -> str:
     stack.callback(remove_cgroup, path)
     limit = path / ("memory.limit_in_bytes" if controller else "memory.max")
     limit.write_text(str(_CONTAINER_BYTES))
-    return str(path)
+    return path

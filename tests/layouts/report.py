@@ -34,6 +34,8 @@ def summary(results: dict[str, list[Run]], systems: list[str]) -> str:
 
 def conclusion(runs: list[Run]) -> str:
     parts = [f"worse than {each}" for each in runs[0] if worse_than(runs, each)]
+    killed = {system for run in runs for system, each in run.items() if each.oom_kills}
+    parts += [f"{system} ran out of memory" for system in sorted(killed)]
     if is_incomplete(runs):
         parts.append("incomplete")
     elif not all(each.clients for run in runs for each in run.values()):

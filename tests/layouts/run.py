@@ -86,7 +86,7 @@ def count(cluster: Deployment, clients: list[ClientProcess]) -> Outcome:
         cluster.wait(
             lambda: all(each.events("watch") for each in clients), "events", _EVENT_SECONDS
         )
-    outcome = Outcome(stores=cluster.stores())
+    outcome = Outcome(stores=cluster.stores(), oom_kills=cluster.oom_kills())
     for client in clients:
         found = cluster.insist(0, "kv/range", key=f"lease/{client.spec.name}".encode())
         outcome.clients[client.spec.name] = client.counts(has_leased_key=bool(found.get("kvs")))

@@ -68,6 +68,10 @@ def run_with(other: str = ETCD, **counts: int) -> Run:
         ([run_with(lost_leases=1), run_with(), run_with()], "noise"),
         ([run_with(ended_watches=1), run_with(), run_with(ended_watches=1)], "worse than etcd"),
         ([run_with() | {TREE: Outcome()}, run_with()], "a run did not finish"),
+        (
+            [run_with() | {TREE: Outcome({"JSON-one": Counts(60)}, oom_kills=1)}],
+            "tree ran out of memory",
+        ),
         ([run_with() | {ETCD: Outcome()}] * 3, "incomplete"),
     ],
 )

@@ -34,6 +34,7 @@ class Outcome:
 
     clients: dict[str, Counts] = field(default_factory=dict)
     stores: str = ""
+    oom_kills: int = 0
 
     def total(self, measure: str) -> int:
         return sum(getattr(each, measure) for each in self.clients.values())
