@@ -12,9 +12,12 @@ from typing import Final, NamedTuple
 import psutil
 
 from bench.systems.device import Device, device_missing
+from tests.compatibility.record import PREVIOUS_RELEASE
+from tests.compatibility.released import environment_of
 from tests.integration.devices import kill_processes, lose_power, member_device
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import Fault, Stage
+from tests.robustness.faults.spare_segments import fill_disk, growing_log, wait_for_spare
 
 _SMALL_SEGMENTS: Final = "[wal]\nsegment-bytes = 8388608\n"
 _WRITES_AFTER: Final = 5
@@ -29,6 +32,12 @@ TROUBLES: Final[dict[str, Callable[[Device], None]]] = {
     "a stall": Device.stall,
     "a freeze": Device.freeze,
 }
+#: Moments on a slow disk at which the power fails. The previous release then opens the data directory.
+_SPARE_TROUBLES: Final = (
+    "a spare segment",
+    "a switch of segments",
+    "a spare segment and a full disk",
+)
 _WHO: Final = ("the leader", "a follower", "two members", "all members")
 _ENDINGS: Final = ("recovery", "a kill", "a kill of wal", "EIO", "power loss", "power loss of all")
 
@@ -102,10 +111,15 @@ class Incident(NamedTuple):
 
 
 def draw_incident(seed: int) -> Incident:
-    """Generate an incident from a seed. Consecutive seeds cycle through all possible endings."""
+    """Generate an incident from a seed. Every third seed concerns a spare segment; the rest cycle through endings."""
     rng = random.Random(seed)
+    if seed % 3 == 0:
+        trouble = _SPARE_TROUBLES[seed // 3 % len(_SPARE_TROUBLES)]
+        seconds = rng.uniform(1, 4) if "full" in trouble else rng.uniform(0, 0.4)
+        return Incident(trouble, rng.choice(_WHO), "power loss", seconds)
+    ending = _ENDINGS[(seed - seed // 3) % len(_ENDINGS)]
     trouble = rng.choice([*TROUBLES, "a stall", "a stall"])
-    return Incident(trouble, rng.choice(_WHO), _ENDINGS[seed % len(_ENDINGS)], rng.uniform(1, 6))
+    return Incident(trouble, rng.choice(_WHO), ending, rng.uniform(1, 6))
 
 
 class DeviceTrouble(OnDevices):
@@ -127,13 +141,47 @@ class DeviceTrouble(OnDevices):
     def inject(self, stage: Stage) -> None:
         for incident in self._incidents:
             began = time.monotonic()
-            self._suffer(stage, incident)
+            if incident.trouble in _SPARE_TROUBLES:
+                self._interrupt_spare(stage, incident)
+            else:
+                self._suffer(stage, incident)
             stage.strikes += 1
             self.heal(stage)
             stage.arena.wait_serving()
             for name in stage.arena.members:
                 _expect_writes(stage, name, incident)
             self._say(f"  {incident}: took {time.monotonic() - began:.0f} s")
+
+    def _interrupt_spare(self, stage: Stage, incident: Incident) -> None:
+        nodes = _victims(stage, incident.who)
+        fillers = [self._devices[node.name].path / "filler" for node in nodes]
+        for node in nodes:
+            self._devices[node.name].slow(0.05, flush_seconds=0.01)
+        with growing_log(stage):
+            wait_for_spare(stage, nodes, until_used="switch" in incident.trouble)
+            if "full" in incident.trouble:
+                self.expected_log = ("ENOSPC", "No space left on device", "DiskFailed")
+                for filler in fillers:
+                    fill_disk(filler)
+            stage.hold(incident.seconds)
+            self._lose_power(stage, nodes)
+        for filler in fillers:
+            filler.unlink(missing_ok=True)
+        self._serve_with_previous_release(stage, nodes[0], incident)
+
+    def _serve_with_previous_release(
+        self, stage: Stage, node: ArenaNode, incident: Incident
+    ) -> None:
+        node.prefix = ["env", *map("=".join, environment_of(PREVIOUS_RELEASE).items())]
+        self.heal(stage)
+        node.prefix = []
+        stage.arena.wait_serving()
+        _expect_writes(stage, node.name, incident)
+        for each in stage.arena.nodes:
+            # A repair from the other members would hide a log that recovery has rejected.
+            is_rejected = (each.data_dir / "wal/damaged").exists()
+            stage.expect(not is_rejected, f"the log of {each.name} was damaged by {incident}")
+        node.kill()
 
     def _suffer(self, stage: Stage, incident: Incident) -> None:
         nodes = _victims(stage, incident.who)
