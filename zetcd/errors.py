@@ -82,6 +82,8 @@ class ExitCode(IntEnum):
     REMOVED = 10
     #: The node could not join a running cluster.
     JOIN = 11
+    #: An actor ran out of file descriptors or memory. It is restarted, and its files are not suspected of damage.
+    SHORTAGE = 12
 
 
 class InvariantViolation(AssertionError):

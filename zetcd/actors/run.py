@@ -28,6 +28,7 @@ from zetcd.runtime.files.disk_errors import described
 from zetcd.runtime.files.durable import ReadFailed
 from zetcd.runtime.mailbox import Address, Mailbox, ZmqMailbox
 from zetcd.runtime.processes.process import let_others_go_first, raise_priority, reuse_large_buffers
+from zetcd.runtime.processes.shortage import is_shortage
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.telemetry import log as telemetry
 
@@ -138,7 +139,6 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
     if address.role in _FIRST:
         # Priorities are per thread, so raise the priority before ZeroMQ starts its threads.
         raise_priority(config.raft.nice)
-    log: structlog.stdlib.BoundLogger = structlog.get_logger()
     context = zmq.Context(io_threads=1)
     mailbox: ZmqMailbox | None = None
     actor: Actor | None = None
@@ -161,27 +161,39 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
         gc.set_threshold(_YOUNG_OBJECTS_MAX)
         actor.run([mailbox, *extra_sources])
         return actor.exit_code
-    except ZetcdError as error:
-        log.error("actor stopped", error=error.text, detail=str(error))
-        # Outside the wal actor, `WalCorruption` means that the history file is damaged. The wal actor repairs that
-        # file, so a restart can succeed.
-        may_restart = isinstance(error, WalCorruption) and address.role is not ActorRole.WAL
-        return ExitCode.FAILED if may_restart else exit_code_of(error)
-    except lmdb.Error as error:
-        return store_failed(config, error)
-    except OSError as error:
-        return _exit_code_after(error)
-    except zmq.ZMQError as error:
-        log.error("actor stopped: a socket failed", error=str(error), errno=error.errno)
-        return ExitCode.PORT_IN_USE if error.errno == zmq.EADDRINUSE else ExitCode.FAILED
-    except Exception:
-        log.exception("actor crashed", pid=os.getpid())
-        return ExitCode.FAILED
+    except Exception as error:  # noqa: BLE001 - logged by `exit_code_after`
+        return exit_code_after(error, config, address.role)
     finally:
         _close(actor, mailbox, context)
 
 
-def _exit_code_after(error: OSError) -> ExitCode:
+def exit_code_after(error: Exception, config: Config, role: ActorRole) -> ExitCode:
+    """Log the error that ended an actor, and return the exit code for its process."""
+    code = _logged(error, config, role)
+    # A failed write or sync remains fatal, whatever its cause.
+    return ExitCode.SHORTAGE if code == ExitCode.FAILED and is_shortage(error) else code
+
+
+def _logged(error: Exception, config: Config, role: ActorRole) -> ExitCode:
+    log: structlog.stdlib.BoundLogger = structlog.get_logger()
+    if isinstance(error, ZetcdError):
+        log.error("actor stopped", error=error.text, detail=str(error))
+        # Outside the wal actor, `WalCorruption` means that the history file is damaged. The wal actor repairs that
+        # file, so a restart can succeed.
+        may_restart = isinstance(error, WalCorruption) and role is not ActorRole.WAL
+        return ExitCode.FAILED if may_restart else exit_code_of(error)
+    if isinstance(error, lmdb.Error):
+        return store_failed(config, error)
+    if isinstance(error, OSError):
+        return _system_failed(error)
+    if isinstance(error, zmq.ZMQError):
+        log.error("actor stopped: a socket failed", error=str(error), errno=error.errno)
+        return ExitCode.PORT_IN_USE if error.errno == zmq.EADDRINUSE else ExitCode.FAILED
+    log.error("actor crashed", pid=os.getpid(), exc_info=error)
+    return ExitCode.FAILED
+
+
+def _system_failed(error: OSError) -> ExitCode:
     structlog.get_logger().error(
         "actor stopped by the operating system", error=described(error), errno=error.errno
     )

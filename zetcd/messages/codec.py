@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from types import UnionType
 from typing import Any, Final, TypeVar, get_args
 
@@ -41,8 +42,9 @@ _ENCODER: Final = msgspec.msgpack.Encoder()
 #: Serializes a message: ``encode(message) -> bytes``.
 encode = _ENCODER.encode
 
-#: The exceptions that can be raised while decoding untrusted input. RecursionError occurs if a message is nested too
-#: deeply.
+#: The exceptions that prove that the input is invalid. RecursionError occurs if a message is nested too deeply.
+INVALID_INPUT: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
+#: The exceptions that can be raised while decoding untrusted input, which may declare an impossible length.
 DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError, MemoryError)
 
 T = TypeVar("T")
@@ -110,3 +112,16 @@ class UnionDecoder:
 def decoder_of(kind: type[T]) -> msgspec.msgpack.Decoder[T]:
     """Return a decoder for a single struct or tuple type."""
     return msgspec.msgpack.Decoder(kind)
+
+
+def decode_stored(decode: Callable[[bytes], T], content: bytes) -> T:
+    """Decode data from a file, without mistaking a lack of memory for damage.
+
+    Invalid content raises one of `INVALID_INPUT`. MemoryError is raised only if the content is well-formed.
+    """
+    try:
+        return decode(content)
+    except MemoryError:
+        # This checks every declared length without allocating memory for it.
+        msgspec.msgpack.decode(content, type=msgspec.Raw)
+        raise

@@ -19,7 +19,7 @@ import google_crc32c
 from zetcd.common.scalars import Index, Revision, Term
 from zetcd.errors import CorruptCheckpoint
 from zetcd.messages.base import Message
-from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
+from zetcd.messages.codec import INVALID_INPUT, decode_stored, decoder_of, encode
 from zetcd.messages.raft import SnapshotMetadata
 
 #: The format version, which is incremented whenever the format changes. Files with a newer version are rejected.
@@ -189,8 +189,8 @@ def decode_description(packed: bytes, name: CheckpointName, cluster_id: int) -> 
         CorruptCheckpoint: the description is invalid or does not match the file name.
     """
     try:
-        description = _decode_description(packed)
-    except DECODE_ERRORS as error:
+        description = decode_stored(_decode_description, packed)
+    except INVALID_INPUT as error:
         raise CorruptCheckpoint(f"cannot decode the description: {error}") from None
     if name_of(description.snapshot) != name:
         raise CorruptCheckpoint(

@@ -15,7 +15,7 @@ helping.
 
 A damaged page can also cause the process that reads it to crash or hang. In that case, damage to the store is only
 *suspected*. The store is rebuilt, but the rebuild never counts as an incident, because a client could have caused the
-crash.
+crash. A process that reports a lack of descriptors or memory (`ExitCode.SHORTAGE`) raises no suspicion.
 """
 
 from __future__ import annotations

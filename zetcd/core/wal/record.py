@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from zetcd.common.scalars import Index, Term
 from zetcd.errors import InvariantViolation, WalCorruption
-from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
+from zetcd.messages.codec import INVALID_INPUT, decode_stored, decoder_of, encode
 from zetcd.messages.raft import ConfState, HardState, Life, LogEntry, SnapshotMetadata
 from zetcd.messages.storage import StorageAppend
 
@@ -61,8 +61,8 @@ class EntriesRecord(NamedTuple):
             WalCorruption: the payload does not match the record header.
         """
         try:
-            entries = _decode_entries(self.payload)
-        except DECODE_ERRORS as error:
+            entries = decode_stored(_decode_entries, self.payload)
+        except INVALID_INPUT as error:
             raise WalCorruption(
                 f"cannot decode the entries starting at index {self.first_index}: {error}"
             ) from None
@@ -149,7 +149,7 @@ def decode_records(body: bytes, count: int) -> Iterator[Record]:
             )
         try:
             yield _decode_record(kind, body[start : start + length])
-        except (struct.error, *DECODE_ERRORS) as error:
+        except (struct.error, *INVALID_INPUT) as error:
             raise WalCorruption(f"record at +{position} cannot be decoded: {error}") from None
         position = start + length + -length % RECORD_ALIGNMENT_BYTES
 
@@ -162,12 +162,12 @@ def _decode_record(kind: int, body: bytes) -> Record:
         return HardStateRecord(HardState(*_HARD_STATE.unpack(body)))
     if kind == RecordType.CHECKPOINT:
         index, term = _CHECKPOINT.unpack_from(body)
-        conf_state = _decode_conf_state(body[_CHECKPOINT.size :])
+        conf_state = decode_stored(_decode_conf_state, body[_CHECKPOINT.size :])
         return CheckpointRecord(SnapshotMetadata(index, term, conf_state))
     if kind == RecordType.TRAILER:
         return TrailerRecord(*_TRAILER.unpack(body))
     if kind == RecordType.LOG_ID:
-        return LogIdRecord(_decode_log_id(body))
+        return LogIdRecord(decode_stored(_decode_log_id, body))
     raise WalCorruption(
         f"record type {kind} is unknown; a newer version of zetcd may have written it"
     )

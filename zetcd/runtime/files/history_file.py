@@ -14,7 +14,7 @@ from typing import Final
 import google_crc32c
 
 from zetcd.errors import WalCorruption
-from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
+from zetcd.messages.codec import INVALID_INPUT, decode_stored, decoder_of, encode
 from zetcd.messages.raft import History, HistoryState
 from zetcd.runtime.files.durable import FileSystem, ReadFailed
 
@@ -66,8 +66,8 @@ def read_history_file(filesystem: FileSystem, directory: str) -> tuple[int, Hist
             f"neither {path} nor its copy is usable: each is missing or has an invalid checksum"
         )
     try:
-        return _decode(content[len(_MAGIC) : -_CRC_BYTES])
-    except DECODE_ERRORS as error:
+        return decode_stored(_decode, content[len(_MAGIC) : -_CRC_BYTES])
+    except INVALID_INPUT as error:
         raise WalCorruption(f"{path} cannot be decoded: {error}") from None
 
 

@@ -26,13 +26,15 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Final
 from urllib.parse import quote, unquote
 
 from zetcd.common.scalars import Index
-from zetcd.runtime.files.durable import FileSystem, OSFileSystem
+from zetcd.runtime.files.durable import File, FileSystem, OSFileSystem
+from zetcd.runtime.processes.shortage import is_shortage
 
 _MARKER: Final = "trust"
 _TABLES: Final = "data.mdb"
@@ -216,6 +218,21 @@ def mark_clean(directory: Path, files: FileSystem = _OS_FILES) -> None:
         _write(directory, _CLEAN, files)
 
 
+@contextmanager
+def marking_copy(source: Path, directory: Path) -> Iterator[None]:
+    """Mark ``directory`` after a ``with`` block has durably copied the store from ``source`` into it.
+
+    The copy of an untrusted store remains untrusted.
+    """
+    is_clean = is_usable(source, witness(source)) and not is_distrusted(directory)
+    index = max(required_index(source), required_index(directory))
+    text = _CLEAN if is_clean else f"{_RESTORE} {index}"
+    with _replacing(directory, text, _OS_FILES, _DRAFT) as marker:
+        # Start the writeback now, so that the marker shares a journal commit with the copy.
+        marker.drop_cache()
+        yield
+
+
 def mark_open(directory: Path) -> None:
     """Mark a copy of a trusted store as open, so that it is trusted in the same way as the original.
 
@@ -231,10 +248,13 @@ def _is_on_disk(directory: Path, files: FileSystem) -> bool:
         return False
     try:
         file = files.open(str(directory / _TABLES))
-        try:
+    except OSError as error:
+        if is_shortage(error):
+            raise
+        return False
+    try:
+        with closing(file):
             file.fdatasync()
-        finally:
-            file.close()
     except OSError:
         return False
     return True
@@ -270,13 +290,20 @@ def _read(directory: Path, files: FileSystem) -> str | None:
 
 
 def _write(directory: Path, text: str, files: FileSystem, name: str = _DRAFT) -> None:
-    """Replace the marker durably, by syncing a new file, renaming it and syncing the directory."""
+    with _replacing(directory, text, files, name):
+        pass
+
+
+@contextmanager
+def _replacing(directory: Path, text: str, files: FileSystem, name: str) -> Iterator[File]:
+    """Write a new marker and yield it. If the ``with`` block succeeds, durably replace the old marker."""
     if name in files.list_names(str(directory)):
         # Remove the temporary file left behind by an interrupted process.
         files.unlink(str(directory / name))
     file = files.open(str(directory / name), is_new=True)
     try:
         file.pwrite(text.encode("ascii"), 0)
+        yield file
         file.fdatasync()
     finally:
         file.close()

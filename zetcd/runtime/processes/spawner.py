@@ -35,7 +35,9 @@ from collections.abc import Callable
 from enum import IntEnum
 from typing import Final, NamedTuple, NoReturn
 
+from zetcd.errors import ExitCode
 from zetcd.runtime.processes.process import die_with_parent, set_process_name
+from zetcd.runtime.processes.shortage import is_shortage
 
 #: A function that runs in a forked process and returns the exit code for that process.
 Work = Callable[[str, int], int]
@@ -172,7 +174,8 @@ def _in_child(function: Callable[[], int]) -> NoReturn:
         code = function()
     except SystemExit as error:
         code = error.code if isinstance(error.code, int) else _EXIT_RAISED
-    except BaseException:  # noqa: BLE001 - the last frame of a process: nothing above could report it
+    except BaseException as error:  # noqa: BLE001 - the last frame of a process: nothing above could report it
+        code = ExitCode.SHORTAGE if is_shortage(error) else _EXIT_RAISED
         traceback.print_exc()
     finally:
         for stream in (sys.stdout, sys.stderr):
