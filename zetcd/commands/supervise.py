@@ -36,6 +36,7 @@ from zetcd.errors import ExitCode, Problem, ZetcdError, exit_code_of, require_as
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.overwritten import return_to_copy
 from zetcd.runtime.clock import SystemClock
+from zetcd.runtime.files.background import alongside, in_background
 from zetcd.runtime.files.etcd_files import refuse_data_of_etcd
 from zetcd.runtime.files.given_directories import take_directory
 from zetcd.runtime.files.runtime_directory import (
@@ -56,6 +57,7 @@ from zetcd.runtime.lmdb.memory_directory import save_store, with_memory_director
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.native_keys import native_keys
 from zetcd.runtime.peers.tunnel import with_tunnel
+from zetcd.runtime.processes.mapped_code import load_mapped_code
 from zetcd.runtime.processes.process import (
     is_scheduling_forbidden,
     process_age_seconds,
@@ -285,10 +287,10 @@ def _run(
     began: float,
     notify_socket: str,
 ) -> Ending:
-    stamp_start(_parts(config))
-    clear_sockets(Path(config.pipe_dir()))
-    program.preload()
-    preload_cryptography(config)
+    with alongside(lambda: stamp_start(_parts(config))):
+        clear_sockets(Path(config.pipe_dir()))
+        program.preload()
+        preload_cryptography(config)
     addresses = {str(each): each for each in actor_addresses(config)}
     with telemetry.queue_across_fork():
         spawner = Spawner.start(
@@ -298,6 +300,7 @@ def _run(
     context: zmq.Context[zmq.Socket[bytes]] | None = None
     ending: Ending | None = None
     try:
+        in_background(load_mapped_code)
         context = zmq.Context(io_threads=1)
         supervisor = Supervisor(
             config,
@@ -316,8 +319,8 @@ def _run(
         if context is not None:
             context.destroy(linger=0)
         remove_runtime_dir(Path(config.runtime_dir))
-        if ending is not None:
-            # The store is not saved after an exception, because the apply actor may still be writing to it.
-            save_store(config)
-        stamp_stop(_parts(config))
+        with alongside(lambda: stamp_stop(_parts(config))):
+            if ending is not None:
+                # The store is not saved after an exception, because the apply actor may still be writing to it.
+                save_store(config)
         data.close()

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable
-from concurrent.futures import Future, wait
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import contextmanager
 from typing import Final, Generic, TypeVar
 
 import structlog
@@ -35,6 +36,15 @@ def in_background(function: Callable[[], T]) -> Future[T]:
 
     threading.Thread(target=run, daemon=True).start()
     return future
+
+
+@contextmanager
+def alongside(function: Callable[[], None]) -> Iterator[None]:
+    """Call ``function`` while a ``with`` block runs, and wait for both. The process may fork afterwards."""
+    with ThreadPoolExecutor(1) as thread:
+        future = thread.submit(function)
+        yield
+    future.result()
 
 
 def poll_in_background(check: Callable[[], None]) -> None:

@@ -13,13 +13,19 @@ Copying an older backup over the directories overwrites every stamp but does not
 log's stamp is also encoded in the *name* of an empty marker file that survives the copy. ``member/`` has a marker file
 as well. If a stamp has an invalid checksum, or is missing even though its marker file exists, it is considered damaged
 and is rewritten.
+
+A start or a stop costs two disk writes and no journal commit: the two stamps are overwritten in place, and the marker
+files and the store's stamp are not synced. A power loss can leave those files older or empty, which every check allows.
+The wal actor syncs the log's directory, and with it the marker file, before it acknowledges anything.
 """
 
 from __future__ import annotations
 
+import os
 import secrets
 import shlex
 import zlib
+from contextlib import closing, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -58,6 +64,8 @@ class Stamp(msgspec.Struct, frozen=True):
 #: A placeholder for an unreadable stamp. Such stamps are ignored and then rewritten.
 _DAMAGED: Final = Stamp("", 0, "")
 _STAMP_BYTES_MAX: Final = 1_024
+#: Stamps are padded to this size, so that an update changes one sector and leaves the file's size as it is.
+_STAMP_BYTES: Final = 256
 #: The glob pattern for the marker files, whose names contain a stamp's id and counter.
 _NAMED_STAMPS: Final = "stamp-*-*"
 
@@ -264,6 +272,9 @@ def stamp_start(parts: Parts) -> None:
         if log is None or _DAMAGED in (log, member) or not has_log:
             stamp_new(parts, "upgraded" if has_log else "first started")
         else:
+            # A killed process may have left this stamp unsynced, and ``member/`` must never get two steps ahead of it.
+            with closing(OSFileSystem().open(str(parts.log_stamp), is_read_only=True)) as file:
+                file.fdatasync()
             _advance(parts, log)
     except OSError as error:
         _warn(error)
@@ -277,14 +288,17 @@ def stamp_stop(parts: Parts) -> None:
         # detected on the next startup.
         return
     try:
-        stamp = _advance(parts, log)
-        if parts.store_dir.is_dir() and not parts.store_stamp.exists():
-            _write(parts.store_stamp, stamp)
+        # The store comes first, so that its stamp shares a journal commit with the saved store.
+        if parts.store_dir.is_dir() and _read(parts.store_stamp) in (None, _DAMAGED):
+            with suppress(OSError):
+                parts.store_stamp.touch(0o600)
+                parts.store_stamp.write_bytes(_encoded(log))
+        _advance(parts, log)
     except OSError as error:
         _warn(error)
 
 
-def _advance(parts: Parts, log: Stamp) -> Stamp:
+def _advance(parts: Parts, log: Stamp) -> None:
     stamp = msgspec.structs.replace(log, number=log.number + 1)
     _write(parts.member_stamp, stamp)
     _write(parts.log_stamp, stamp)
@@ -293,25 +307,36 @@ def _advance(parts: Parts, log: Stamp) -> Stamp:
         named.touch(0o600)
         for each in earlier - {named}:
             each.unlink()
-    OSFileSystem().sync_directory(str(parts.wal_dir))
     # If this directory is missing, etcd startup scripts assume that the member has no data, and they remove the member
     # from the cluster.
     OSFileSystem().make_directory(str(parts.member_dir / "wal"))
-    return stamp
+
+
+def _encoded(stamp: Stamp) -> bytes:
+    return msgspec.json.encode(stamp.summed()).ljust(_STAMP_BYTES - 1) + b"\n"
 
 
 def _write(path: Path, stamp: Stamp) -> None:
-    files = OSFileSystem()
-    draft = path.with_name(f"{path.name}.new")
-    draft.unlink(missing_ok=True)
-    file = files.open(str(draft), is_new=True)
-    try:
-        file.pwrite(msgspec.json.encode(stamp.summed()) + b"\n", 0)
+    """Write a stamp durably, in place if possible."""
+    files, content = OSFileSystem(), _encoded(stamp)
+    is_new = not _can_overwrite(path, len(content))
+    written = path.with_name(f"{path.name}.new") if is_new else path
+    if is_new:
+        written.unlink(missing_ok=True)
+    with closing(files.open(str(written), is_new=is_new)) as file:
+        file.pwrite(content, 0)
         file.fdatasync()
-    finally:
-        file.close()
-    files.rename(str(draft), str(path))
-    files.sync_directory(str(path.parent))
+    if is_new:
+        files.rename(str(written), str(path))
+        files.sync_directory(str(path.parent))
+
+
+def _can_overwrite(path: Path, size: int) -> bool:
+    """Return whether ``path`` is an intact stamp of this size that no backup shares through a hard link."""
+    if _read(path) in (None, _DAMAGED):
+        return False
+    found = path.stat()
+    return found.st_size == size and found.st_nlink == 1 and os.access(path, os.W_OK)
 
 
 def _warn(error: OSError) -> None:

@@ -149,12 +149,9 @@ class Places(NamedTuple):
         Raises:
             OSError: a disk error occurred. The store remains in memory.
         """
-        if (self.memory / TABLES_NAME).exists():
-            save_file(self.memory / TABLES_NAME, self.disk / TABLES_NAME)
-        if lmdb_trust.is_usable(self.memory, lmdb_trust.witness(self.memory)):
-            lmdb_trust.mark_clean(self.disk)
-        else:
-            lmdb_trust.demand_checkpoint(self.disk, lmdb_trust.required_index(self.memory))
+        with lmdb_trust.marking_copy(self.memory, self.disk):
+            if (self.memory / TABLES_NAME).exists():
+                save_file(self.memory / TABLES_NAME, self.disk / TABLES_NAME)
         self.clear_memory()
 
     def link_to_disk(self) -> None:

@@ -17,7 +17,7 @@ from typing import BinaryIO, Final
 import google_crc32c
 import msgspec
 
-from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.durable import OSFile, OSFileSystem
 from zetcd.runtime.lmdb.failures import damage
 
 CHECKSUM_NAME: Final = "checksum"
@@ -41,18 +41,25 @@ class _Checksum(msgspec.Struct, frozen=True):
 def save_file(source: Path, target: Path) -> None:
     """Durably copy a store to disk, together with its checksum. The store must have no writer.
 
+    All changes are made before the first sync, so that one journal commit covers them. A power loss can therefore leave
+    ``target`` incomplete, and the caller must not mark it as trusted until this function returns.
+
     Raises:
-        OSError: a disk error occurred. ``target`` is either unchanged or fully written.
+        OSError: a disk error occurred. The copy has been removed.
     """
-    draft = target.with_name(DRAFT_NAME)
+    copy = target.with_name(DRAFT_NAME)
     try:
-        checksum = _described(draft, _copy(source, draft))
-        with _created(target.with_name(CHECKSUM_NAME)) as file:
-            file.write(msgspec.json.encode(checksum))
-            _sync(file)
-        draft.rename(target)
-    finally:
-        draft.unlink(missing_ok=True)
+        with _created(copy) as tables, _created(target.with_name(CHECKSUM_NAME)) as checksum:
+            checksum.write(msgspec.json.encode(_described(copy, _copy(source, tables))))
+            checksum.flush()
+            # This starts the writeback without waiting for it.
+            OSFile(checksum.fileno()).drop_cache()
+            copy = copy.rename(target)
+            _sync(tables)
+            _sync(checksum)
+    except BaseException:
+        copy.unlink(missing_ok=True)
+        raise
     OSFileSystem().sync_directory(str(target.parent))
 
 
@@ -63,7 +70,8 @@ def load_file(source: Path, target: Path) -> None:
         lmdb.CorruptedError: the file does not match its saved checksum or has a bad sector.
         OSError: the disk failed, or the tmpfs is full.
     """
-    found = _described(source, _copy(source, target))
+    with _created(target) as tables:
+        found = _described(source, _copy(source, tables))
     with suppress(OSError, msgspec.DecodeError, UnicodeDecodeError):
         saved = msgspec.json.decode(source.with_name(CHECKSUM_NAME).read_bytes(), type=_Checksum)
         holds = saved.head_crc32c == found.head_crc32c or saved.modified_ns == found.modified_ns
@@ -73,17 +81,17 @@ def load_file(source: Path, target: Path) -> None:
             )
 
 
-def _copy(source: Path, target: Path) -> int:
-    """Copy and sync a file, and return its CRC-32C."""
+def _copy(source: Path, writer: BinaryIO) -> int:
+    """Copy a file, and return its CRC-32C. The end of the copy is not synced."""
     crc = size = 0
-    with source.open("rb") as reader, _created(target) as writer:
+    with source.open("rb") as reader:
         os.posix_fadvise(reader.fileno(), 0, 0, os.POSIX_FADV_SEQUENTIAL)
         while chunk := _read_chunk(reader, size):
             crc = google_crc32c.extend(crc, chunk)
             size += writer.write(chunk)
             if size % _UNSYNCED_BYTES_MAX == 0:
                 _sync(writer)
-        _sync(writer)
+    writer.flush()
     return crc
 
 

@@ -129,15 +129,36 @@ def test_what_etcdutl_restored_is_to_be_imported(tmp_path: Path) -> None:
 def test_a_crash_between_two_stamps_keeps_no_member_from_starting(tmp_path: Path) -> None:
     parts = Parts(tmp_path, tmp_path / "wal")
     fill(parts)
-    # Creating a directory at the temporary file's path makes the write fail.
+    # A stamp without padding is replaced, and a directory at the temporary file's path makes that fail.
     for stamp in (parts.log_stamp, parts.member_stamp) * 2 + (parts.log_stamp,):
         obstacle = stamp.with_name(f"{stamp.name}.new")
         obstacle.mkdir()
+        if stamp.exists():
+            stamp.write_bytes(stamp.read_bytes().rstrip())
         start(parts)
         start(parts)
         obstacle.rmdir()
         start(parts)
     assert parts.member_stamp.read_bytes() == parts.log_stamp.read_bytes()
+
+
+def test_a_stamp_is_updated_in_place_unless_a_backup_links_to_it(tmp_path: Path) -> None:
+    parts, backup = stopped(tmp_path), tmp_path / "backup"
+    backup.hardlink_to(parts.member_stamp)
+    before = backup.read_bytes()
+    with parts.log_stamp.open("rb") as same_file:
+        start(parts)
+        assert same_file.read() == parts.member_stamp.read_bytes() != before
+    assert backup.read_bytes() == before
+
+
+def test_a_stamp_of_the_store_that_a_power_loss_emptied_is_written_again(tmp_path: Path) -> None:
+    parts = stopped(tmp_path)
+    parts.store_stamp.write_bytes(b"")
+    start(parts)
+    running = parts.log_stamp.read_bytes()
+    stamp_stop(parts)
+    assert parts.store_stamp.read_bytes() == running
 
 
 def test_a_damaged_stamp_is_written_again(tmp_path: Path) -> None:
