@@ -80,7 +80,7 @@ def stall(cluster, node):
 
 
 @contextlib.contextmanager
-def repair(cluster, node):
+def repair(_cluster, node):
     """Remove the store. Suspending the process that restarts the actors prolongs the repair."""
     spawner = next(each for each in node.processes() if "spawner" in " ".join(each.cmdline()))
     with stopped(spawner.pid), Client(node.endpoint) as client:
