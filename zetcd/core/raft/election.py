@@ -416,6 +416,10 @@ def hand_over_if_due(r: Raft) -> None:
         r.become_follower(r.term, 0)
         return
     if fitness.may_keep_leading(r):
+        if not priority.outranks(r, r.progress[target]):
+            # The probe has committed, so this member's disk is slow rather than stalled.
+            r.fitness.next_try = r.fitness.now + r.options.election_ticks
+            return
         r.say(
             f"has priority {r.options.priority}, and {target:x} has {r.progress[target].priority}"
         )
@@ -428,6 +432,10 @@ def hand_over_if_due(r: Raft) -> None:
         _start_transfer(r, target)
 
 
+def _should_resign(r: Raft) -> bool:
+    return not fitness.may_keep_leading(r) or sync_probe.blocks_commits(r)
+
+
 def _due_successor(r: Raft) -> NodeID:
     """Return the voter to which leadership should be transferred now, or 0 if there is none."""
     if r.transferee or r.fitness.now < r.fitness.next_try:
@@ -435,7 +443,7 @@ def _due_successor(r: Raft) -> NodeID:
     target = _best_successor(r)
     if not target or not r.progress[target].is_fit:
         return 0
-    is_due = not fitness.may_keep_leading(r) or priority.outranks(r, r.progress[target])
+    is_due = _should_resign(r) or priority.outranks(r, r.progress[target])
     return target if is_due else 0
 
 
@@ -443,7 +451,7 @@ def _has_majority_synced(r: Raft) -> bool:
     """Return whether a majority of voters have working disks, as required for an election (see `sync_probe`)."""
     own = r.fitness
     if r.log.committed < own.probe_index and (
-        fitness.may_keep_leading(r) or not sync_probe.can_others_elect(r)
+        not _should_resign(r) or not sync_probe.can_others_elect(r)
     ):
         return False
     own.probe_index = 0

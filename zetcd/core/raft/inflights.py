@@ -10,6 +10,9 @@ if TYPE_CHECKING:
 
 #: Maximum number of bytes that a peer may have waiting to be synced, as a multiple of the window size.
 UNSYNCED_WINDOWS: Final = 2
+#: The same limit in bytes, for entries that a peer missed while it was away. These arrive faster than any disk can sync
+#: them, and the peer holds several copies of each until then.
+CATCH_UP_BYTES_MAX: Final = 16 * 1024 * 1024
 
 
 class Inflights:
@@ -26,11 +29,13 @@ class Inflights:
     """
 
     __slots__ = (
+        "_is_catching_up",
         "_received",
         "_received_bytes",
         "_window",
         "bytes_max",
         "bytes_total",
+        "catch_up_index",
         "messages_max",
     )
 
@@ -46,6 +51,9 @@ class Inflights:
         #: messages.
         self._received: deque[tuple[Index, int]] = deque()
         self._received_bytes = 0
+        #: The leader's last index at the time when replication to the peer resumed.
+        self.catch_up_index: Index = 0
+        self._is_catching_up = False
 
     def __len__(self) -> int:
         """Return the number of messages in flight."""
@@ -54,10 +62,12 @@ class Inflights:
     @property
     def is_full(self) -> bool:
         """Whether the window is full, in which case no more appends may be sent until the peer responds."""
+        unsynced_bytes = self.bytes_total + self._received_bytes
         return (
             len(self._window) >= self.messages_max
             or self.bytes_total >= self.bytes_max
-            or self.bytes_total + self._received_bytes >= UNSYNCED_WINDOWS * self.bytes_max
+            or unsynced_bytes >= UNSYNCED_WINDOWS * self.bytes_max
+            or (self._is_catching_up and unsynced_bytes >= CATCH_UP_BYTES_MAX)
         )
 
     def oldest(self) -> tuple[Index, int]:
@@ -72,6 +82,7 @@ class Inflights:
         )
         self._window.append((last_index, bytes_count))
         self.bytes_total += bytes_count
+        self._is_catching_up = last_index < self.catch_up_index
 
     def note_received(self, index: Index) -> None:
         """Record that the peer has received the entries up to ``index``, although they may not be durable yet."""

@@ -226,6 +226,7 @@ def _note_match(r: Raft, progress: Progress, index: Index) -> bool:
         # Start streaming. This also applies in the SNAPSHOT state, because no snapshot is needed if the log contains
         # the peer's next entry.
         progress.become_replicate()
+        progress.inflights.catch_up_index = r.log.last_index
     return True
 
 
@@ -273,6 +274,7 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
         # The peer has received the entries but has not synced them yet, so start streaming without waiting for an
         # acknowledgment. If the peer loses the entries in a crash, it will reject the next message.
         progress.become_replicate()
+        progress.inflights.catch_up_index = r.log.last_index
         progress.next_index = min(m.agreed_index, r.log.last_index) + 1
     # Send another `Append` to a lagging peer, in case all inflight messages or their responses were lost. A recovering
     # peer also needs one, because it confirms its admission by acknowledging an `Append`.

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from zetcd.core.raft import membership, proposal, quorum
+from zetcd.core.raft import fitness, membership, proposal, quorum
 from zetcd.core.raft.progress import ProgressState
 from zetcd.messages.raft import EntryType
 
@@ -54,6 +54,24 @@ def is_sync_pending(r: Raft, probe_index: Index) -> bool:
 def needs_leader_disk(r: Raft, progress: Progress) -> bool:
     """Return whether a peer needs a snapshot or entries that the leader no longer has in memory."""
     return progress.state is ProgressState.SNAPSHOT or progress.next_index < r.log.tail.first_index
+
+
+def blocks_commits(r: Raft) -> bool:
+    """Return whether commits wait for the leader's disk, because a follower cannot catch up without that disk.
+
+    A leader normally rides out a stall by committing through its followers. Here, waiting would only prolong an outage.
+    """
+    if fitness.unstable_ticks(r) <= 2 * r.options.election_ticks:
+        return False
+    current = [
+        peer
+        for peer, each in r.progress.items()
+        if each.recent_active and not needs_leader_disk(r, each)
+    ]
+    is_any_late = any(
+        each.recent_active and needs_leader_disk(r, each) for each in r.progress.values()
+    )
+    return is_any_late and not quorum.has_majority(r.conf.voters, current)
 
 
 def can_others_elect(r: Raft) -> bool:

@@ -1,6 +1,6 @@
 import pytest
 
-from zetcd.core.raft.inflights import Inflights
+from zetcd.core.raft.inflights import CATCH_UP_BYTES_MAX, Inflights
 
 
 def window(messages_max: int = 3, bytes_max: int = 100) -> Inflights:
@@ -55,3 +55,14 @@ def test_reset() -> None:
     inflights.reset()
     assert len(inflights) == 0
     assert inflights.bytes_total == 0
+
+
+def test_missed_entries_have_a_smaller_window_than_new_ones() -> None:
+    window = Inflights(messages_max=100, bytes_max=4 * CATCH_UP_BYTES_MAX)
+    window.catch_up_index = 2
+    window.add(1, CATCH_UP_BYTES_MAX)
+    window.note_received(1)
+    assert window.is_full
+    window.free_le(1)
+    window.add(2, CATCH_UP_BYTES_MAX)
+    assert not window.is_full

@@ -16,10 +16,10 @@ from zetcd.messages.raft import AppendResp, Heartbeat, HeartbeatResp, Life
 _LATE = 3
 
 
-def stalled_leader(voters=(1, 2, 3)):
+def stalled_leader(voters=(1, 2, 3), unstable_ticks_max=15):
     """Return a leader with a pending write, and a follower that needs entries from the leader's disk."""
     start = start_of(1, 1, 1, commit=3, applied=3, tail=0, voters=voters)
-    node = leader_of(start, unstable_ticks_max=15)
+    node = leader_of(start, unstable_ticks_max=unstable_ticks_max)
     node.step(AppendResp(_LATE, 1, node.term, 3, rejected=True, hint_index=1, hint_term=1))
     acknowledge(node, 1, _LATE)
     node.propose([(NORMAL, b"x")])
@@ -38,8 +38,11 @@ def stalled_leader(voters=(1, 2, 3)):
         pytest.param((2,), [], True, id="the late follower is down"),
     ],
 )
-def test_a_stalled_leader_steps_down_only_if_the_others_can_elect(syncing, late_answers, stays):
-    node, probe = stalled_leader(), 0
+@pytest.mark.parametrize("limit", [15, 500])
+def test_a_stalled_leader_steps_down_only_if_the_others_can_elect(
+    limit, syncing, late_answers, stays
+):
+    node, probe = stalled_leader(unstable_ticks_max=limit), 0
     for _ in range(40):
         node.step(HeartbeatResp(2, 1, node.term))
         acknowledge(node, node.last_index, *syncing)
