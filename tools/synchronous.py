@@ -18,6 +18,7 @@ _RULES = (
     (r"^# ruff: noqa: ASYNC109.*\n\n", ""),
     (r"\basync (?=def|for|with)", ""),
     (r"\bawait ", ""),
+    (r"\bAwaitable(?:, |\[(\w+)\])", r"\1"),
     (r"\b__a(?=(?:enter|exit|iter|next)__)", "__"),
     (r"\bAsync(?=[A-Z])", ""),
     (r"\basync_(?=[a-z])", ""),

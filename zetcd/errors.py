@@ -145,6 +145,14 @@ class ZetcdError(Exception):
         """Return the error message, followed by the detail if there is one."""
         return f"{self.text} ({self.detail})" if self.detail else self.text
 
+    def __reduce__(self) -> tuple[object, ...]:
+        """Let process pools copy the error without calling ``__init__``, whose parameters vary between subclasses."""
+        return _blank_error, (type(self), *self.args), self.__dict__
+
+
+def _blank_error(kind: type[ZetcdError], *arguments: object) -> ZetcdError:
+    return kind.__new__(kind, *arguments)
+
 
 #: Maps error numbers to error classes.
 BY_NUMBER: Final[dict[int, type[ZetcdError]]] = {}

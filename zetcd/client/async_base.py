@@ -19,6 +19,7 @@ from weakref import WeakValueDictionary
 from zetcd.client.arguments import as_seconds
 from zetcd.client.call import wrong_answer
 from zetcd.client.connection import SessionState
+from zetcd.client.curve import with_absolute_paths
 from zetcd.client.forks import Owner
 from zetcd.client.options import ClientOptions, merged
 from zetcd.client.requests import Request, Response
@@ -68,6 +69,12 @@ class AsyncClientBase(ABC):
         self._login_options = self._options
         self._owner = Owner()
         self._prepare(transport_for)
+        # Lease sessions and forked children read the key files again.
+        self._options = self._login_options = replace(
+            self._options,
+            tls=with_absolute_paths(self._options.tls),
+            curve=with_absolute_paths(self._options.curve),
+        )
 
     def _prepare(self, make_transport: Callable[[ClientOptions, Callable[[], int]], Link]) -> None:
         """Initialize the per-process state, which a forked child cannot share with its parent."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 import contextlib
 import random
 import threading
-from collections.abc import ItemsView, Iterator, Mapping, ValuesView
+from collections.abc import Container, ItemsView, Iterator, Mapping, ValuesView
 from typing import TYPE_CHECKING, Final, Self, TypeVar, overload
 
 from zetcd.client.arguments import as_bytes
@@ -39,7 +39,11 @@ PAGE_KEYS: Final = 2_000
 _CHECK_SECONDS: Final = 0.25
 
 
-class AsyncPrefixCache(Mapping[bytes, bytes]):
+class _AcceptsText(Container[bytes | str]):
+    """Tells type checkers that ``in`` accepts text, although the keys are bytes."""
+
+
+class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
     """A read-only mapping returned by `AsyncClient.cache_prefix`. Its keys include the prefix."""
 
     def __init__(self, client: AsyncCalls, prefix: bytes | str, timeout: float | None) -> None:
@@ -112,8 +116,10 @@ class AsyncPrefixCache(Mapping[bytes, bytes]):
 
     async def close(self) -> None:
         """Stop updating the cache. The cached values remain readable."""
-        await self._background.stop()
-        self._end_watch()
+        try:
+            await self._background.stop()
+        finally:
+            self._end_watch()
 
     def _locked(self) -> threading.RLock:
         if self._background.owner.is_parent:

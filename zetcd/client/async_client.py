@@ -19,12 +19,20 @@ from typing import cast
 
 from zetcd.client.async_calls import AsyncCalls, AsyncTxn
 from zetcd.client.async_watch import AsyncWatch
-from zetcd.client.call import Call
+from zetcd.client.call import Call, closed
 from zetcd.client.connection import SessionState
 from zetcd.client.requests import Request, Response
 from zetcd.client.transport import RECEIVE_FRAMES_MAX
 from zetcd.client.watch_stream import WatchStream
-from zetcd.errors import Canceled
+from zetcd.errors import Canceled, InvalidArgument
+
+
+class WrongLoop(InvalidArgument, RuntimeError):
+    """Raised when the client cannot work in the running event loop. The request is not sent."""
+
+    def __init__(self, detail: str = "") -> None:
+        super().__init__(detail)
+        self.number = InvalidArgument.number
 
 
 class AsyncClient(AsyncCalls):
@@ -64,6 +72,10 @@ class AsyncClient(AsyncCalls):
         self._flush()
         try:
             return cast(Response, await future)
+        except Canceled:
+            if call.is_done:
+                raise
+            raise closed((call,)) from None
         except asyncio.CancelledError:
             self._session.cancel(call, time.monotonic())
             self._flush()
@@ -98,11 +110,22 @@ class AsyncClient(AsyncCalls):
 
     def _now(self) -> float:
         """Return the current time. Also bind to the event loop and check whether the session expired while idle."""
-        if self._loop is None:
-            self._loop = asyncio.get_running_loop()
+        if (loop := asyncio.get_running_loop()) is not self._loop:
+            self._bind(loop)
         now = time.monotonic()
         self._session.wake(now)
         return now
+
+    def _bind(self, loop: asyncio.AbstractEventLoop) -> None:
+        if self._loop is not None:
+            raise WrongLoop(
+                "this AsyncClient belongs to another event loop; create one client for each loop"
+            )
+        if type(loop).add_reader is asyncio.AbstractEventLoop.add_reader:
+            raise WrongLoop(
+                f"{type(loop).__name__} cannot wait for sockets; use asyncio.SelectorEventLoop"
+            )
+        self._loop = loop
 
     def _turn(self) -> None:
         """Read all available frames and process any expired timers."""

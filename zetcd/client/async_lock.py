@@ -8,12 +8,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Self
 
 from zetcd.client import recipe
 from zetcd.client.arguments import as_bytes
+from zetcd.client.async_calls import AsyncCalls
+from zetcd.client.async_clean_up import GracefulTask, clean_up, finish
 from zetcd.client.async_client import AsyncClient
 from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock
 from zetcd.client.log import logger
@@ -33,7 +36,7 @@ class AsyncLeaseSession:
         lease_id: LeaseID,
         ttl: int,
         expiry: float,
-        on_lost: Callable[[], None] | None,
+        on_lost: Callable[[], object] | None,
     ) -> None:
         """Start renewing an existing lease that is due to expire at ``expiry`` (monotonic seconds)."""
         self._client = client
@@ -45,8 +48,6 @@ class AsyncLeaseSession:
         self._clock = client._lease_clocks[lease_id] = LeaseClock(expiry)
         self._claims = Claims(self.lease_id, asyncio.Lock, self._clock, client._session.fence)
         self._is_closed = False
-        #: Tasks that are running the initial cleanup after a failed acquisition.
-        self._leaving: set[asyncio.Task[None]] = set()
         self._cleaner: asyncio.Task[None] | None = None
         self._task = asyncio.create_task(self._renew(), name=f"zetcd-lease-{lease_id:x}")
 
@@ -57,11 +58,12 @@ class AsyncLeaseSession:
         ttl: int = 60,
         lease_id: LeaseID = 0,
         *,
-        on_lost: Callable[[], None] | None = None,
+        on_lost: Callable[[], object] | None = None,
     ) -> AsyncLeaseSession:
         """Grant a lease with a TTL of ``ttl`` seconds, or adopt the lease ``lease_id``, and keep it alive.
 
-        ``on_lost`` is called once if the lease is lost for any reason other than a call to `close`.
+        ``on_lost`` is called once if the lease is lost for any reason other than a call to `close`. If it is a
+        coroutine function, it runs in its own task.
         """
         begun = time.monotonic()
         if lease_id:
@@ -86,13 +88,15 @@ class AsyncLeaseSession:
         if self._is_closed or self._clock.owner.is_parent:
             return
         self._clock.give_up()
-        await self.orphan()
+        self._task.cancel()
         if not self.lost.is_set():
-            self._is_closed = False
-            with contextlib.suppress(LeaseNotFound):
-                await self._client.lease_revoke(self.lease_id)
-            self._is_closed = True
-            self._clock.gone()
+            await clean_up(self._client, self._revoke)
+        await self.orphan()
+
+    async def _revoke(self, client: AsyncCalls) -> None:
+        with contextlib.suppress(LeaseNotFound):
+            await client.lease_revoke(self.lease_id)
+        self._clock.gone()
 
     async def orphan(self) -> None:
         """Stop renewing the lease without revoking it, so that it expires after its TTL."""
@@ -122,8 +126,9 @@ class AsyncLeaseSession:
         self._clock.give_up()
         logger().warning("lease %x is lost, and with it its locks", self.lease_id)
         self.lost.set()
-        if self._on_lost is not None:
-            self._on_lost()
+        if self._on_lost is not None and inspect.isawaitable(result := self._on_lost()):
+            # Use another task, because closing the session cancels this one.
+            self._on_lost_task = asyncio.ensure_future(result)
 
     def _end(self, claim: Claim[asyncio.Lock]) -> None:
         """Finish a lock or election attempt. Any leftover key is deleted in the background."""
@@ -133,7 +138,7 @@ class AsyncLeaseSession:
 
     async def _clean_up(self) -> None:
         while not self._clock.is_lost and not self._client.is_closed:
-            for claim in self._claims.to_clean():
+            for claim in await self._client.run(self._claims.find_leftovers()):
                 if not claim.mutex.locked() and not claim.attempts_count:
                     async with claim.mutex:
                         await _tried(self._client.run(claim.clean_up()), claim)
@@ -156,28 +161,43 @@ class _AsyncContender(Holding[asyncio.Lock]):
         self._session = session
 
     async def _acquire(self, value: bytes, *, waits: bool) -> bool:
-        session = self._session
         self._clock.check()
-        if self._claim is not None:
-            claim, self._claim = self._claim, None
-        elif waits or not session._claims.is_wanted(self._name):
+        caller = self._caller()
+        if self._nest(caller):
+            return True
+        if (claim := self._take_from(caller)) is None:
+            if not waits and self._session._claims.is_wanted(self._name):
+                return False
             claim = await self._take_claim()
-        else:
-            return False
-        try:
-            own = await session._client.run(claim.acquire(value, waits=waits))
-        except BaseException:
-            # Clean up in a separate task, so that the caller is not blocked for the duration of an outage.
-            leaving = asyncio.create_task(_tried(self._leave(claim), claim))
-            session._leaving.add(leaving)
-            leaving.add_done_callback(session._leaving.discard)
-            await asyncio.wait((leaving,), timeout=CLEAN_UP_SECONDS)
-            raise
+        own = await self._compete(claim, value, waits=waits)
         if own is None:
-            await self._leave(claim)
+            await finish(self._leave(claim))
             return False
-        self._claim, self._own = claim, own
+        self._hold(caller, claim, own)
         return True
+
+    async def _compete(
+        self, claim: Claim[asyncio.Lock], value: bytes, *, waits: bool
+    ) -> Ownership | None:
+        """Run the acquisition, and give up the claim if it fails or is canceled."""
+        run = self._session._client.run
+        # Let the write finish after a cancellation. Without its response, the key could appear at any later time.
+        joining = GracefulTask(run(claim.join(value)))
+        try:
+            own, is_owner = await joining.outcome()
+            return await run(claim.take_turn(own, is_owner=is_owner, waits=waits))
+        except BaseException:
+            await GracefulTask(self._withdraw(claim, joining)).wait_briefly()
+            raise
+
+    async def _withdraw(
+        self, claim: Claim[asyncio.Lock], joining: GracefulTask[tuple[Ownership, bool]]
+    ) -> None:
+        joining.cancel()
+        try:
+            await asyncio.wait((joining,))
+        finally:
+            await _tried(self._leave(claim), claim)
 
     async def _take_claim(self) -> Claim[asyncio.Lock]:
         """Wait until other attempts have finished and cleaned up, then return the claim with its mutex held."""
@@ -202,18 +222,14 @@ class _AsyncContender(Holding[asyncio.Lock]):
             self._session._end(claim)
 
     async def _release(self) -> None:
-        if self._clock.owner.is_parent:
-            return
-        claim, own = self._claim, self._own
-        self._claim = None
+        claim, own = self._let_go()
         if claim is not None:
-            await self._leave(claim)
+            await finish(self._leave(claim))
         elif own is not None and not self._clock.is_gone:
             # Retry a release that failed earlier. This is safe because any later acquisition has a different create
             # revision.
             await self._session._client.run(recipe.release(own))
-        if self._own is own:
-            self._own = None
+        self._forget(own)
 
 
 class AsyncLock(_AsyncContender):
@@ -240,10 +256,12 @@ class AsyncLock(_AsyncContender):
 
     async def __aenter__(self) -> Self:
         await self.acquire()
+        self._open_block()
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        await self.release()
+        if self._close_block():
+            await self.release()
 
 
 class AsyncElection(_AsyncContender):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 
-from zetcd.client.forks import Owner
+from zetcd.client.forks import Owner, wait_in_process
 from zetcd.client.log import logger
 
 
@@ -38,7 +38,7 @@ class Background:
 
     def pause(self, seconds: float) -> None:
         """Pause the background loop for ``seconds``, waking early if it is stopped."""
-        self._stopping.wait(seconds)
+        wait_in_process(self._stopping, seconds)
 
     def stop(self) -> None:
         """Stop the background loop, waiting for any in-flight request to complete."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from zetcd.api.calls import CALLS, Repeated, kinds_with
@@ -10,6 +11,7 @@ from zetcd.client.connection import answer_seconds
 from zetcd.client.requests import Request, Response
 from zetcd.errors import (
     BadFrame,
+    Canceled,
     DeadlineExceeded,
     NotConnected,
     TimeoutDueToConnectionLost,
@@ -35,6 +37,14 @@ class ResponseLost(UnknownOutcome):
     def __init__(self, cause: ZetcdError) -> None:
         super().__init__("the write was executed, but its response was lost")
         self.number, self.text, self.code = UnknownOutcome.number, cause.text, cause.code
+
+
+class CanceledInFlight(Canceled, UnknownOutcome):
+    """Raised when the client is closed after a write was sent. The write may have been applied."""
+
+    def __init__(self, detail: str = "") -> None:
+        super().__init__(detail)
+        self.number = Canceled.number
 
 
 def is_repeatable(request: Request) -> bool:
@@ -163,6 +173,13 @@ def unknown_outcome(cause: ZetcdError) -> UnknownOutcome:
     error.text, error.code = cause.text, cause.code
     error.__cause__ = cause
     return error
+
+
+def closed(calls: Iterable[Call]) -> Canceled:
+    """Return the error to raise when the client is closed while a caller is waiting for ``calls``."""
+    if any(call.is_sent and not call.is_repeatable for call in calls):
+        return CanceledInFlight("the client was closed; the outcome of the write is unknown")
+    return Canceled("the client was closed")
 
 
 def wrong_answer(request: Request, response: Response) -> ZetcdError:

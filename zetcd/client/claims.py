@@ -15,6 +15,7 @@ from collections.abc import Callable, Generator
 from typing import Final, Generic, TypeVar
 
 from zetcd.client import recipe
+from zetcd.client.caller import Caller
 from zetcd.client.fence import Fence
 from zetcd.client.forks import Owner
 from zetcd.client.log import logger
@@ -23,9 +24,12 @@ from zetcd.client.txn import create_revision
 from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import SessionExpired, UnknownOutcome, ZetcdError
 from zetcd.messages.kv import Compare
+from zetcd.messages.lease import LeaseTimeToLiveRequest, LeaseTimeToLiveResponse
 
 #: The interval between background cleanup passes.
 CLEAN_UP_SECONDS: Final = 1.0
+#: How long cleanup can delay a caller that was canceled or interrupted.
+GRACE_SECONDS: Final = 1.0
 
 Mutex = TypeVar("Mutex")
 
@@ -89,8 +93,8 @@ class Claim(Generic[Mutex]):
         #: Held from the start of an acquisition attempt until its initial cleanup finishes, and again during each
         #: cleanup retry.
         self.mutex = mutex
-        #: The thread that holds the mutex for an acquisition attempt. Always None in the asyncio client.
-        self.thread: threading.Thread | None = None
+        #: The caller that holds the mutex for an acquisition attempt. Always None in the asyncio client.
+        self.caller: Caller | None = None
         #: The number of callers that currently hold or are waiting for this lock or leader role.
         self.attempts_count = 0
         self._clock = clock
@@ -108,6 +112,11 @@ class Claim(Generic[Mutex]):
         """Whether an abandoned key may exist, or may still be created by a delayed request."""
         return self._is_abandoned or self._unfenced_before is not None
 
+    @property
+    def awaits_late_key(self) -> bool:
+        """Whether the key is gone, but a request that cannot be fenced yet may still create it."""
+        return not self._is_abandoned and not self._is_fenced()
+
     def acquire(
         self, value: bytes, *, waits: bool
     ) -> Generator[Step, StepResult, Ownership | None]:
@@ -115,10 +124,20 @@ class Claim(Generic[Mutex]):
 
         Return None if another contender is the owner and ``waits`` is false. The caller must eventually call `abandon`.
         """
+        own, is_owner = yield from self.join(value)
+        return (yield from self.take_turn(own, is_owner=is_owner, waits=waits))
+
+    def join(self, value: bytes) -> Generator[Step, StepResult, tuple[Ownership, bool]]:
+        """Run the part of `acquire` that writes. Return the key, and whether it is first in the queue."""
         self._clock.check()
         if self._is_abandoned:
             yield from self.clean_up()
-        own, is_owner = yield from self._enqueue(value)
+        return (yield from self._enqueue(value))
+
+    def take_turn(
+        self, own: Ownership, *, is_owner: bool, waits: bool
+    ) -> Generator[Step, StepResult, Ownership | None]:
+        """Run the part of `acquire` that only reads and waits."""
         if not is_owner:
             if not waits:
                 return None
@@ -131,8 +150,11 @@ class Claim(Generic[Mutex]):
         earlier_unfenced = self._unfenced_before
         if earlier_unfenced is None:
             self._unfenced_before = self._fence.unfenced_count
+        unanswered: list[UnknownOutcome] = []
         try:
-            own, is_owner, found = yield from recipe.enqueue(self.contender, value)
+            own, is_owner, found = yield from recipe.enqueue(
+                self.contender, value, unanswered.append
+            )
         except ZetcdError as error:
             if not isinstance(error, UnknownOutcome):
                 self._revision, self._is_abandoned = before, False
@@ -141,6 +163,8 @@ class Claim(Generic[Mutex]):
         self._revision, self._is_abandoned = own.fencing_token, False
         if self._is_fenced():
             self._unfenced_before = None
+        elif not unanswered:
+            self._unfenced_before = earlier_unfenced
         if found != value:
             yield from recipe.proclaim(own, value, self.contender.lease_id)
         return own, is_owner
@@ -220,9 +244,25 @@ class Claims(Generic[Mutex]):
                     del self._by_name[claim.contender.name]
             return [each for each in unused if each.needs_clean_up]
 
+    def find_leftovers(self) -> Generator[Step, StepResult, list[Claim[Mutex]]]:
+        """Return the claims to clean up now. Looking for keys that arrive late costs one request for all claims."""
+        claims = self.to_clean()
+        if sum(each.awaits_late_key for each in claims) < 2:
+            return claims
+        try:
+            response = yield LeaseTimeToLiveRequest(self._lease_id, keys=True)
+        except ZetcdError:
+            return claims
+        assert isinstance(response, LeaseTimeToLiveResponse)
+        keys = frozenset(response.keys)
+        return [each for each in claims if not each.awaits_late_key or each.contender.key in keys]
+
 
 class Holding(Generic[Mutex]):
-    """The local state of a lock or election candidate. Reading it does not contact the cluster."""
+    """The local state of a lock or election candidate. Reading it does not contact the cluster.
+
+    It decides which caller is the holder (docs/clients.md, "Who holds a lock").
+    """
 
     def __init__(self, contender: Contender, clock: LeaseClock) -> None:
         self._name = contender.name
@@ -232,6 +272,13 @@ class Holding(Generic[Mutex]):
         self._claim: Claim[Mutex] | None = None
         #: The current ownership record. Set on acquisition and cleared only after the release succeeds.
         self._own: Ownership | None = None
+        self._holder: Caller | None = None
+        #: The caller of each open ``with`` block. A block stays open if the lock is released inside it.
+        self._blocks: list[Caller] = []
+        #: The number of ``acquire`` calls inside the holder's outermost block that have no matching ``release`` yet.
+        self._inner_count = 0
+        #: Protects these attributes. It is reentrant because a finalizer can end a block.
+        self._guard = threading.RLock()
 
     @property
     def key(self) -> bytes:
@@ -251,3 +298,67 @@ class Holding(Generic[Mutex]):
     def is_owner(self) -> Compare:
         """Return a transaction condition that is true only while this contender holds the lock or leadership."""
         return create_revision(self._key) == (self.fencing_token or -1)
+
+    def _caller(self) -> Caller:
+        """Identify the running code. A caller keeps its identity while it holds the lock or has a block open."""
+        with self._guard:
+            known = (self._holder, *self._blocks)
+            return next((each for each in known if each and each.is_current), None) or Caller()
+
+    def _hold(self, caller: Caller, claim: Claim[Mutex], own: Ownership) -> None:
+        """Record a successful acquisition."""
+        with self._guard:
+            self._holder, self._claim, self._own, self._inner_count = caller, claim, own, 0
+
+    def _nest(self, caller: Caller) -> bool:
+        """If ``caller`` holds the lock inside a block, record another acquisition and return true."""
+        with self._guard:
+            if caller is not self._holder or caller not in self._blocks:
+                return False
+            self._inner_count += 1
+            return True
+
+    def _take_from(self, caller: Caller | None) -> Claim[Mutex] | None:
+        """If ``caller`` is the holder, end its hold and return its claim, whose mutex is still locked."""
+        with self._guard:
+            if caller is not self._holder:
+                return None
+            claim, self._claim, self._holder, self._inner_count = self._claim, None, None, 0
+            return claim
+
+    def _let_go(self) -> tuple[Claim[Mutex] | None, Ownership | None]:
+        """Record a release, and return the claim and the key to give up, if any."""
+        if self._clock.owner.is_parent:
+            return None, None
+        with self._guard:
+            if self._inner_count:
+                self._inner_count -= 1
+                return None, None
+            return self._take_from(self._holder), self._own
+
+    def _open_block(self) -> None:
+        """Record that the acquisition which just succeeded starts a ``with`` block."""
+        with self._guard:
+            self._blocks.append(self._holder or Caller())
+
+    def _close_block(self) -> bool:
+        """Record the end of a ``with`` block, and return whether it must call ``release``."""
+        if self._clock.owner.is_parent or not self._blocks:
+            return True
+        with self._guard:
+            # A framework may end a block on another thread. If that leaves several candidates, choose one that releases
+            # nothing.
+            caller = min(self._blocks, key=lambda each: (not each.is_current, each is self._holder))
+            self._blocks.remove(caller)
+            if caller is not self._holder:
+                return False
+            if caller in self._blocks:
+                return self._inner_count > 0
+            self._inner_count = 0
+            return True
+
+    def _forget(self, own: Ownership | None) -> None:
+        """Record that the key ``own`` has been deleted."""
+        with self._guard:
+            if self._own is own:
+                self._own = None

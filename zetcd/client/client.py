@@ -19,16 +19,16 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from zetcd.client.arguments import WrongType, as_seconds
-from zetcd.client.call import Call
+from zetcd.client.call import Call, closed
 from zetcd.client.calls import Calls, Txn
 from zetcd.client.connection import SessionState
-from zetcd.client.forks import Owner, keep_inherited
+from zetcd.client.forks import keep_inherited
 from zetcd.client.requests import Request, Response
 from zetcd.client.transport import RECEIVE_FRAMES_MAX
 from zetcd.client.waiters import Waiter, Waiters, poll
 from zetcd.client.watch import Watch
 from zetcd.client.watch_stream import WatchStream
-from zetcd.errors import ZetcdError
+from zetcd.errors import Canceled, ZetcdError
 
 #: The maximum time that a call can overrun its deadline, even if an exception during I/O processing caused the session
 #: to lose track of it.
@@ -40,7 +40,7 @@ class Client(Calls):
 
     def _prepare_waiting(self) -> None:
         self._waiters = Waiters()
-        weakref.finalize(self, _close_waiters, self._waiters, Owner()).atexit = False
+        weakref.finalize(self, _close_waiters, self._waiters).atexit = False
         #: The current connection's file descriptors.
         self._descriptors: tuple[int, ...] = ()
         #: Whether to read from the sockets without waiting for a notification. Set when the sockets are new or the
@@ -103,7 +103,9 @@ class Client(Calls):
                 self._wait_for(lambda: call.is_done, call.deadline + _GRACE_SECONDS)  # noqa: B023 - used at once
                 if not call.is_done:
                     self._expire(call)
-        except BaseException:
+        except BaseException as error:
+            if isinstance(error, Canceled) and self.is_closed:
+                raise closed(calls) from None
             with self._locked():
                 if not self.is_closed:
                     for call in calls:
@@ -123,12 +125,14 @@ class Client(Calls):
     def _submit(self, call: Call) -> None:
         with self._locked():
             self._check_open()
-            session, now = self._session, self._now()
+            session, waiters, now = self._session, self._waiters, self._now()
             # First, process any frames received since the last call, because they may show that the session has been
             # closed.
-            is_unattended = session.state is SessionState.READY and not self._waiters.polling
-            if is_unattended and (now >= self._due_at() or poll(self._descriptors, 0)):
-                self._turn()
+            if session.state is SessionState.READY and not waiters.polling:
+                is_turn_due = now >= self._due_at() or poll(self._descriptors, 0)
+                waiters.owner.halt_if_inherited()
+                if is_turn_due:
+                    self._turn()
             session.submit(call, now)
             self._flush()
 
@@ -155,6 +159,7 @@ class Client(Calls):
                 if is_polling:
                     poll(descriptors, self._poll_until - time.monotonic())
                 is_turn_due = is_polling or not waiter.sleep(until - time.monotonic())
+                waiters.owner.halt_if_inherited()
                 is_late = time.monotonic() >= until
         finally:
             with mutex:
@@ -237,9 +242,9 @@ class Client(Calls):
         self._waiters.interrupt_poll()
 
 
-def _close_waiters(waiters: Waiters, owner: Owner) -> None:
+def _close_waiters(waiters: Waiters) -> None:
     """Close the sockets of a client that was garbage-collected."""
-    if owner.is_parent:
+    if waiters.owner.is_parent:
         keep_inherited(waiters)
     else:
         waiters.close()

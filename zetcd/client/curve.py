@@ -11,12 +11,14 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from dataclasses import dataclass
-from typing import Final
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+from typing import Final, TypeVar
 
 import zmq
 
 from zetcd.client.ports import CLEAR, ENCRYPTED, address_of, is_encrypted
+from zetcd.client.web import TlsOptions
 from zetcd.common.keys.curve import KeyPair, UnusableKeys, read_pair, read_public
 from zetcd.errors import InvalidArgument
 
@@ -41,6 +43,15 @@ class CurveOptions:
     public_key_file: str = ""
 
 
+_Files = TypeVar("_Files", CurveOptions, TlsOptions)
+
+
+def with_absolute_paths(files: _Files) -> _Files:
+    """Return options whose files can be read again after the working directory has changed."""
+    paths = {name: path for name, path in asdict(files).items() if name.endswith("_file") and path}
+    return replace(files, **{name: str(Path(path).absolute()) for name, path in paths.items()})  # type: ignore[arg-type]
+
+
 class Keyring:
     """Manages a client's encryption keys."""
 
@@ -50,7 +61,8 @@ class Keyring:
         Raises:
             InvalidArgument: a key file is missing or invalid.
         """
-        self._options = options
+        #: Diagnoses name the files as the user wrote them (`_options`), and connections read `_files`.
+        self._options = self._files = options
         if options.key_file and not options.server_keys_file:
             raise InvalidArgument(
                 "the key option also requires the cacert option (the path of a file containing the members' "
@@ -71,6 +83,7 @@ class Keyring:
         #: been built without encryption support.
         self._own = self._read_own() if self.is_needed else None
         self._read_servers()
+        self._files = with_absolute_paths(options)
 
     @property
     def is_needed(self) -> bool:
@@ -78,7 +91,7 @@ class Keyring:
         return bool(self._options.server_keys_file)
 
     def _read_own(self) -> KeyPair:
-        options = self._options
+        options = self._files
         if not options.key_file:
             return KeyPair.new()
         field = "key"
@@ -98,7 +111,7 @@ class Keyring:
         if not self.is_needed:
             return []
         try:
-            keys = list(read_public(self._options.server_keys_file))
+            keys = list(read_public(self._files.server_keys_file))
         except UnusableKeys as error:
             raise InvalidArgument(f"cacert {error}") from None
         if not keys:

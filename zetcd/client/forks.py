@@ -33,6 +33,25 @@ class Owner:
                 renew()
                 self._pid = pid
 
+    def halt_if_inherited(self) -> None:
+        """Never return if the process has forked. Call this after waiting.
+
+        Under gevent, threads are greenlets, which continue in a forked child and would read from the parent's sockets.
+        Raising an exception instead would run their cleanup code, which closes the parent's connections.
+        """
+        if self._pid != os.getpid():
+            never = threading.Event()
+            keep_inherited(never)
+            never.wait()
+
+
+def wait_in_process(event: threading.Event, seconds: float) -> bool:
+    """Wait for ``event`` in a background thread that must not continue in a forked child."""
+    owner = Owner()
+    is_set = event.wait(seconds)
+    owner.halt_if_inherited()
+    return is_set
+
 
 def keep_inherited(resource: object) -> None:
     """Prevent sockets inherited from the parent process from being garbage-collected.

@@ -15,9 +15,13 @@ from collections.abc import Callable, Iterator
 from typing import Final, Self
 
 from zetcd.client import recipe
-from zetcd.client.arguments import as_bytes, as_seconds
+from zetcd.client.arguments import as_bytes, as_seconds, check_function
+from zetcd.client.caller import Caller
+from zetcd.client.calls import Calls
 from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock
+from zetcd.client.clean_up import clean_up
 from zetcd.client.client import Client
+from zetcd.client.forks import wait_in_process
 from zetcd.client.log import logger
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.recipe import Contender, Ownership
@@ -67,6 +71,8 @@ class LeaseSession:
         ``on_lost`` is called once from the renewal thread if the lease is lost for any reason other than a call to
         `close`.
         """
+        if on_lost is not None:
+            check_function("on_lost", on_lost)
         self._client = client
         begun = time.monotonic()
         if lease_id:
@@ -103,14 +109,16 @@ class LeaseSession:
         """Revoke the lease, deleting all keys attached to it."""
         if self._is_closed or self._clock.owner.is_parent:
             return
+        self._closing.set()
         self._clock.give_up()
-        self.orphan()
         if not self.lost.is_set():
-            self._is_closed = False
-            with contextlib.suppress(LeaseNotFound):
-                self._client.lease_revoke(self.lease_id)
-            self._is_closed = True
-            self._clock.gone()
+            clean_up(self._client, self._revoke)
+        self.orphan()
+
+    def _revoke(self, client: Calls) -> None:
+        with contextlib.suppress(LeaseNotFound):
+            client.lease_revoke(self.lease_id)
+        self._clock.gone()
 
     def orphan(self) -> None:
         """Stop renewing the lease without revoking it, so that it expires after its TTL."""
@@ -126,7 +134,7 @@ class LeaseSession:
         timeout = max(self.ttl * RENEW_SHARE, 0.1)
         with contextlib.closing(_SecondClient(self._client, timeout)) as second:
             pause = self.ttl * RENEW_SHARE
-            while not self._closing.wait(pause):
+            while not wait_in_process(self._closing, pause):
                 begun = time.monotonic()
                 try:
                     self._clock.check()
@@ -161,7 +169,7 @@ class LeaseSession:
     def _clean_up(self) -> None:
         with contextlib.closing(_SecondClient(self._client)) as second:
             while not self._closing.is_set() and not self._clock.is_lost:
-                for claim in self._claims.to_clean():
+                for claim in second.current().run(self._claims.find_leftovers()):
                     if claim.mutex.acquire(blocking=False):
                         try:
                             second.current().run(claim.clean_up())
@@ -169,7 +177,7 @@ class LeaseSession:
                             claim.log_failure(error)
                         finally:
                             claim.mutex.release()
-                self._closing.wait(CLEAN_UP_SECONDS)
+                wait_in_process(self._closing, CLEAN_UP_SECONDS)
 
 
 class _Contender(Holding[threading.Lock]):
@@ -183,10 +191,11 @@ class _Contender(Holding[threading.Lock]):
     def _acquire(self, value: bytes, timeout: float | None, *, waits: bool) -> bool:
         session, deadline = self._session, time.monotonic() + as_seconds(timeout)
         self._clock.check()
-        claim = self._claim
-        if claim is not None and claim.thread is threading.current_thread():
-            self._claim = None
-        elif (claim := self._take_claim(deadline, waits=waits)) is None:
+        caller = self._caller()
+        if self._nest(caller):
+            return True
+        claim = self._take_from(caller) or self._take_claim(caller, deadline, waits=waits)
+        if claim is None:
             return False
         left = deadline - time.monotonic()
         try:
@@ -200,61 +209,66 @@ class _Contender(Holding[threading.Lock]):
         if own is None:
             self._leave(claim)
             return False
-        self._claim, self._own = claim, own
+        self._hold(caller, claim, own)
         return True
 
-    def _take_claim(self, deadline: float, *, waits: bool) -> Claim[threading.Lock] | None:
-        """Wait until no other thread or cleanup is using the claim, then return it with its mutex held.
+    def _take_claim(
+        self, caller: Caller, deadline: float, *, waits: bool
+    ) -> Claim[threading.Lock] | None:
+        """Wait until no other caller or cleanup is using the claim, then return it with its mutex held.
 
         If ``waits`` is false and the claim is held by another acquisition attempt, return None.
         """
-        claim, thread = self._session._claims.begin(self._name), threading.current_thread()
+        claim = self._session._claims.begin(self._name)
         is_taken = False
         try:
-            while waits or claim.thread is None:
-                if claim.thread is thread:
-                    # This thread already holds the claim, so waiting for it would deadlock.
-                    raise InvalidArgument(
-                        f"the lock {self._name!r} is already held through this lease; release the lock first"
-                    )
+            while waits or claim.caller is None:
+                self._refuse_deadlock(claim.caller)
                 left = max(deadline - time.monotonic(), 0)
                 if is_taken := claim.mutex.acquire(timeout=min(left, _CHECK_SECONDS)):
-                    claim.thread = thread
+                    claim.caller = caller
                     return claim
                 self._clock.check()
                 if not left:
                     raise DeadlineExceeded(
                         "the key from the previous attempt is still being deleted"
-                        if claim.thread is None
-                        else "another thread is already holding or waiting for this lock or leader role"
+                        if claim.caller is None
+                        else "another caller is already holding or waiting for this lock or leader role"
                     )
             return None
         finally:
             if not is_taken:
                 self._session._end(claim)
 
+    def _refuse_deadlock(self, holder: Caller | None) -> None:
+        if holder is not None and holder.is_current:
+            raise InvalidArgument(
+                f"the lock {self._name!r} is already held through this lease; release the lock first"
+            )
+        if holder is not None and holder.is_behind_event_loop:
+            raise InvalidArgument(
+                f"the lock {self._name!r} is held by another caller on this event loop's thread, "
+                "so waiting would block both; use AsyncLock or AsyncElection in tasks"
+            )
+
     def _leave(self, claim: Claim[threading.Lock]) -> None:
         try:
             if claim.abandon():
                 self._session._client.run(claim.clean_up())
         finally:
-            claim.thread = None
+            claim.caller = None
             claim.mutex.release()
             self._session._end(claim)
 
     def _release(self) -> None:
-        if self._clock.owner.is_parent:
-            return
-        claim, own = self._claim, self._own
-        self._claim = None
+        claim, own = self._let_go()
         if claim is not None:
             self._leave(claim)
         elif own is not None and not self._clock.is_gone:
             # Retry a release that failed earlier. This is safe because any later acquisition has a different create
             # revision.
             self._session._client.run(recipe.release(own))
-        if self._own is own:
-            self._own = None
+        self._forget(own)
 
 
 class Lock(_Contender):
@@ -267,7 +281,7 @@ class Lock(_Contender):
 
         Raises:
             DeadlineExceeded: the lock did not become available in time.
-            InvalidArgument: this thread already holds the lock through another object that uses the same lease.
+            InvalidArgument: the caller already holds the lock through another object that uses the same lease.
             SessionExpired: the lease expired while waiting.
         """
         self._acquire(b"", timeout, waits=True)
@@ -285,10 +299,12 @@ class Lock(_Contender):
 
     def __enter__(self) -> Self:
         self.acquire()
+        self._open_block()
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.release()
+        if self._close_block():
+            self.release()
 
 
 class Election(_Contender):
@@ -299,7 +315,7 @@ class Election(_Contender):
 
         Raises:
             DeadlineExceeded: this candidate was not elected in time.
-            InvalidArgument: this thread is already the leader through another object that uses the same lease.
+            InvalidArgument: the caller is already the leader through another object that uses the same lease.
             SessionExpired: the lease expired while waiting.
         """
         self._acquire(as_bytes("value", value), timeout, waits=True)

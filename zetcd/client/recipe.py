@@ -244,16 +244,17 @@ def _emit_next(shown: Revision) -> Generator[Step, StepResult, tuple[Revision, b
 
 
 def enqueue(
-    contender: Contender, value: bytes
+    contender: Contender, value: bytes, on_unknown: Callable[[UnknownOutcome], object] = bool
 ) -> Generator[Step, StepResult, tuple[Ownership, bool, bytes]]:
     """Create the contender's key if it does not already exist.
 
     Return three values: the key's `Ownership`, whether the key is first in the queue, and the key's value.
+    ``on_unknown`` is called for each attempt whose outcome is unknown.
     """
     key, oldest = contender.key, _oldest(contender.prefix)
     create: tuple[RequestOp, ...] = (put(key, value, lease=contender.lease_id), oldest)
     request = Conditions((create_revision(key) == 0,)).then(*create).otherwise(get(key), oldest)
-    response = yield from _transact(request.request())
+    response = yield from _transact(request.request(), on_unknown)
     own_response, oldest_response = response.responses
     if response.succeeded:
         revision = response.header.revision
@@ -316,7 +317,9 @@ def _read(request: RangeRequest) -> Generator[Step, StepResult, RangeResponse]:
     return response
 
 
-def _transact(request: TxnRequest) -> Generator[Step, StepResult, TxnResponse]:
+def _transact(
+    request: TxnRequest, on_unknown: Callable[[UnknownOutcome], object] = bool
+) -> Generator[Step, StepResult, TxnResponse]:
     """Execute a recipe's transaction, retrying if the outcome is unknown.
 
     Each transaction is guarded by a comparison on the key that it changes, so it is idempotent and safe to retry.
@@ -327,6 +330,7 @@ def _transact(request: TxnRequest) -> Generator[Step, StepResult, TxnResponse]:
             response = yield request
         except UnknownOutcome as error:
             unknown = error
+            on_unknown(error)
         except ZetcdError as error:
             if unknown is not None and not isinstance(error, LeaseNotFound):
                 # This attempt had no effect, but an earlier one may have succeeded. Only LeaseNotFound is conclusive,

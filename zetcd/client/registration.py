@@ -15,8 +15,11 @@ from typing import TYPE_CHECKING, Self
 from zetcd.client.arguments import as_bytes, check_function
 from zetcd.client.background import Background
 from zetcd.client.claims import LeaseClock
+from zetcd.client.clean_up import clean_up
 from zetcd.client.log import logger
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
+from zetcd.client.requests import put
+from zetcd.client.txn import mod_revision
 from zetcd.common.scalars import LeaseID
 from zetcd.errors import LeaseNotFound, PermissionDenied, RetryClass, ZetcdError
 
@@ -66,26 +69,39 @@ class Registration:
         """Delete the key, or let it expire if the cluster is unreachable. In a forked child, do nothing."""
         if self._background.owner.is_parent or self._background.is_stopped:
             return
-        self._background.stop()
-        self._clock.give_up()
-        self._revoke()
+        self._end(self._deregister)
 
     def _open(self, timeout: float | None) -> Self:
         try:
             self._register(timeout)
         except ZetcdError as error:
             if self.lease_id and error.retry is RetryClass.NEVER:
-                self._revoke()
+                self._end(self._revoke)
+            raise
+        except BaseException:
+            if self.lease_id:
+                self._end(self._revoke)
             raise
         self._background.start()
         return self
 
-    def _revoke(self) -> None:
+    def _end(self, work: Callable[[Calls], None]) -> None:
         try:
             with contextlib.suppress(LeaseNotFound):
-                self._client.lease_revoke(self.lease_id)
+                clean_up(self._client, work)
         except ZetcdError as error:
             logger().warning("the key %r stays until its lease expires: %s", self.key, error)
+
+    def _deregister(self, client: Calls) -> None:
+        self._background.stop()
+        self._clock.give_up()
+        try:
+            self._check_key(client, None)
+        finally:
+            self._revoke(client)
+
+    def _revoke(self, client: Calls) -> None:
+        client.lease_revoke(self.lease_id)
 
     def _register(self, timeout: float | None) -> None:
         """Write the key, reusing the previous lease if it is still alive so that retries do not leak leases."""
@@ -130,11 +146,17 @@ class Registration:
         timeout = min(self._ttl * RENEW_SHARE, client.options.timeout)
         renewal = client.keep_alive_once(self.lease_id, timeout=timeout)
         self._clock.renewed(begun + renewal.ttl)
-        # Check that the key still exists, because a deletion or a restore can remove the key without affecting its
-        # lease. Skip the check if the user does not have read permission.
+        self._check_key(client, timeout)
+
+    def _check_key(self, client: Calls, timeout: float | None) -> None:
+        """Notice if the key was deleted, and attach the lease again if a put removed it. This needs read permission."""
         with contextlib.suppress(PermissionDenied):
-            if not (client.get(self.key, count_only=True, timeout=timeout)).count:
+            found = (client.get(self.key, timeout=timeout)).kvs
+            if not found:
                 self._clock.give_up()
+            elif not found[0].lease:
+                txn = client.txn().when(mod_revision(self.key) == found[0].mod_revision)
+                txn.then(put(self.key, found[0].value, lease=self.lease_id)).commit(timeout)
 
     def _restore(self) -> None:
         while self._is_wanted():

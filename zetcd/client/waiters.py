@@ -17,9 +17,12 @@ from typing import Final
 
 import zmq
 
+from zetcd.client.forks import Owner
+
 #: How long a thread sleeps before it drives the session itself, in case the polling thread is blocked in a signal
 #: handler.
 _PAUSE_SECONDS_MAX: Final = 1.0
+_POLLIN: Final = int(zmq.POLLIN)
 
 
 def poll(descriptors: Iterable[int], seconds: float) -> bool:
@@ -27,7 +30,7 @@ def poll(descriptors: Iterable[int], seconds: float) -> bool:
     # select.poll is not available on Windows. ZeroMQ's poller has the same interface and the same POLLIN value.
     poller = getattr(select, "poll", zmq.Poller)()
     for each in descriptors:
-        poller.register(each, zmq.POLLIN)
+        poller.register(each, _POLLIN)
     # Round up, because waking too early would waste a loop iteration.
     return bool(poller.poll(int(min(seconds, _PAUSE_SECONDS_MAX) * 1000) + 1 if seconds > 0 else 0))
 
@@ -60,6 +63,7 @@ class Waiters:
     """
 
     def __init__(self) -> None:
+        self.owner = Owner()
         #: The waiters that are currently polling. There is at most one, unless a signal handler calls the client from
         #: the polling thread.
         self.polling: list[Waiter] = []

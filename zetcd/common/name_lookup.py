@@ -8,10 +8,11 @@ Invariant: a hung lookup never blocks the caller or affects lookups of other nam
 
 from __future__ import annotations
 
+import contextlib
 import ipaddress
-import os
 import socket
 import threading
+import weakref
 from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
@@ -105,7 +106,12 @@ class NameLookups:
         self._answers: deque[NameAnswer] = deque()
         #: The most recently resolved addresses for each name, regardless of their age.
         self.known: dict[str, tuple[str, ...]] = {}
-        self._descriptor = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
+        # Use a socket pair, because clients also run on Windows, which can poll only sockets.
+        self._reader, self._writer = socket.socketpair()
+        for end in (self._reader, self._writer):
+            end.setblocking(False)
+            weakref.finalize(self, end.close).atexit = False
+        self._descriptor = self._reader.fileno()
         #: Protects the file descriptor and the table of pending lookups.
         self._lock = threading.Lock()
         self._is_closed = False
@@ -157,12 +163,13 @@ class NameLookups:
             if not self._running[name]:
                 del self._running[name]
             self._answers.append(answer)
-            os.eventfd_write(self._descriptor, 1)
+            with contextlib.suppress(BlockingIOError):
+                self._writer.send(b"\0")
 
     def answers(self) -> list[NameAnswer]:
         """Return the results of the lookups that have completed since the last call."""
         try:
-            os.eventfd_read(self._descriptor)
+            self._reader.recv(_LOOKUPS_MAX)
         except BlockingIOError:
             return []
         answers = [self._answers.popleft() for _ in range(len(self._answers))]
@@ -181,4 +188,5 @@ class NameLookups:
         """Close the file descriptor. Pending lookups are left to finish, and their results are discarded."""
         with self._lock:
             self._is_closed = True
-            os.close(self._descriptor)
+            self._reader.close()
+            self._writer.close()

@@ -163,3 +163,12 @@ def test_the_recipes_with_asyncio(client, endpoints):
 
     asyncio.run(story())
     assert not client.get("c/me").kvs
+
+
+def test_a_registration_attaches_its_lease_again_after_a_plain_put(client):
+    with client.register("me", "old", ttl=3):
+        client.put("me", "new")
+        wait_until(lambda: any(each.lease for each in client.get("me").kvs), "the key has a lease")
+    with client.register("me", "old", ttl=600):
+        client.put("me", "new")
+    assert not client.get("me").kvs

@@ -187,3 +187,14 @@ def test_files_that_cannot_be_used_are_named_with_their_option(files: Path) -> N
     ):
         with pytest.raises(InvalidArgument, match=told):
             Client("tcp://127.0.0.1:9", options=ClientOptions(curve=given))
+
+
+def test_relative_key_files_are_found_after_the_directory_changes(
+    files: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(files)
+    with server(files) as member, Client(member.endpoint, options=options(Path())) as client:
+        monkeypatch.chdir(files.parent)
+        client.put(b"k", b"v")
+        with Client(options=client.options) as second:
+            assert second.get(b"k").kvs[0].value == b"v"

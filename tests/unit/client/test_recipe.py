@@ -5,7 +5,7 @@ from collections.abc import Generator
 import pytest
 
 from zetcd.client import recipe
-from zetcd.client.claims import Claim, LeaseClock
+from zetcd.client.claims import Claim, Claims, LeaseClock
 from zetcd.client.fence import Fence
 from zetcd.client.recipe import (
     CloseWatch,
@@ -43,6 +43,7 @@ from zetcd.messages.kv import (
     TxnRequest,
     TxnResponse,
 )
+from zetcd.messages.lease import LeaseTimeToLiveResponse
 from zetcd.messages.watch import WatchResponse
 
 NAME = Contender(b"job", 0x1F)
@@ -221,3 +222,29 @@ def test_a_clean_up_that_was_planned_before_the_key_was_settled_does_nothing() -
     assert claim.abandon()
     play(claim.clean_up(), TxnResponse(header(22), True))
     assert list(claim.clean_up()) == []
+
+
+def test_one_request_looks_for_the_late_keys_of_all_claims() -> None:
+    fence = Fence()
+    claims = Claims(0x1F, object, LeaseClock(float("inf")), fence)
+    for name in (b"a", b"job", b"z"):
+        claim = claims.begin(name)
+        next(claim.acquire(b"", waits=True))
+        fence.unfenced_count += 1
+        play(claim.clean_up(), found())
+        claims.end(claim)
+    listed = LeaseTimeToLiveResponse(header(50), 0x1F, 60, keys=(KEY,))
+    steps, leftovers = play(claims.find_leftovers(), listed)
+    assert len(steps) == 1
+    assert [each.contender for each in leftovers] == [NAME]
+
+
+def test_another_unanswered_write_does_not_make_a_claim_expect_a_late_key() -> None:
+    fence = Fence()
+    claim = Claim(NAME, None, LeaseClock(float("inf")), fence)
+    steps = claim.acquire(b"", waits=True)
+    next(steps)
+    fence.unfenced_count += 1
+    with pytest.raises(StopIteration):
+        steps.send(enqueued(21, kv(KEY, 21)))
+    assert not claim.needs_clean_up

@@ -10,10 +10,12 @@ import contextlib
 import select
 import socket
 import ssl
+import sys
 import threading
 from typing import Final
 
 from zetcd.api.http2.frames import SETTINGS
+from zetcd.client.forks import Owner
 from zetcd.client.ports import advice
 from zetcd.client.web import WebAddress
 
@@ -29,7 +31,7 @@ _KIND_OFFSET: Final = 3
 
 
 class Carrier:
-    """A server connection managed by a relay thread. The client reads and writes through `socket`."""
+    """A server connection managed by a relay thread. The client reads from the non-blocking `socket`."""
 
     def __init__(
         self, address: WebAddress, tls: ssl.SSLContext | None, seconds: float, server_name: str
@@ -43,6 +45,8 @@ class Carrier:
             server_name: the name to verify in the server's certificate. Defaults to the host name if empty.
         """
         self.socket, self._other = socket.socketpair()
+        self.socket.setblocking(False)
+        self._owner = Owner()
         self._address = address
         self._tls = tls
         self._seconds = seconds
@@ -53,6 +57,16 @@ class Carrier:
         self.is_hopeless = False
         threading.Thread(target=self._run, name="zetcd-carrier", daemon=True).start()
 
+    def send(self, data: bytearray) -> None:
+        """Pass ``data`` to the relay thread, waiting for it only if the socket's buffer is full."""
+        _write(self.socket, data)
+        if data:
+            self.socket.setblocking(True)
+            try:
+                self.socket.sendall(data)
+            finally:
+                self.socket.setblocking(False)
+
     def close(self) -> None:
         """Close the connection, causing the relay thread to exit."""
         _end(self.socket)
@@ -60,6 +74,7 @@ class Carrier:
     def _run(self) -> None:
         with contextlib.ExitStack() as stack:
             stack.callback(_end, self._other)
+            stack.callback(self._owner.halt_if_inherited)
             try:
                 server = self._connected()
                 try:
@@ -109,6 +124,7 @@ class Carrier:
 
     def _connected(self) -> socket.socket:
         plain = socket.create_connection((self._address.host, self._address.port), self._seconds)
+        self._owner.halt_if_inherited()
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if self._tls is None:
             return plain
@@ -129,6 +145,7 @@ class Carrier:
         is_greeted = False
         while True:
             _wait(server, self._other, outgoing, incoming)
+            self._owner.halt_if_inherited()
             if not _read(self._other, outgoing, _UNLIMITED):
                 _write(server, outgoing)
                 return True
@@ -158,11 +175,16 @@ def _wait(
     has_room = len(incoming) < _WAITING_BYTES_MAX
     if has_room and isinstance(server, ssl.SSLSocket) and server.pending():
         return
-    poller = select.poll()
-    poller.register(client, select.POLLIN | select.POLLOUT * bool(incoming))
-    if has_room or outgoing:
-        poller.register(server, select.POLLIN * has_room | select.POLLOUT * bool(outgoing))
-    poller.poll()
+    if sys.platform != "win32" and hasattr(select, "poll"):
+        # Prefer poll, because select fails with descriptors above 1023.
+        poller = select.poll()
+        poller.register(client, select.POLLIN | select.POLLOUT * bool(incoming))
+        if has_room or outgoing:
+            poller.register(server, select.POLLIN * has_room | select.POLLOUT * bool(outgoing))
+        poller.poll()
+    else:
+        writers = [client] * bool(incoming) + [server] * bool(outgoing)
+        select.select([client] + [server] * has_room, writers, [])
 
 
 def _read(source: socket.socket, target: bytearray, bytes_max: int) -> bool:

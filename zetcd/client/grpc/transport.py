@@ -91,7 +91,7 @@ class GrpcTransport:
         assert self._connection is not None
         output, self._connection.output = self._connection.output, bytearray()
         try:
-            self._carrier.socket.sendall(output)
+            self._carrier.send(output)
         except OSError:
             return  # The connection is closed; `loss` will report it.
 
@@ -103,7 +103,7 @@ class GrpcTransport:
             self._wakeup[0].recv(1)
             self._is_woken = False
         try:
-            data = self._carrier.socket.recv(_READ_BYTES, socket.MSG_DONTWAIT)
+            data = self._carrier.socket.recv(_READ_BYTES)
         except BlockingIOError:
             data = b""
         except OSError:
@@ -134,7 +134,7 @@ class GrpcTransport:
         """Return whether the connection has been closed and all of its data has been read."""
         assert self._carrier is not None
         try:
-            return not self._carrier.socket.recv(1, socket.MSG_DONTWAIT | socket.MSG_PEEK)
+            return not self._carrier.socket.recv(1, socket.MSG_PEEK)
         except BlockingIOError:
             return False
         except OSError:

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import os
 import struct
+import sys
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -125,7 +126,8 @@ def _write(file: Path, mode: int, text: str) -> None:
         descriptor = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
         with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
             # Set the mode explicitly so that the umask does not affect it.
-            os.fchmod(descriptor, mode)
+            if sys.platform != "win32":
+                os.fchmod(descriptor, mode)
             stream.write(text)
     except OSError as error:
         why = f"cannot be written: {error.strerror}"
