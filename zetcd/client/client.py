@@ -41,8 +41,6 @@ class Client(Calls):
     def _prepare_waiting(self) -> None:
         self._waiters = Waiters()
         weakref.finalize(self, _close_waiters, self._waiters).atexit = False
-        #: The current connection's file descriptors.
-        self._descriptors: tuple[int, ...] = ()
         #: Whether to read from the sockets without waiting for a notification. Set when the sockets are new or the
         #: previous read hit the frame limit.
         self._has_backlog = False
@@ -129,7 +127,7 @@ class Client(Calls):
             # First, process any frames received since the last call, because they may show that the session has been
             # closed.
             if session.state is SessionState.READY and not waiters.polling:
-                is_turn_due = now >= self._due_at() or poll(self._descriptors, 0)
+                is_turn_due = now >= self._due_at() or poll(waiters.watched, 0)
                 waiters.owner.halt_if_inherited()
                 if is_turn_due:
                     self._turn()
@@ -155,7 +153,7 @@ class Client(Calls):
                     self._check_open()
                     if is_polling := waiters.enter(waiter):
                         self._poll_until = min(self._due_at(), until)
-                    descriptors = (waiters.descriptor, *self._descriptors)
+                    descriptors = (waiters.descriptor, *waiters.watched)
                 if is_polling:
                     poll(descriptors, self._poll_until - time.monotonic())
                 is_turn_due = is_polling or not waiter.sleep(until - time.monotonic())
@@ -237,9 +235,8 @@ class Client(Calls):
             self._transport.shut()
         else:
             self._transport.open(connection.number, connection.endpoint)
-        self._descriptors = tuple(each.fileno() for each in self._transport.sockets)
         self._has_backlog = True
-        self._waiters.interrupt_poll()
+        self._waiters.watch(each.fileno() for each in self._transport.sockets)
 
 
 def _close_waiters(waiters: Waiters) -> None:

@@ -12,6 +12,7 @@ contender watches only the key immediately ahead of its own, so a release wakes 
 from __future__ import annotations
 
 import contextlib
+import itertools
 from collections.abc import Callable, Generator
 from dataclasses import dataclass
 from typing import Final, NamedTuple, TypeAlias
@@ -293,12 +294,17 @@ def _wait_deleted(
     key: bytes, revision: Revision, check: Callable[[], None]
 ) -> Generator[Step, StepResult, None]:
     yield OpenWatch(watch_request(key, start_revision=revision + 1, filters=(WatchFilter.NOPUT,)))
-    while True:
+    for checks in itertools.count(1):
         check()
         response = yield NextResponse(_CHECK_SECONDS)
         if isinstance(response, WatchResponse) and response.events:
             yield CloseWatch()
             return
+        if checks % _CHECKS_PER_READ == 0:
+            # A member that is cut off never reports the deletion, and this contender would block everyone behind it. A
+            # read fails there, which moves the client and its watch to another member.
+            with contextlib.suppress(ZetcdError):
+                yield get(key, count_only=True)
 
 
 def _oldest(prefix: bytes) -> RangeRequest:
@@ -348,6 +354,8 @@ def _transact(
 _ATTEMPTS: Final = 3
 #: How often a waiting contender checks whether it has lost its lease.
 _CHECK_SECONDS: Final = 0.5
+#: A waiting contender tests its member with a read after this many checks.
+_CHECKS_PER_READ: Final = 20
 
 __all__ = [
     "CloseWatch",

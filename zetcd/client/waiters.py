@@ -74,6 +74,23 @@ class Waiters:
         self.descriptor = self._reader.fileno()
         self._is_interrupted = False
         self._is_closed = False
+        #: Duplicates of the connection's file descriptors. They stay open while a thread polls them, even if another
+        #: thread closes the connection, because gevent aborts the process when it polls a closed descriptor.
+        self.watched: tuple[int, ...] = ()
+        self._retired: list[int] = []
+
+    def watch(self, descriptors: Iterable[int]) -> None:
+        """Poll ``descriptors`` instead of those of the previous connection."""
+        previous, self.watched = self.watched, ()
+        self._retired += previous
+        self._close_retired()
+        for each in descriptors:
+            self.watched += (socket.dup(each),)
+        self.interrupt_poll()
+
+    def _close_retired(self) -> None:
+        while self._retired and not self.polling:
+            socket.close(self._retired.pop())
 
     def enter(self, waiter: Waiter) -> bool:
         """Register a thread that is about to wait, and return whether it should poll rather than sleep."""
@@ -91,6 +108,7 @@ class Waiters:
         """Record that a thread has stopped polling or sleeping."""
         if waiter in self.polling:
             self.polling.remove(waiter)
+            self._close_retired()
             self.interrupt_poll()
         else:
             self._sleeping.pop(waiter, None)
@@ -122,7 +140,7 @@ class Waiters:
         self._is_closed = True
         for waiter in self._sleeping:
             waiter.wake()
-        self.interrupt_poll()
+        self.watch(())
         if not self.polling:
             self._reader.close()
             self._writer.close()

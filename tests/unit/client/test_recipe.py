@@ -248,3 +248,11 @@ def test_another_unanswered_write_does_not_make_a_claim_expect_a_late_key() -> N
     with pytest.raises(StopIteration):
         steps.send(enqueued(21, kv(KEY, 21)))
     assert not claim.needs_clean_up
+
+
+def test_a_waiter_tests_a_silent_member_with_a_read_and_keeps_waiting_if_that_fails() -> None:
+    steps = recipe.wait_for_turn(NAME, Ownership(KEY, 21), lambda: None)
+    next(steps)
+    steps.send(found(kv(b"job/a", 5)))
+    assert any(isinstance(steps.send(None), RangeRequest) for _ in range(100))
+    assert isinstance(steps.throw(NoLeader()), NextResponse)

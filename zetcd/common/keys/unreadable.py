@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import sys
 from typing import Final
 
 _ADVICE: Final = {
@@ -18,6 +19,6 @@ def advice_for(
 ) -> str:
     """Return a suggested fix for the error, falling back to ``otherwise`` if there is no specific one."""
     number = error.errno if isinstance(error, OSError) else None
-    if number == errno.EACCES:
+    if sys.platform != "win32" and number == errno.EACCES:
         return f"use chown or chmod so that user {os.geteuid()} can read the file and access its parent directories"
     return _ADVICE.get(number or 0, otherwise)
