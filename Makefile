@@ -121,7 +121,7 @@ verify: $(VENV)/.dev-stamp ## check lint, formatting, types, imports and style w
 	$(BIN)/mypy zetcd
 	$(BIN)/mypy clients/python
 	$(BIN)/lint-imports --no-cache
-	$(BIN)/python -m pytest -q tests/tidy/test_tidy.py
+	$(BIN)/python -m pytest -q tests/tidy/test_tidy.py tests/tidy/test_client_types.py
 
 .PHONY: fix
 fix: $(VENV)/.dev-stamp ## apply automatic lint and formatting fixes
@@ -145,6 +145,8 @@ lock: $(VENV)/.dev-stamp ## regenerate the dependency lock files (needs uv in .v
 	  --constraints requirements-dev.lock --output-file requirements-bench.lock
 	$(BIN)/uv pip compile --group docs $$options \
 	  --constraints requirements-dev.lock --output-file requirements-docs.lock
+	$(BIN)/uv pip compile --group frameworks $$options \
+	  --constraints requirements-dev.lock --output-file requirements-frameworks.lock
 
 ##@ Tests
 
@@ -194,7 +196,7 @@ test-all: ## run everything that CI runs, in about an hour
 
 .PHONY: test-long
 test-long: ## run the pre-release suites, which take several hours: mutants, all faults, search, lifecycle, fuzzing, S3, built clients, Kubernetes
-	@for target in test-overlapping mutants robustness damage disk-faults layouts search lifecycle cutovers failovers test-setup test-sources test-load fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
+	@for target in test-overlapping mutants robustness damage disk-faults layouts search lifecycle cutovers failovers test-setup test-sources test-load test-frameworks fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: fresh
 fresh: ## run the README's commands on clean Debian systems, as root (DEBIAN=trixie PYTEST=tests/unit for a short run)
@@ -278,6 +280,10 @@ test-sources: $(VENV)/.dev-stamp ## test replication and cutover from etcd 3.5, 
 	done
 	$(BIN)/python -m pytest -m "sources or cutovers or integration" tests/integration/standby $(PYTEST)
 	exec $(BIN)/python -m tests.robustness.cutover
+
+.PHONY: test-frameworks
+test-frameworks: $(VENV)/.frameworks-stamp ## count under a shared lock in uvicorn and Gunicorn while requests are abandoned and members are cut off
+	@exec $(BIN)/python -m pytest -v -m frameworks tests/frameworks $(PYTEST)
 
 .PHONY: test-load
 test-load: $(VENV)/.dev-stamp ## run the same bursts and a rolling restart on etcd and on zetcd, and compare latency and memory (MATCH=leases)
@@ -381,6 +387,11 @@ $(VENV)/.dev-stamp: requirements-dev.lock $(VENV)/.run-stamp
 $(VENV)/.bench-stamp: requirements-bench.lock $(VENV)/.run-stamp
 	@echo "zetcd: installing what its benchmark needs into $(VENV)"
 	$(PIP) install --no-deps --require-hashes --requirement requirements-bench.lock
+	touch $@
+
+$(VENV)/.frameworks-stamp: requirements-frameworks.lock $(VENV)/.dev-stamp
+	@echo "zetcd: installing the web frameworks into $(VENV)"
+	$(PIP) install --no-deps --require-hashes --requirement requirements-frameworks.lock
 	touch $@
 
 $(VENV)/.docs-stamp: requirements-docs.lock $(VENV)/.run-stamp

@@ -25,6 +25,7 @@ _ONLY_IF_ASKED = {
     "built": "clients",
     "charts": "charts",
     "cutovers": "cutovers",
+    "frameworks": "frameworks",
     "kubernetes": "kubernetes",
     "sources": "sources",
     "systemd": "systemd",
