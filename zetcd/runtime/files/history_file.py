@@ -22,6 +22,7 @@ HISTORY_NAME: Final = "history"
 HISTORY_DRAFT_NAME: Final = "history.tmp"
 _COPY_NAME: Final = "history.copy"
 _NAMES: Final = (HISTORY_NAME, _COPY_NAME)
+_DRAFT_NAMES: Final = (HISTORY_DRAFT_NAME, f"{_COPY_NAME}.tmp")
 _MAGIC: Final = b"zetcdHI1"
 _CRC_BYTES: Final = 4
 _BYTES_MAX: Final = 1 << 16
@@ -86,14 +87,23 @@ def write_history_state(
     is_synced: bool = True,
 ) -> None:
     """Replace the history file and its copy. Each replacement is atomic."""
-    draft = f"{directory}/{HISTORY_DRAFT_NAME}"
-    if HISTORY_DRAFT_NAME in filesystem.list_names(directory):
-        filesystem.unlink(draft)
-    for name in _NAMES:
-        with closing(filesystem.open(draft, is_new=True)) as file:
-            file.pwrite(_framed(encode((log_id, state))), 0)
-            if is_synced:
-                file.fdatasync()
+    for name in filesystem.list_names(directory):
+        if name in _DRAFT_NAMES:
+            filesystem.unlink(f"{directory}/{name}")
+    content = _framed(encode((log_id, state)))
+    drafts = [f"{directory}/{name}" for name in _DRAFT_NAMES]
+    with (
+        closing(filesystem.open(drafts[0], is_new=True)) as file,
+        closing(filesystem.open(drafts[1], is_new=True)) as copy,
+    ):
+        file.pwrite(content, 0)
+        copy.pwrite(content, 0)
+        if is_synced:
+            # Start the copy's writeback first, so that both files share a journal commit.
+            copy.drop_cache()
+            file.fdatasync()
+            copy.fdatasync()
+    for draft, name in zip(drafts, _NAMES, strict=True):
         filesystem.rename(draft, f"{directory}/{name}")
     if is_synced:
         filesystem.sync_directory(directory)
