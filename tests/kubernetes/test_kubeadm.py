@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import shlex
 import time
 from contextlib import contextmanager
@@ -62,6 +63,54 @@ def test_a_new_control_plane_runs_on_zetcd_and_is_archived(rig, namespace):
     assert "Writes" in until(lambda: status_at(rig.machine("control1")), "the status")
     with archiving(rig) as await_key:
         await_key(f"/registry/namespaces/{namespace.name}")
+
+
+@pytest.fixture
+def alone(new_rig):
+    """Yield a separate rig that consists of one control plane node."""
+    rig = new_rig("kubeadm")
+    try:
+        rig.start(nodes=())
+        yield rig
+    finally:
+        rig.remove()
+
+
+def await_large_store(machine, *, is_in_memory):
+    """Wait until the store is larger than a container's whole /dev/shm, and is in the expected place."""
+
+    def is_there():
+        text = machine.run("curl", "-sf", "http://127.0.0.1:2381/metrics", check=False).stdout
+        found = dict(each.rsplit(" ", 1) for each in text.splitlines() if " " in each)
+        size = float(found.get("etcd_mvcc_db_total_size_in_bytes", 0))
+        return size > 64 << 20 and float(found["zetcd_store_in_memory"]) == is_in_memory
+
+    until(is_there, f"a large store with {is_in_memory=}", interval=2)
+    print(f"a large store with {is_in_memory=}", flush=True)
+
+
+def test_the_patch_keeps_a_large_store_in_memory(alone):
+    control, path = alone.machine("control1"), "/api/v1/namespaces/default/configmaps"
+    data = {"random": base64.b64encode(os.urandom(1_000_000)).decode()}
+    body = json.dumps({"metadata": {"generateName": "large-"}, "binaryData": data})
+    for _ in range(80):
+        created = until(
+            lambda: alone.kubectl("create", "--raw", path, "-f-", stdin=body, check=False),
+            "a new ConfigMap",
+        )
+    await_large_store(control, is_in_memory=True)
+
+    (block,) = PAGE["Upgrade"]
+    forgotten = block._replace(script=block.script.replace("--patches", "#"))
+    shells = Shells(alone, ["control1"], ZETCD, ZETCD)
+    shells.type(forgotten)
+    await_large_store(control, is_in_memory=False)
+    until(lambda: "kubeadm" in status_at(control), "the advice to apply the patch", interval=5)
+
+    shells.type(block)
+    await_large_store(control, is_in_memory=True)
+    name = json.loads(created)["metadata"]["name"]
+    assert json.loads(alone.kubectl("get", "--raw", f"{path}/{name}"))["binaryData"] == data
 
 
 @pytest.fixture

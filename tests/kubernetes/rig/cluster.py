@@ -20,6 +20,7 @@ from tests.kubernetes.rig.network import address_of, plug_in
 from tests.kubernetes.rig.programs import PROJECT, all_at_once, run
 from tests.kubernetes.rig.volumes import provide_volumes
 from tests.kubernetes.rig.waiting import SECONDS, until
+from tests.manual.blocks import DOCS, chapters
 
 NODES = ("node1", "node2", "node3")
 #: The ``etcd`` section of the kubeadm configuration, with one variant for zetcd and one for etcd.
@@ -114,6 +115,8 @@ class Rig:
         machine = self._boot_node(name)
         for image, aliases in self._control_images.items():
             self._import(machine, image, *aliases)
+        (patch,) = chapters((DOCS / "kubeadm.md").read_text())["Keep the store in memory"]
+        machine.run("bash", "-ec", patch.script)
         return machine
 
     def join(self, *names):

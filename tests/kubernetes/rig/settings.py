@@ -36,6 +36,7 @@ KUBE_PROXY = (
 )
 _API = "kubeadm.k8s.io/v1beta4"
 _ENDPOINT = f"{address_of('control1')}:6443"
+_PATCHES = {"directory": "/etc/kubernetes/patches"}
 _TOKEN = "zetcd0.0000000000000rig"
 #: kubeadm's default timeouts are too short for an overloaded machine.
 _TIMEOUTS = dict.fromkeys(("etcdAPICall", "kubernetesAPICall", "kubeletHealthCheck"), "10m")
@@ -84,6 +85,7 @@ def kubeadm_init(version, etcd):
         "localAPIEndpoint": {"advertiseAddress": address_of("control1")},
         "bootstrapTokens": [{"token": _TOKEN}],
         "skipPhases": ["addon"],
+        "patches": _PATCHES,
     }
     cluster = {
         "apiVersion": _API,
@@ -106,6 +108,7 @@ def kubeadm_join(name):
     join = _node("JoinConfiguration", name) | {"discovery": {"bootstrapToken": token}}
     if name.startswith("control"):
         join["controlPlane"] = {"localAPIEndpoint": {"advertiseAddress": address_of(name)}}
+        join["patches"] = _PATCHES
     return yaml.safe_dump(join)
 
 
