@@ -15,9 +15,11 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
-from tests.integration.devices import DeviceCluster
+from tests.integration.devices import DeviceCluster, member_device, require_devices
 from tests.integration.stores import store_home
+from tests.moving_store import moving_store
 from tests.robustness.faults.mounts import Tmpfs, mount_missing
+from zetcd.actors.apply.store_return import WAIT_SECONDS_MIN
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run
 from zetcd.config.sections import MIB
@@ -200,6 +202,20 @@ def test_an_idle_store_gives_way_to_a_process_that_needs_the_memory(limited) -> 
         assert_filled(client, 37)
     assert node.actors() == before
     assert not group.has_killed()
+
+
+def test_a_store_does_not_start_to_return_while_the_disk_is_stalled(tmp_path: Path) -> None:
+    require_devices()
+    with member_device(tmp_path, "ext4") as device, moving_store(device.path, tmp_path) as member:
+        member.set_free(1)
+        assert member.stays_on_disk(1)
+        member.set_free(8000)
+        device.freeze()
+        try:
+            assert member.stays_on_disk(2 * WAIT_SECONDS_MIN)
+        finally:
+            device.heal()
+        member.await_return()
 
 
 def test_a_full_tmpfs_is_neither_damage_nor_an_alarm(tmp_path: Path) -> None:
