@@ -63,6 +63,7 @@ STORIES = {
 }
 
 _ROUND = "tests/robustness/test_rounds.py::test_every_promise_holds_when"
+_MEMORY = f"{_REAL}/test_store_in_memory.py"
 _UPGRADE = "tests/compatibility/test_rolling_upgrade.py::test_a_rolling_upgrade_loses_nothing"
 _CASE = "tests/surroundings/test_cases.py::test_that"
 #: Slow tests that are excluded from CI and run by `make test-overlapping`. Each test id prefix maps to the test that
@@ -73,6 +74,10 @@ OVERLAPPING = {
     f"{_CASE}[a_snapshot_crosses": "tests/unit/core/checkpoint/test_receiving.py",
     f"{_CASE}[the_log_crosses": "tests/unit/core/raft/test_replication.py",
     f"{_CASE}[a_distant_follower": "tests/unit/gateway/test_service_cluster.py",
+    f"{_MEMORY}::test_a_small_store_leaves_room_for_lists_and_a_backlog[256": (
+        f"{_MEMORY}::test_a_small_store_leaves_room_for_lists_and_a_backlog[512"
+    ),
+    f"{_MEMORY}::test_a_store_is_in_memory_after_a_snapshot": "tests/unit/actors/apply/test_store_moves.py",
     "tests/manual/test_roll_back.py": f"{_UPGRADE}[0.5.0]",
     f"{_UPGRADE}[0.4.0]": f"{_UPGRADE}[0.5.0]",
     f"{_UPGRADE}[0.2.0]": f"{_UPGRADE}[0.1.0]",

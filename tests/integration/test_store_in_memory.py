@@ -17,10 +17,11 @@ import pytest
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.integration.devices import DeviceCluster, member_device, require_devices
 from tests.integration.stores import store_home
+from tests.integration.test_restart_paths import fact, frequent
 from tests.moving_store import moving_store
 from tests.robustness.faults.mounts import Tmpfs, mount_missing
 from zetcd.actors.apply.store_return import WAIT_SECONDS_MIN
-from zetcd.client import Client
+from zetcd.client import Client, put
 from zetcd.commands.zetcdutl.main import run
 from zetcd.config.sections import MIB
 from zetcd.errors import ZetcdError
@@ -112,12 +113,56 @@ def limited(tmp_path: Path) -> Iterator[tuple[Node, Cgroup]]:
 
 
 @pytest.fixture
-def container(tmp_path: Path) -> Iterator[dict[str, str]]:
-    """Yield the environment of a member whose tmpfs is as large as a container's /dev/shm."""
+def container(tmp_path: Path, request) -> Iterator[dict[str, str]]:
+    """Yield the environment of a member that has its own tmpfs. The optional parameter is the size in MiB."""
     if missing := mount_missing():
         pytest.skip(missing)
-    with contextlib.closing(Tmpfs(tmp_path / "memory", 64 * MIB)):
+    with contextlib.closing(Tmpfs(tmp_path / "memory", getattr(request, "param", 64) * MIB)):
         yield {"RUNTIME_DIRECTORY": str(tmp_path / "memory")}
+
+
+@pytest.mark.parametrize("container", [8], indirect=True)
+@pytest.mark.parametrize(("expected", "count"), [("memory", 10_000), ("disk", 19_000)])
+def test_deleting_many_small_keys_does_not_fill_the_tmpfs(
+    tmp_path: Path, container, expected, count
+) -> None:
+    cluster = Cluster(tmp_path, 1)
+    (node,) = cluster.nodes
+    node.environment = container
+    with cluster, client_of(node) as client:
+        node.wait_settled()
+        keys = [b"/services/some/application/name/%08d" % each for each in range(count)]
+        for first in range(0, count, 125):
+            client.txn().then(*(put(key, b"x") for key in keys[first : first + 125])).commit()
+        wait_until(lambda: place(node) == expected, "the store is in its place")
+        assert client.delete_prefix(b"/").deleted == count
+
+
+@pytest.mark.parametrize("container", [8], indirect=True)
+def test_a_store_is_in_memory_after_a_snapshot_that_did_not_fit_beside_it(
+    tmp_path: Path, container
+) -> None:
+    cluster = Cluster(tmp_path, extra=frequent())
+    follower, *others = cluster.nodes
+    follower.environment = container
+    with cluster:
+        with client_of(follower) as client:
+            for number in range(175):
+                client.put(b"%d" % number, os.urandom(15_000))
+        assert follower.stop() == 0
+        cluster.wait_serving()
+        last = max(fact(each, "wal-0", "last_index") for each in others)
+
+        def has_released(node: Node) -> bool:
+            with client_of(node) as client:
+                for _ in range(10):
+                    client.put(b"compressible", bytes(15_000))
+            return fact(node, "wal-0", "first_index") > last + 1
+
+        wait_until(lambda: all(map(has_released, others)), "the log is released")
+        follower.start_serving()
+        assert "restarts from a snapshot" in follower.log()
+        wait_until(lambda: place(follower) == "memory", "the store is in memory")
 
 
 def test_a_store_outgrows_a_small_tmpfs_without_failing_a_call(tmp_path: Path, container) -> None:

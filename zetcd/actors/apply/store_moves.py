@@ -15,6 +15,7 @@ import structlog
 from zetcd.actors.apply.answers import Answers
 from zetcd.actors.apply.background_work import BackgroundWork, Store
 from zetcd.actors.apply.store_return import ReturnRule
+from zetcd.core.mvcc.backend import Table
 from zetcd.messages.node import Figure
 from zetcd.runtime.files.background import in_background
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
@@ -111,6 +112,8 @@ class StoreMoves:
 
     def check(self, now: float) -> float:
         """Start moving the store if necessary, and return the time of the next check."""
+        if self.is_in_memory:
+            self._measure_index()
         held = self._placement.held_bytes()
         self.budget = self._placement.budget(held)
         if held > self.budget.hard_bytes:
@@ -128,7 +131,12 @@ class StoreMoves:
             self._background.begin_defragmentation()
         return now + (_RESERVE_CHECK_SECONDS if self._uses_reserve() else _CHECK_SECONDS)
 
+    def _measure_index(self) -> None:
+        with self._store.read() as transaction:
+            self._placement.index_bytes = transaction.leaf_bytes(Table.INDEX)
+
     def _measure(self) -> int:
+        self._measure_index()
         return max(self._store.size().used_bytes, STORE_BYTES_MIN)
 
     def _consider_return(self, now: float) -> None:

@@ -386,6 +386,11 @@ class LmdbReadTransaction:
         """Return a table's row count, as recorded in the file."""
         return self._transaction.stat(self._databases[table])["entries"]
 
+    def leaf_bytes(self, table: Table) -> int:
+        """Return the total size of a table's leaf pages."""
+        stat = self._transaction.stat(self._databases[table])
+        return stat["leaf_pages"] * stat["psize"]
+
     def _open(self, table: Table) -> ReadTable:
         if table >= len(self._databases):
             return _MissingTable()

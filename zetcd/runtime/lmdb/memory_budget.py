@@ -19,6 +19,8 @@ from zetcd.config.sections import MIB
 SMALL_STORE_BYTES: Final = 32 * MIB
 #: The free memory must be at least this many times the size of a store that uses the reserve.
 _SMALL_STORE_SHARE: Final = 8
+#: Deleting all keys in one request grows the file by up to this many times the size of the index.
+_DELETE_GROWTH: Final = 6
 
 
 class Budget(NamedTuple):
@@ -55,6 +57,16 @@ def reserve_bytes(config: Config) -> int:
         raft.log_tail_bytes_max, 2 * raft.inflight_bytes_max
     )
     return backlog + config.gateway.read_memory_bytes_max
+
+
+def usable_room(tmpfs_bytes: int, index_bytes: int) -> int:
+    """Return how much of the room on a tmpfs counts toward the budget.
+
+    A store cannot move in the middle of a transaction. Its budget normally lets it double, but deleting many small keys
+    can more than triple it. A small tmpfs therefore keeps up to three quarters of its room free for such a request.
+    """
+    growth = min(_DELETE_GROWTH * index_bytes, tmpfs_bytes * 3 // 4, 2 * SMALL_STORE_BYTES)
+    return min(tmpfs_bytes, 2 * (tmpfs_bytes - growth))
 
 
 def budget_of(*, free_bytes: int, reserved_bytes: int, tmpfs_bytes: int) -> Budget:

@@ -24,7 +24,7 @@ from zetcd.errors import DiskFailed
 from zetcd.messages.health import Shortage
 from zetcd.runtime.files.runtime_directory import make_private_directory
 from zetcd.runtime.lmdb import trust as lmdb_trust
-from zetcd.runtime.lmdb.memory_budget import Budget, budget_of, reserve_bytes
+from zetcd.runtime.lmdb.memory_budget import Budget, budget_of, reserve_bytes, usable_room
 from zetcd.runtime.lmdb.places import TABLES_NAME, Places, remove, reserve_lock
 from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME
 from zetcd.runtime.processes.memory import Memory
@@ -101,6 +101,8 @@ class MemoryPlacement(Placement):
         self._reserved_bytes = reserve_bytes(config)
         self._memory = memory or Memory()
         self._copy = places.memory_dir / "db.copy"
+        #: The size of the store's index, or 0 until the store has been opened.
+        self.index_bytes = 0
         self._refused = places.memory_dir / _REFUSED_NAME
         self._tables = str(places.memory / TABLES_NAME)
 
@@ -127,6 +129,7 @@ class MemoryPlacement(Placement):
         return self._budget(self._memory.free_bytes(held_bytes), self._tmpfs(held_bytes)[1])
 
     def _budget(self, free: int = sys.maxsize, room: int = sys.maxsize) -> Budget:
+        room = usable_room(room, self.index_bytes)
         return budget_of(free_bytes=free, reserved_bytes=self._reserved_bytes, tmpfs_bytes=room)
 
     def _tmpfs(self, held_bytes: int) -> tuple[int, int]:

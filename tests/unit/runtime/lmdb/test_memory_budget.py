@@ -3,7 +3,7 @@
 import pytest
 
 from zetcd.config.sections import MIB
-from zetcd.runtime.lmdb.memory_budget import budget_of
+from zetcd.runtime.lmdb.memory_budget import budget_of, usable_room
 
 
 def budget(free, tmpfs=1 << 20):
@@ -28,6 +28,11 @@ def test_only_a_small_store_uses_the_reserve(free, tmpfs, soft, hard, uses_reser
 def test_members_that_share_a_limit_take_at_most_a_quarter_of_the_remaining_reserve():
     for free in range(0, 4000, 4):
         assert free - budget(free).hard_bytes / MIB >= min(free, 512) * 3 / 4
+
+
+@pytest.mark.parametrize(("tmpfs", "index", "usable"), [(64, 5, 64), (64, 12, 32), (128, 30, 128)])
+def test_only_a_small_tmpfs_keeps_extra_room_for_a_large_index(tmpfs, index, usable):
+    assert usable_room(tmpfs * MIB, index * MIB) == usable * MIB
 
 
 def test_a_copy_that_is_alone_has_the_whole_budget_and_a_second_one_needs_room_to_grow():
