@@ -21,7 +21,7 @@ from tests.integration.test_restart_paths import fact, frequent
 from tests.moving_store import moving_store
 from tests.robustness.faults.mounts import Tmpfs, mount_missing
 from zetcd.actors.apply.store_return import WAIT_SECONDS_MIN
-from zetcd.client import Client, put
+from zetcd.client import Client, put, version
 from zetcd.commands.zetcdutl.main import run
 from zetcd.config.sections import MIB
 from zetcd.errors import ZetcdError
@@ -156,7 +156,8 @@ def test_a_store_is_in_memory_after_a_snapshot_that_did_not_fit_beside_it(
         def has_released(node: Node) -> bool:
             with client_of(node) as client:
                 for _ in range(10):
-                    client.put(b"compressible", bytes(15_000))
+                    # The comparison fails, so the log grows but the store does not.
+                    client.txn().when(version("0") == 0).then(put("0", bytes(15_000))).commit()
             return fact(node, "wal-0", "first_index") > last + 1
 
         wait_until(lambda: all(map(has_released, others)), "the log is released")
