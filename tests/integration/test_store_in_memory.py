@@ -147,7 +147,7 @@ def test_a_store_is_in_memory_after_a_snapshot_that_did_not_fit_beside_it(
     follower.environment = container
     with cluster:
         with client_of(follower) as client:
-            for number in range(175):
+            for number in range(210):
                 client.put(b"%d" % number, os.urandom(15_000))
         assert follower.stop() == 0
         cluster.wait_serving()
