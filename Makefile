@@ -353,6 +353,12 @@ bench-apiserver: $(VENV)/.bench-stamp ## measure a real kube-apiserver on zetcd 
 	$(PREFER_COMPILED)
 	$(COMPILED) exec $(BIN)/python -m bench apiserver --program "$(APISERVER)" $(if $(ROUNDS),--rounds $(ROUNDS))
 
+.PHONY: bench-control-plane
+bench-control-plane: $(VENV)/.bench-stamp ## find the slowest disk on which a Kubernetes control plane stays up, as root; takes twenty minutes (DELAYS="500 1000"; APISERVER as above)
+	@$(NEED_APISERVER)
+	$(PREFER_COMPILED)
+	$(COMPILED) exec $(BIN)/python -m bench control_plane --program "$(APISERVER)" $(if $(DELAYS),--delays $(DELAYS))
+
 .PHONY: bench-standby
 bench-standby: $(VENV)/.bench-stamp ## measure standby lag, cutover pause, pass-through and region switchover; takes five minutes (APISERVER as above)
 	@$(NEED_APISERVER)

@@ -152,6 +152,10 @@ class SweepPoint(msgspec.Struct, frozen=True):
     puts_per_second: float | None = None
     #: The time a member took to stop and the time it took to start.
     restart_seconds: tuple[float, float] | None = None
+    #: The rate at which member 0's device was written, and how many new log segments and checkpoints it then held.
+    written_bytes_per_second: float = 0.0
+    new_segments: int = 0
+    new_checkpoints: int = 0
 
     @property
     def elections(self) -> int:

@@ -13,11 +13,12 @@ from typing import TYPE_CHECKING
 
 from bench.curve import LIMIT_MS, SETUPS
 from bench.report.curve import KINDS, SYSTEMS, compare, curves_of, figure_at
-from bench.report.sweep import DISKS
+from bench.report.sweep import DISKS, VARIANTS
 from bench.report.tables import NAMES
 from bench.results import CurvePoint, Session, SweepPoint
 from bench.summary import Line, lines_of
 from bench.sweep.calls import DEADLINE_SECONDS
+from bench.sweep.cases import SINGLE, Case
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 
 COLOURS = {"etcd": "#419eda", "zetcd": "#d1495b", "zetcd-native": "#edae49"}
 _DPI = 120
+_VARIANT_STYLES = {"neighbour": "s--", "flush": "^"}
 
 
 class PlotsUnavailable(Exception):
@@ -59,7 +61,7 @@ def write_plots(session: Session, directory: Path) -> dict[str, Path]:
         )
     if curves_of(session.curve):
         drawn["Latency against load"] = ("curve", _latency_curves(session.curve))
-    if any(point.case.fault == "ms" for point in session.sweep):
+    if any(point.case.is_delay and point.case.amount for point in session.sweep):
         drawn["Slow disks"] = ("slow-disk", _sweep(session))
     if stalled := [point for point in session.sweep if point.timeline]:
         first = [point for point in stalled if point.case == stalled[0].case]
@@ -143,7 +145,7 @@ def _sweep(session: Session) -> Figure:
     columns = [who for who in DISKS if any(point.case.who == who for point in points)]
     figure = Figure(figsize=(3.6 * len(columns) + 1, 8), layout="constrained")
     rows: tuple[tuple[str, str, Callable[[SweepPoint], float | None]], ...] = (
-        (f"puts/s of {session.sweep_setup.clients} clients", "linear", lambda p: p.puts_per_second),
+        (f"puts/s of {session.sweep_setup.clients} clients", "symlog", lambda p: p.puts_per_second),
         ("median put, ms", "log", lambda point: point.calls.latency_ms["put p50"]),
         ("99th percentile, ms", "log", lambda point: point.calls.latency_ms["p99"]),
         ("failed calls, %", "linear", lambda p: 100 * sum(p.calls.failed) / max(1, p.calls.count)),
@@ -152,18 +154,30 @@ def _sweep(session: Session) -> Figure:
     delays = sorted({point.case.amount for point in points})
     unit = "request to the device" if session.sweep_setup.file_system else "sync"
     for column, who in enumerate(columns):
+        own = [each for each in points if each.case.who in (who, who if who == SINGLE else "")]
         for row, (label, scale, value) in enumerate(rows):
             axes = grid[row][column]
-            _curves(axes, [point for point in points if point.case.who in (who, "")], delays, value)
+            _curves(axes, own, delays, value)
             axes.set(yscale=scale, ylabel=label if column == 0 else "")
             axes.yaxis.set_major_formatter("{x:,g}")
             axes.minorticks_off()
+        _limits(grid[0][column], grid[1][column], who, delays, session.sweep_setup.clients)
         grid[0][column].set_title(f"slow: {DISKS[who]}")
         grid[-1][column].set_xlabel(f"ms added to each {unit}")
     grid[0][0].set_ylim(bottom=0)
     grid[-1][0].set_ylim(-3, 103)
-    grid[0][0].legend()
+    lines = {line.get_label(): line for axes in grid[0] for line in axes.lines}
+    figure.legend(lines.values(), lines, loc="outside upper center", ncols=len(columns) + 1)
     return figure
+
+
+def _limits(throughput: Axes, latency: Axes, who: str, delays: Sequence[int], clients: int) -> None:
+    """Draw the physical limits, which exist if every disk is slow."""
+    cases = [Case(who, "ms", delay) for delay in delays]
+    if any(case.sync_ms for case in cases):
+        rates = [case.puts_per_second_max(clients) for case in cases]
+        throughput.plot(rates, "k_:", label="physical limit")
+        latency.plot([case.put_ms_min for case in cases], "k_:")
 
 
 def _curves(
@@ -172,10 +186,12 @@ def _curves(
     delays: Sequence[int],
     value: Callable[[SweepPoint], float | None],
 ) -> None:
-    for system in dict.fromkeys(point.system for point in points):
-        own = sorted((p for p in points if p.system == system), key=lambda p: p.case.amount)
+    points = sorted(points, key=lambda point: point.case.amount)
+    for system, variant in dict.fromkeys((point.system, point.case.variant) for point in points):
+        own = [p for p in points if (p.system, p.case.variant) == (system, variant)]
+        style, label = _VARIANT_STYLES.get(variant, "o-"), system + VARIANTS[variant]
         places = [delays.index(point.case.amount) for point in own]
-        axes.plot(places, list(map(value, own)), "o-", color=_colour(system), label=system)
+        axes.plot(places, list(map(value, own)), style, color=_colour(system), label=label)
     axes.set_xticks(range(len(delays)), [f"{delay:,}" for delay in delays])
     axes.grid(alpha=0.3)
 

@@ -14,7 +14,7 @@ from bench.report.manual import blocks_of
 from bench.report.page import page_of
 from bench.report.plots import PlotsUnavailable, write_plots
 from bench.report.publishing import write_summary
-from bench.report.sweep import sweep_tables
+from bench.report.sweep import limit_tables, sweep_tables
 from bench.report.tables import Table, tables_of
 from bench.results import Session, to_json
 
@@ -27,6 +27,8 @@ _SHOWN = {
     "sweep": (),
     "failures": (),
     "resources": (),
+    "disk": (),
+    "limits": (),
     "scenarios": (),
     "latency": (),
     "rates": (),
@@ -42,6 +44,7 @@ def write_report(session: Session, directory: Path) -> None:
     (directory / "results.json").write_bytes(to_json(session))
     write_summary(session, blocks_of(session), directory)
     tables = [*tables_of(session), *curve_tables(session.curve), *sweep_tables(session.sweep)]
+    tables += limit_tables(session)
     for table in tables:
         _write_csv(table, directory / f"{table.name}.csv")
     plots: dict[str, str] = {}

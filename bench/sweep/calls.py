@@ -90,7 +90,10 @@ def load(endpoints: list[str], keys: int, rate: float, number: int) -> Iterator[
             log.seek(0)
             raise DriverFailed(log.read().decode(errors="replace").strip()[-300:])
     calls, report = output.splitlines()
-    record.calls = msgspec.json.decode(calls, type=list[Call])
+    record.calls = [
+        msgspec.structs.replace(each, client=MEMBERS) if each.client == len(endpoints) else each
+        for each in msgspec.json.decode(calls, type=list[Call])
+    ]
     record.report = msgspec.json.decode(report, type=Report)
 
 

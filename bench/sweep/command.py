@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 from bench.results import Session
@@ -21,7 +22,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "cases",
         nargs="*",
         metavar="CASE[@SYSTEM]",
-        help="healthy, WHO:FAULT[:SECONDS] such as leader:100ms, all:500iops or two:stall:30, "
+        help="healthy, WHO:FAULT[+VARIANT][:SECONDS] such as all:500iops, single:100ms+neighbour or two:stall:30, "
         f"or a group: {', '.join(GROUPS)}; default: {' '.join(DEFAULT)}",
     )
     add("--stall-seconds", type=float, default=60.0, help="how long a stall or a freeze lasts")
@@ -63,8 +64,9 @@ def work_of(arguments: argparse.Namespace) -> Callable[[Session, Options], None]
         for each in arguments.build:
             session.command = session.command.replace(each, f"{each.partition('=')[0]}=DIRECTORY")
         if arguments.fill_only:
-            for system in cases:
-                filled(system, setup, options)
+            for system, own in cases.items():
+                for case in own:
+                    filled(system, replace(setup, members=case.members), options)
         else:
             run_sweep(session, SweepPlan(cases, setup, arguments.rate, arguments.clients), options)
 

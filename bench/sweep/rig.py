@@ -15,8 +15,10 @@ from bench.guard import ROOT
 from bench.session import ETCD, ZETCD, Options, start_cluster
 from bench.sweep.calls import fill
 from bench.sweep.cases import MEMBERS_OF, Case
+from bench.sweep.neighbour import busy_neighbour
 from bench.systems import Cluster
-from bench.systems.device import Device
+from bench.systems.cluster import MEMBERS
+from bench.systems.device import Device, Usage
 from bench.systems.member import Member
 from zetcd.config import load_config
 
@@ -29,7 +31,7 @@ _PATIENCE_SECONDS = 300.0
 
 @dataclass(frozen=True)
 class Setup:
-    """The settings shared by all clusters in a sweep."""
+    """The settings of a cluster in a sweep."""
 
     keys: int
     #: The file system for the block devices, or an empty string if syncs are delayed instead of using devices.
@@ -38,6 +40,7 @@ class Setup:
     builds: Mapping[str, Path]
     #: The directory in which prefilled data directories are cached for later runs.
     stores_dir: Path
+    members: int = MEMBERS
 
 
 class Rig:
@@ -51,21 +54,29 @@ class Rig:
     def fault(self, case: Case) -> Iterator[None]:
         """Apply the case's fault to the disks for the duration of the `with` block."""
         count = MEMBERS_OF.get(case.who, 0)
-        try:
+        with ExitStack() as stack:
+            stack.callback(self.cluster.delay_syncs, 0, range(count))
             self.cluster.delay_syncs(case.amount, range(count))
-            for device in self._devices[:count]:
+            for device in self._devices[: count or None]:
+                if case.variant == "neighbour":
+                    stack.enter_context(busy_neighbour(device.path))
+                stack.callback(device.heal)
                 _impair(device, case)
             yield
-        finally:
-            self.cluster.delay_syncs(0)
-            for device in self._devices:
-                device.heal()
 
-    def requests(self) -> int:
-        """Return the number of I/O requests served by member 0's device, or its sync count if it has no device."""
+    def usage(self) -> Usage:
+        """Return the I/O statistics of member 0's device. Without a device, each sync counts as a request."""
         if self._devices:
-            return self._devices[0].usage().requests
-        return self.cluster.members[0].disk.calls()
+            return self._devices[0].usage()
+        return Usage(self.cluster.members[0].disk.calls(), 0, 0)
+
+    def write_back(self) -> None:
+        """Write member 0's dirty pages to its device."""
+        subprocess.run(["sync", "--file-system", self._devices[0].path], check=True)
+
+    def files(self) -> set[Path]:
+        """Return the files in the data directory of member 0."""
+        return set(self.cluster.members[0].plan.data_dir.rglob("*"))
 
     def settle(self, leader: int) -> None:
         """Wait until all members are running and caught up, and make the given member the leader."""
@@ -78,7 +89,7 @@ class Rig:
         self.cluster.let_lead(leader)
 
     def restart(self) -> tuple[float, float]:
-        """Restart a follower, and return how many seconds it took to stop and then to start serving again."""
+        """Restart the last member, and return how many seconds it took to stop and then to start serving again."""
         member, began = self.cluster.members[-1], time.monotonic()
         member.stop(_PATIENCE_SECONDS)
         stopped = time.monotonic()
@@ -90,7 +101,10 @@ class Rig:
 def _impair(device: Device, case: Case) -> None:
     match case.fault:
         case "ms":
-            device.slow(case.amount / 1000)
+            delay = case.amount / 1000
+            device.slow(delay, flush_seconds=delay if case.variant == "flush" else 0)
+        case "MBps":
+            device.slow(0.001, bytes_per_second=case.amount * 1e6)
         case "iops":
             device.slow(0.001 if case.amount > 1000 else 0.002, case.amount)
         case "stall":
@@ -114,14 +128,14 @@ def _serves(member: Member) -> bool:
 def started(system: str, setup: Setup, options: Options, fault_seconds: float) -> Iterator[Rig]:
     """Start a cluster from copies of the prefilled data. Faults must not last longer than ``fault_seconds``."""
     stores = filled(system, setup, options)
-    options.say(f"{system}: starting three members with {setup.keys:,} values")
+    options.say(f"{system}: starting a cluster of {setup.members} with {setup.keys:,} values")
     with ExitStack() as stack:
         cluster, devices = _cluster(system, setup, options), []
         stack.callback(cluster.directory.remove)
         for member in cluster.members:
             data = member.plan.data_dir
             if setup.file_system:
-                devices.append(_mount(member, setup, fault_seconds, stack))
+                devices.append(mount(member, setup.file_system, fault_seconds, stack))
             subprocess.run(["cp", "-a", stores / member.plan.name, data], check=True)
             subprocess.run(["sync", "--file-system", data], check=True)
         stack.enter_context(cluster if devices else cluster.with_slow_disks())
@@ -131,12 +145,12 @@ def started(system: str, setup: Setup, options: Options, fault_seconds: float) -
         yield Rig(cluster, devices)
 
 
-def _mount(member: Member, setup: Setup, fault_seconds: float, stack: ExitStack) -> Device:
+def mount(member: Member, file_system: str, fault_seconds: float, stack: ExitStack) -> Device:
     """Mount a device for the member's data, configuration and log output."""
     home = member.plan.data_dir.parent
     files = {file: file.read_bytes() for file in home.glob("*.toml")}
     patience = fault_seconds + _PATIENCE_SECONDS
-    device = stack.enter_context(Device(home, setup.file_system, _DEVICE_BYTES, patience))
+    device = stack.enter_context(Device(home, file_system, _DEVICE_BYTES, patience))
     for file, content in files.items():
         file.write_bytes(content)
     member.log = home / "log"
@@ -145,7 +159,7 @@ def _mount(member: Member, setup: Setup, fault_seconds: float, stack: ExitStack)
 
 def _cluster(system: str, setup: Setup, options: Options) -> Cluster:
     """Return a cluster that is accessed only through the etcd API, which every build supports."""
-    made = start_cluster(ETCD if system == ETCD else ZETCD, options)
+    made = start_cluster(ETCD if system == ETCD else ZETCD, options, setup.members)
     plans = [member.plan for member in made.members]
     if system in setup.builds:
         prefix = ("env", "PYTHONSAFEPATH=1", f"PYTHONPATH={setup.builds[system]}")
@@ -161,12 +175,12 @@ def _cluster(system: str, setup: Setup, options: Options) -> Cluster:
 
 
 def filled(system: str, setup: Setup, options: Options) -> Path:
-    """Return the directory that contains the prefilled data for three members, creating it on first use.
+    """Return the directory that contains the prefilled data for all members, creating it on first use.
 
     All zetcd builds share one directory. Its name includes the port because the data contains the members' addresses.
     """
     system = ETCD if system == ETCD else ZETCD
-    stores = setup.stores_dir / f"{system}-{setup.keys}-{options.base_port}"
+    stores = setup.stores_dir / f"{system}-{setup.members}-{setup.keys}-{options.base_port}"
     if stores.exists():
         return stores
     options.say(f"{system}: writing {setup.keys:,} values; later runs reuse {stores}")

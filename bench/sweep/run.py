@@ -1,8 +1,9 @@
-"""Runs the sweep cases against one cluster per system."""
+"""Runs the sweep cases against one cluster per system and cluster size."""
 
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
@@ -27,7 +28,9 @@ _DISTORTION_MAX = 0.15
 #: How long the load runs before and after an outage, capped at the length of the outage.
 _MARGIN_SECONDS = 5.0
 #: Minimum duration of a closed-loop run, as a multiple of the disk delay.
-_DELAYS_PER_LOAD = 4
+_DELAYS_PER_LOAD = 10
+#: How long an idle case waits for the leases and the background work of the previous load to end.
+_QUIET_SECONDS = 15.0
 
 
 @dataclass(frozen=True)
@@ -54,9 +57,12 @@ def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
         plan.setup.file_system, plan.setup.keys, plan.rate, plan.clients
     )
     for system, cases in plan.cases.items():
-        if cases and system not in session.absent:
+        if system in session.absent:
+            continue
+        for members in dict.fromkeys(each.members for each in cases):
+            sized = replace(plan, setup=replace(plan.setup, members=members))
             with noting_failures(session, options, system):
-                _run_system(session, system, plan, options)
+                _run_system(session, system, sized, options)
 
 
 def _with_delayed_syncs(session: Session, plan: SweepPlan, options: Options, why: str) -> SweepPlan:
@@ -70,7 +76,10 @@ def _with_delayed_syncs(session: Session, plan: SweepPlan, options: Options, why
     systems = tuple(each for each in options.systems if each in (ETCD, ZETCD))
     run_rounds(session, workloads, replace(options, seconds=2.0, systems=systems))
     session.notes += distortions(session)
-    cases = {system: [each for each in own if each.is_delay] for system, own in plan.cases.items()}
+    cases = {
+        system: [each for each in own if each.is_delay and not each.variant]
+        for system, own in plan.cases.items()
+    }
     return replace(plan, cases=cases, setup=replace(plan.setup, file_system=""))
 
 
@@ -85,7 +94,7 @@ def distortions(session: Session) -> list[str]:
 
 
 def _run_system(session: Session, system: str, plan: SweepPlan, options: Options) -> None:
-    cases = plan.cases[system]
+    cases = [each for each in plan.cases[system] if each.members == plan.setup.members]
     if _is_late(session, options, system):
         return
     with started(system, plan.setup, options, max(each.seconds for each in cases)) as rig:
@@ -96,17 +105,27 @@ def _run_system(session: Session, system: str, plan: SweepPlan, options: Options
         for number, case in enumerate(cases):
             if _is_late(session, options, f"{case} on {system}"):
                 return
-            # The fault always affects member 0, so choose the leader accordingly.
-            leader = 1 if case.who == "follower" else 0
-            rig.settle(leader)
-            point = _measure(rig, case, number, plan, options)
-            if case.is_delay:
-                rig.settle(leader)
-                point = msgspec.structs.replace(point, puts_per_second=_throughput(rig, case, plan))
-            if case.fault == HEALTHY:
-                point = msgspec.structs.replace(point, restart_seconds=rig.restart())
+            point = _run_case(rig, case, number, plan, options)
             session.sweep.append(point)
             options.say(_told(point, time.monotonic() - options.begun))
+
+
+def _run_case(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Options) -> SweepPoint:
+    # The fault always affects member 0, so choose the leader accordingly.
+    leader = 1 if case.who == "follower" else 0
+    rig.settle(leader)
+    if case.variant == "idle":
+        return _measure_idle(rig, case)
+    point = _measure(rig, case, number, plan, options)
+    if not case.is_outage:
+        rig.settle(leader)
+        rate = _throughput(rig, case, plan, min(case.seconds, options.seconds) / 3)
+        point = msgspec.structs.replace(point, puts_per_second=rate)
+    if case.fault == HEALTHY or case.variant == "restart":
+        rig.settle(leader)
+        with rig.fault(case._replace(variant="")):
+            point = msgspec.structs.replace(point, restart_seconds=rig.restart())
+    return point
 
 
 def _is_late(session: Session, options: Options, what: str) -> bool:
@@ -116,22 +135,23 @@ def _is_late(session: Session, options: Options, what: str) -> bool:
 
 
 def _measure(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Options) -> SweepPoint:
-    cluster = rig.cluster
+    cluster, old_files = rig.cluster, rig.files()
     margin = min(_MARGIN_SECONDS, case.seconds) if case.is_outage else options.warmup_seconds
     # A slow disk remains slow until the last request has finished. An outage ends while the load is still running, so
     # that the recovery is measured too.
     with ExitStack() as fault, load(cluster.endpoints, plan.setup.keys, plan.rate, number) as seen:
         time.sleep(margin)
         fault.enter_context(rig.fault(case))
-        began, before = time.time(), rig.requests()
+        began, before = time.time(), rig.usage()
         time.sleep(case.seconds)
-        requests = rig.requests() - before
+        after = rig.usage()
         if case.is_outage:
             fault.close()
             memory = memory_of(cluster.members[0].pid)
             time.sleep(margin)
     if not case.is_outage:
         memory = memory_of(cluster.members[0].pid)
+    new_files = Counter(each.suffix for each in rig.files() - old_files)
     return SweepPoint(
         cluster.system,
         case,
@@ -139,19 +159,41 @@ def _measure(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Option
         observed=seen.report.figures,
         exits=sum(member.has_ended() for member in cluster.members),
         memory=memory,
-        requests_per_second=requests / case.seconds,
+        requests_per_second=(after.requests - before.requests) / case.seconds,
+        written_bytes_per_second=(after.written_bytes - before.written_bytes) / case.seconds,
+        new_segments=new_files[".wal"],
+        new_checkpoints=new_files[".snap"] + new_files[".checkpoint"],
         timeline=timeline_of(seen.calls, began) if case.is_outage else (),
     )
 
 
-def _throughput(rig: Rig, case: Case, plan: SweepPlan) -> float:
+def _measure_idle(rig: Rig, case: Case) -> SweepPoint:
+    """Count what a member without clients writes, including what it leaves in the page cache."""
+    with rig.fault(case):
+        time.sleep(_QUIET_SECONDS)
+        rig.write_back()
+        before = rig.usage()
+        time.sleep(case.seconds)
+        rig.write_back()
+        after = rig.usage()
+    return SweepPoint(
+        rig.cluster.system,
+        case,
+        sums_of((), 0, case.seconds),
+        memory=memory_of(rig.cluster.members[0].pid),
+        requests_per_second=(after.requests - before.requests) / case.seconds,
+        written_bytes_per_second=(after.written_bytes - before.written_bytes) / case.seconds,
+    )
+
+
+def _throughput(rig: Rig, case: Case, plan: SweepPlan, seconds: float) -> float:
     """Measure the closed-loop throughput of small puts sent to all members."""
     spec = {
         "kind": "put",
         "endpoints": rig.cluster.endpoints,
         "clients": plan.clients,
         "connections": min(plan.clients, 100),
-        "seconds": max(case.seconds / 3, _DELAYS_PER_LOAD * case.amount / 1000),
+        "seconds": max(seconds, _DELAYS_PER_LOAD * case.amount / 1000 if case.is_delay else 0),
         "warmup_seconds": 0.5,
         "timeout_seconds": DEADLINE_SECONDS,
         "seed": SEED,
@@ -165,6 +207,6 @@ def _throughput(rig: Rig, case: Case, plan: SweepPlan) -> float:
 
 def _told(point: SweepPoint, elapsed: float) -> str:
     return (
-        f"{elapsed:5.0f} s  {point.case!s:<19}p99 {point.calls.latency_ms['p99'] or 0:7.1f} ms, "
+        f"{elapsed:5.0f} s  {point.case!s:<24}p99 {point.calls.latency_ms['p99'] or 0:7.1f} ms, "
         f"{sum(point.calls.failed)} calls failed, {point.elections} elections, {point.leases_lost} leases lost"
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import http.client
+import json
 import secrets
 import ssl
 import time
@@ -85,6 +86,22 @@ class Apiserver:
     def connect(self) -> contextlib.closing[Connection]:
         """Return a new connection."""
         return contextlib.closing(Connection(self._port, self._home / "apiserver.crt", self._token))
+
+    def write_kubeconfig(self) -> Path:
+        """Write a configuration with which other programs can connect, and return its path."""
+        server = {
+            "server": f"https://127.0.0.1:{self._port}",
+            "certificate-authority": str(self._home / "apiserver.crt"),
+        }
+        config = {
+            "clusters": [{"name": "bench", "cluster": server}],
+            "users": [{"name": "bench", "user": {"token": self._token}}],
+            "contexts": [{"name": "bench", "context": {"cluster": "bench", "user": "bench"}}],
+            "current-context": "bench",
+        }
+        path = self._home / "kubeconfig"
+        path.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", **config}))
+        return path
 
     def process(self, *flags: str) -> Member:
         """Return an unstarted apiserver process with the given additional flags."""

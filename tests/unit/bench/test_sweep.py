@@ -9,7 +9,8 @@ import pytest
 
 from bench.__main__ import parser
 from bench.memory import memory_of
-from bench.results import Second
+from bench.report.sweep import limit_tables
+from bench.results import Second, Session, SweepPoint, SweepSetup
 from bench.sweep.calls import Call, sums_of, timeline_of
 from bench.sweep.cases import GROUPS, Case, cases_by_system
 from bench.sweep.command import work_of
@@ -26,7 +27,29 @@ def test_a_case_runs_once_on_the_systems_that_it_names():
 
 def test_the_name_of_every_case_selects_it():
     cases = cases_by_system(list(GROUPS), ["etcd"], 10, 60)["etcd"]
-    assert cases_by_system(list(map(str, cases)), ["etcd"], 10, 1) == {"etcd": cases}
+    for case in cases:
+        assert cases_by_system([str(case)], ["etcd"], case.seconds, 1) == {"etcd": [case]}
+
+
+def test_puts_are_compared_with_the_limit_with_etcd_and_with_a_healthy_cluster_of_the_same_size():
+    def point(system, name, seconds):
+        (case,) = cases_by_system([name], [system], 10, 60)[system]
+        return SweepPoint(system, case, sums_of([Call(0, "put", 1, seconds)], 0, 10))
+
+    points = [
+        point("zetcd", "healthy", 0.05),
+        point("zetcd", "single:healthy", 0.01),
+        point("zetcd", "leader:100ms", 0.05),
+        point("zetcd", "single:100ms+flush", 0.31),
+        point("etcd", "single:100ms+flush", 1.24),
+        point("etcd", "all:1000ms", 5.0),
+    ]
+    (table,) = limit_tables(Session("", "", sweep=points, sweep_setup=SweepSetup(clients=100)))
+    assert table.rows == (
+        ("single:100ms+flush", "zetcd", "310", "300", "3.00", "3.00", "0.25", "-", "500"),
+        ("single:100ms+flush", "etcd", "1,240", "300", "-", "-", "1.00", "-", "500"),
+        ("all:1000ms", "etcd", "failed", "1,500", "-", "-", "-", "-", "100"),
+    )
 
 
 @pytest.mark.parametrize(
@@ -34,6 +57,8 @@ def test_the_name_of_every_case_selects_it():
     [
         ("nobody:stall", "no such case: 'nobody:stall'"),
         ("all:0iops", "no such case"),
+        ("all:stall+neighbour", "has no variants"),
+        ("all:10MBps+flush", "needs a delay"),
         ("healthy@old", "no such system: 'old'"),
         ("--keys=0", "--keys is 0"),
         ("--build=old", "--build is 'old'"),
