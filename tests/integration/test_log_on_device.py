@@ -113,13 +113,17 @@ def test_every_reader_finds_a_segment_whose_rename_was_lost(device):
         assert log.last_index == 2
 
 
-def test_a_nearly_full_disk_gets_no_spare_segment(device):
+def test_a_nearly_full_disk_gets_no_spare_segment_until_a_later_attempt(device):
     with opened(device) as log, (device.path / "filler").open("wb") as filler:
         os.posix_fallocate(filler.fileno(), 0, OSFileSystem().room(str(device.path)))
         start_spare(log)
         log.background._spare.result()
         assert not (device.path / PREPARED_NAME).exists()
         append(log)
+        filler.truncate(0)
+        os.fsync(filler.fileno())
+        log.background.note_batch(0, 5.0, needs_spare=True)
+        wait_until(lambda: log.background.has_filled_spare, "the spare segment is filled")
     assert after_power_loss(device) == [_DATA]
 
 

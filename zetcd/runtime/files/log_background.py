@@ -36,6 +36,8 @@ _SPARE_SHARE_MIN: Final = 8
 _ROOM_SEGMENTS: Final = 4
 #: The interval between attempts that do not produce a filled segment.
 _RETRY_SECONDS: Final = 30.0
+#: The next attempt is made sooner if a batch takes this many times as long as the one that caused the last attempt.
+_RETRY_SLOWDOWN: Final = 4
 
 
 class LogBackground:
@@ -57,6 +59,7 @@ class LogBackground:
         self._spare_bytes = 0
         self._stop_filling = threading.Event()
         self._retry_at = 0.0
+        self._attempt_seconds = 0.0
         self._batches = 0
         self._period_began, self._period_seconds, self._period_bytes = time.monotonic(), 0.0, 0
         #: The names of the segments to delete. An empty name only wakes the thread.
@@ -81,8 +84,9 @@ class LogBackground:
             if self._period_seconds < _PERIOD_SECONDS:
                 return
             is_idle = self._spare is None or (self._spare.done() and not self.has_filled_spare)
-            if needs_spare and is_idle and now >= self._retry_at:
-                self._retry_at = now + _RETRY_SECONDS
+            is_due = now >= self._retry_at or seconds > _RETRY_SLOWDOWN * self._attempt_seconds
+            if needs_spare and is_idle and is_due:
+                self._retry_at, self._attempt_seconds = now + _RETRY_SECONDS, seconds
                 self._start_spare(self._period_bytes / (now - self._period_began))
         self._period_began, self._period_seconds, self._period_bytes = now, 0.0, 0
 
