@@ -26,7 +26,7 @@ from zetcd.runtime.files.spare_segment import SLOW_SECONDS, create_spare, overwr
 
 #: A member writes about this many batches while it starts. They never cause a spare segment to be prepared.
 _STARTUP_BATCHES: Final = 4
-#: The disk is judged each time that consecutive slow batches have taken this long in total.
+#: The disk is assessed each time that consecutive slow batches have taken this long in total.
 _PERIOD_SECONDS: Final = 0.5
 #: A spare segment is sized for this much time at the current write rate, because recovery has to read unused zeros.
 _SPARE_SECONDS: Final = 60
