@@ -25,8 +25,11 @@ func (c *Client) Revoke(ctx context.Context, lease int64) error {
 
 // KeepAliveOnce renews a lease once. It returns [ErrLeaseNotFound] if the lease has expired or been revoked.
 func (c *Client) KeepAliveOnce(ctx context.Context, lease int64) (*LeaseKeepAliveResponse, error) {
+	begun := time.Now()
 	response, err := Do(ctx, c, &LeaseKeepAliveRequest{ID: lease})
-	if err == nil && response.TTL <= 0 {
+	if err != nil {
+		c.renewalFailed(err, begun)
+	} else if response.TTL <= 0 {
 		return nil, ErrLeaseNotFound
 	}
 	return response, err
@@ -82,9 +85,22 @@ func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Lease, error) {
 // owns anything that was attached to the lease.
 func (l *Lease) Done() <-chan struct{} { return l.life.Done() }
 
-// Close revokes the lease, deleting its keys and releasing its locks.
+// Close revokes the lease, deleting its keys and releasing its locks. If ctx is done, as is usual during shutdown,
+// Close still tries for up to one more second.
 func (l *Lease) Close(ctx context.Context) error {
 	l.end()
+	err := l.revoke(ctx)
+	if err != nil && ctx.Err() != nil {
+		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), abandonTime)
+		defer cancel()
+		if again := l.revoke(grace); again == nil || MayHaveHappened(again) {
+			return again
+		}
+	}
+	return err
+}
+
+func (l *Lease) revoke(ctx context.Context) error {
 	err := repeat(ctx, func() error {
 		if err := l.client.Revoke(ctx, l.ID); !errors.Is(err, ErrLeaseNotFound) {
 			return err

@@ -111,6 +111,11 @@ func (o *Ownership) giveUp() {
 	}
 	work := o.claim.leave(o.Token)
 	l.mu.Unlock()
+	l.linger(work)
+}
+
+// linger waits briefly for a cleanup whose caller has given up.
+func (l *Lease) linger(work *cleanup) {
 	select {
 	case <-work.done:
 	case <-work.refused:
@@ -141,6 +146,9 @@ func (o *Ownership) Release(ctx context.Context) error {
 	case err = <-work.refused:
 	case <-ctx.Done():
 		err = expired(ctx, RetryUnknown, "the key is not deleted yet; the client keeps trying")
+		if errors.Is(ctx.Err(), context.Canceled) {
+			l.linger(work) // The program may be about to close the client.
+		}
 	}
 	select {
 	case <-work.done:
@@ -153,7 +161,12 @@ func (o *Ownership) Release(ctx context.Context) error {
 	// Delete the key directly, because background cleanup has stopped and the lease may still exist in the cluster for
 	// a short time.
 	token := o.Token
-	return o.claim.remove(ctx, &token)
+	err = o.claim.remove(ctx, &token)
+	var e *Error
+	if errors.As(err, &e) {
+		return e.like(e.Detail, RetryUnknown) // The background cleanup may have deleted the key.
+	}
+	return err
 }
 
 // Proclaim updates the leader's value. It returns [ErrElectionNotLeader] if leadership has been lost.

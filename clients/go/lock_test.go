@@ -170,3 +170,39 @@ func TestALockIsNotHeldBeyondItsLease(t *testing.T) {
 		<-lease.Done()
 	}
 }
+
+func TestALeaseIsRevokedAfterItsContextHasEnded(t *testing.T) {
+	g, _ := queue(t)
+	lease, _ := heldLock(t, startClient(t, Config{}, g))
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	// On a busy machine the grace period may pass, but Close must not give up because of ctx.
+	if err := lease.Close(ctx); err != nil && !MayHaveHappened(err) {
+		t.Errorf("the revocation was not sent: %v", err)
+	}
+}
+
+func TestAReleaseThatIsInterruptedByCloseMayHaveHappened(t *testing.T) {
+	sent := make(chan struct{}, 1)
+	c := startClient(t, Config{}, startGateway(t, func(p *peer, h frameHeader, m Message) {
+		switch m := m.(type) {
+		case *LeaseGrantRequest:
+			p.send(frameRes, h.requestID, &LeaseGrantResponse{Header: testHeader, ID: 11, TTL: 60})
+		case *TxnRequest:
+			if len(m.Failure) == 0 {
+				sent <- struct{}{}
+				return
+			}
+			own := &RangeResponse{KVs: []KeyValue{{CreateRevision: 9}}}
+			p.send(frameRes, h.requestID, &TxnResponse{Header: testHeader, Responses: []OperationResponse{own, own}})
+		}
+	}))
+	_, lock := heldLock(t, c)
+	go func() {
+		<-sent
+		_ = c.Close()
+	}()
+	if err := lock.Release(t.Context()); !MayHaveHappened(err) {
+		t.Errorf("Release returns %v", err)
+	}
+}

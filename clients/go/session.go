@@ -1,6 +1,7 @@
 package zetcd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -16,6 +17,8 @@ const (
 	unavailableMax = 3
 	// The minimum age of a session before the client may abandon it because the member is not serving requests.
 	moveInterval = time.Second
+	// How long a member may complete neither a lease renewal nor a write. This is longer than an election.
+	stallTime = 2500 * time.Millisecond
 	// New requests block while this many bytes are waiting to be sent.
 	unsentBytesMax = 16 << 20
 	// The time allowed for sending the final frames when the client disconnects.
@@ -52,6 +55,7 @@ type session struct {
 	// State used to decide when to switch away from a member that is still alive (protocol section 15.2).
 	readyAt     time.Time
 	lastAnswer  time.Time
+	writtenAt   time.Time
 	unavailable int
 	mutations   int // unanswered
 	// learnerRefusal is set if the member is a learner. The client sends no more requests to a learner, and disconnects
@@ -74,7 +78,7 @@ func (c *Client) newSession(member int, peer *zmtp.Conn, limits *welcome) *sessi
 		streams:  map[uint64]*Watch{},
 		wake:     make(chan struct{}, 1),
 		drained:  make(chan struct{}),
-		readyAt:  now, lastAnswer: now,
+		readyAt:  now, lastAnswer: now, writtenAt: now,
 		pulse: newPulse(limits, now), loggingIn: make(chan struct{}, 1),
 	}
 	peer.OnPing = func(pong []byte) {
@@ -139,6 +143,21 @@ func (s *session) lost(format string, arguments ...any) error {
 func (s *session) moveOn(reason error, now time.Time) {
 	if len(s.client.config.Endpoints) > 1 && now.Sub(s.readyAt) >= moveInterval && s.mutations == 0 {
 		s.leave(s.lost("%v", reason), true)
+	}
+}
+
+// renewalFailed switches away from a stalled member even if writes are in flight, because the lease would expire if
+// the client waited for them.
+func (c *Client) renewalFailed(err error, begun time.Time) {
+	var e *Error
+	if !errors.As(err, &e) || e.Code == codeResourceExhausted || errors.Is(err, context.Canceled) {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.session
+	if s != nil && len(c.config.Endpoints) > 1 && min(time.Since(begun), time.Since(s.writtenAt)) >= stallTime {
+		s.leave(s.lost("a lease renewal failed: %v", err), true)
 	}
 }
 
@@ -245,8 +264,8 @@ func (s *session) receive(frame []byte) error {
 	defer s.leaveLearner()
 	switch header.kind {
 	case frameRes:
-		if s.inflight[header.requestID] != nil {
-			s.served()
+		if call := s.inflight[header.requestID]; call != nil {
+			s.served(call)
 			s.answer(header.requestID, answer{body: body})
 		}
 	case frameErr:
@@ -271,8 +290,11 @@ func (s *session) receive(frame []byte) error {
 }
 
 // served records a successful response, which shows that the member is serving requests.
-func (s *session) served() {
+func (s *session) served(a *call) {
 	s.lastAnswer = time.Now()
+	if !a.isRepeatable {
+		s.writtenAt = s.lastAnswer
+	}
 	s.unavailable = 0
 	s.client.dialer.failures = 0
 }

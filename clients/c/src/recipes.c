@@ -312,6 +312,11 @@ static void release(const contender *self, int64_t fencing_token, zetcd_error *e
     /* Delete the key directly, because there is no background cleanup for a lost lease or an unknown token. */
     zetcd_delete_range_request request = {.key = self->key};
     if_created_at(self, fencing_token, (zetcd_any){ZETCD_DELETE_RANGE_REQUEST, &request}, error);
+    if (clean_up != 0 && error->number != 0) {
+        /* The background cleanup may have deleted the key before the lease was lost. */
+        error->may_have_happened = true;
+        error->is_retryable = false;
+    }
 }
 
 int zetcd_lock(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t timeout_ms, int64_t *fencing_token,

@@ -50,6 +50,9 @@ const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Number of UNAVAILABLE errors, with no successful response in between, that triggers a failover.
 const UNAVAILABLE_MAX: u32 = 3;
 const GRPC_UNAVAILABLE: i64 = 14;
+const GRPC_RESOURCE_EXHAUSTED: i64 = 8;
+/// How long a member may complete neither a lease renewal nor a write. This is longer than an election.
+const STALL: Duration = Duration::from_millis(2500);
 /// Minimum time to stay connected before failing over from a member that is unavailable.
 const STAY_MIN: Duration = Duration::from_secs(1);
 /// When a member shuts down, its clients spread their reconnects over this interval.
@@ -110,6 +113,8 @@ pub(crate) struct Session {
     ready_at: Instant,
     last_received: Instant,
     last_answer: Instant,
+    /// When a member last completed a write.
+    written_at: Instant,
     last_turn: Instant,
     unavailable: u32,
     /// Set when a learner rejects a request. The client then stops sending requests, and disconnects once all
@@ -151,6 +156,7 @@ impl Session {
             ready_at: now,
             last_received: now,
             last_answer: now,
+            written_at: now,
             last_turn: now,
             unavailable: 0,
             learner_refusal: None,
@@ -376,6 +382,21 @@ impl Session {
             && self.inflight.values().all(|call| call.is_repeatable);
         if may_leave {
             let error = Error::disconnected(format!("{}: {error}", self.member()));
+            self.end_connection(error, now, Duration::ZERO, true);
+        }
+    }
+
+    /// Returns whether `call` is a lease renewal that the member has stopped serving, given that it is about to fail.
+    fn endangers_lease(&self, call: &Exchange, now: Instant) -> bool {
+        let code = call.last_error.as_ref().map(Error::grpc_code);
+        let since = call.submitted_at.max(self.written_at).max(self.ready_at);
+        call.is_renewal && code != Some(GRPC_RESOURCE_EXHAUSTED) && now >= since + STALL
+    }
+
+    /// Fails over even if writes are in flight, because a lease would expire if the client waited for them.
+    fn rescue_lease(&mut self, now: Instant) {
+        if self.state == State::Ready && self.options.endpoints.len() > 1 {
+            let error = Error::disconnected(format!("{}: a lease renewal failed", self.member()));
             self.end_connection(error, now, Duration::ZERO, true);
         }
     }

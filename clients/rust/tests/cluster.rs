@@ -174,3 +174,27 @@ async fn a_key_ends_with_its_time() -> Result<()> {
     assert_eq!(error.kind(), zetcd::ErrorKind::LeaseLost);
     Ok(())
 }
+
+#[tokio::test]
+#[ignore = "needs a cluster"]
+async fn an_attempt_that_is_dropped_at_any_await_leaves_no_lock() -> Result<()> {
+    let (client, name) = (client(), unique("dropped"));
+    let ttl = Duration::from_secs(3600);
+    let (one, other) = (client.lease(ttl).await?, client.lease(ttl).await?);
+    for limit in 1.. {
+        let mut turn = Box::pin(async { one.lock(&name).await?.release().await });
+        let mut polls = 0;
+        let finished = std::future::poll_fn(|context| {
+            polls += 1;
+            if polls > limit { None.into() } else { turn.as_mut().poll(context).map(Some) }
+        })
+        .await;
+        drop(turn);
+        other.lock(&name).await?.release().await?;
+        if finished.transpose()?.is_some() {
+            break;
+        }
+    }
+    assert_eq!(client.get(format!("{name}/")).prefix().await?.count, 0);
+    one.revoke().await.and(other.revoke().await)
+}

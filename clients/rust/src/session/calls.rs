@@ -27,6 +27,9 @@ pub(crate) struct Exchange {
     /// Whether a rejected request is retried until a member can serve it.
     pub is_retried: bool,
     pub waits_for_fence: bool,
+    pub is_renewal: bool,
+    /// Set when the session receives the call.
+    pub submitted_at: Instant,
     /// A copy of the request, retained only for logins.
     pub login: Option<Box<AuthenticateRequest>>,
     pub is_answered_by: fn(&Message) -> bool,
@@ -53,6 +56,8 @@ impl Exchange {
             // Do not retry a MoveLeader request, because the caller needs to know if this member is not the leader.
             is_retried: !matches!(request, Message::MoveLeaderRequest(_)),
             waits_for_fence: must_wait(&request),
+            is_renewal: matches!(request, Message::LeaseKeepAliveRequest(_)),
+            submitted_at: deadline,
             login: match &request {
                 Message::AuthenticateRequest(login) => Some(Box::new(login.clone())),
                 _ => None,
@@ -118,7 +123,8 @@ impl Exchange {
 
 impl Session {
     /// Sends a call immediately, or queues it until a session has capacity for it.
-    pub fn submit(&mut self, call: Exchange, now: Instant) {
+    pub fn submit(&mut self, mut call: Exchange, now: Instant) {
+        call.submitted_at = call.submitted_at.min(now);
         self.deadline_at = earliest(self.deadline_at, call.deadline);
         self.waiting.push_back(call);
         self.proceed(now);
@@ -193,6 +199,9 @@ impl Session {
         if let (Message::AuthenticateResponse(response), Some(login)) = (&message, call.login) {
             self.login.adopt(*login, response.token.clone());
         }
+        if !call.is_repeatable {
+            self.written_at = now;
+        }
         let _ = call.answer.send(Ok(message));
         self.last_answer = now;
         self.failures = 0;
@@ -240,6 +249,9 @@ impl Session {
             let detail = "the version of the member that was asked does not know this request";
             call.fail(Error::refused(Reason::NotCapable).with_detail(detail));
         } else {
+            if self.endangers_lease(&call, now) {
+                self.rescue_lease(now);
+            }
             call.fail(error.clone());
         }
         if is_unavailable {
@@ -301,6 +313,8 @@ impl Session {
     pub(super) fn expire(&mut self, now: Instant) {
         self.deadline_at = None;
         let obstacle = self.obstacle();
+        let mut calls = self.inflight.values().chain(&self.waiting).chain(self.retries.values());
+        let is_urgent = calls.any(|call| call.deadline <= now && self.endangers_lease(call, now));
         let mut needs_move = false;
         for call in self.cancel(|call| call.deadline <= now) {
             needs_move |= call.sent_at.is_some_and(|sent_at| self.last_answer < sent_at);
@@ -323,7 +337,9 @@ impl Session {
         let calls = self.inflight.values().chain(unsent);
         let watches = self.watches.values().filter_map(|watch| watch.created_by());
         self.deadline_at = calls.map(|call| call.deadline).chain(watches).min();
-        if needs_move {
+        if is_urgent {
+            self.rescue_lease(now);
+        } else if needs_move {
             self.move_on(
                 &Error::new(ErrorKind::TimedOut, Retry::Safe, "no answer to a request"),
                 now,

@@ -30,11 +30,15 @@ final class Attempt {
     volatile boolean isHeld;
     /** The key's create revision, or 0 if unknown. */
     volatile long revision;
+    /** The thread that is running the callbacks of the application's future, or null. It acts for the caller. */
+    volatile Thread continuation;
 
     private final Contest contest;
     private final ZetcdClient client;
     private final Bytes value;
     private final boolean waits;
+    /** The application thread that started this attempt. */
+    private final Thread caller;
     private Claim claim;
     /** The operation that this attempt is currently waiting for. */
     private Future<?> step = CompletableFuture.completedFuture(null);
@@ -49,6 +53,9 @@ final class Attempt {
         this.client = contest.client;
         this.value = value;
         this.waits = waits;
+        Attempt owner = contest.owner;
+        Thread thread = Thread.currentThread();
+        this.caller = owner != null && owner.continuation == thread ? owner.caller : thread;
     }
 
     /**
@@ -75,14 +82,14 @@ final class Attempt {
      * If this attempt does not need to wait for the one that is currently using the key, completes it and returns true.
      */
     boolean endsBehind(Attempt current) {
-        boolean isOwner = current.contest == contest && current.isHeld;
+        boolean isOwner = current.contest == contest && current.isHeld && current.caller == caller;
         if (!isOwner && waits) {
             return false;
         }
         step.cancel(false);
         cleanUp = CompletableFuture.completedFuture(null);
         if (isOwner && contest.isElection) {
-            // An Election instance represents a single candidate, so campaigning again just updates its value.
+            // A leader that campaigns again just updates its value.
             current.say(value).whenComplete((done, error) -> settle(current.revision, error));
         } else {
             result.complete(isOwner ? current.revision : 0L);

@@ -5,6 +5,7 @@ import java.util.List;
 import java.util.function.BiConsumer;
 import zetcd.messages.AuthenticateRequest;
 import zetcd.messages.KeyValue;
+import zetcd.messages.LeaseKeepAliveRequest;
 import zetcd.messages.MalformedException;
 import zetcd.messages.MoveLeaderRequest;
 import zetcd.messages.RangeRequest;
@@ -23,12 +24,14 @@ final class Call<R extends Response> {
     /** False if a rejection by the member should be reported to the caller without a retry. */
     final boolean isRetried;
     final boolean waitsForFence;
+    final boolean isRenewal;
     /** The login request, or null if this call is not a login. */
     final AuthenticateRequest login;
 
     long id;
     /** Whether the request may have reached the member in the current session. */
     boolean isSent;
+    long submittedAt = Session.NEVER;
     long sentAt;
     int attempts;
     ZetcdException lastError;
@@ -51,6 +54,7 @@ final class Call<R extends Response> {
                 ? txn.success().stream().allMatch(RangeRequest.class::isInstance)
                         && txn.failure().stream().allMatch(RangeRequest.class::isInstance)
                 : Repeatable.isRepeatable(request);
+        this.isRenewal = request instanceof LeaseKeepAliveRequest;
         this.isRetried = !(request instanceof MoveLeaderRequest);
     }
 

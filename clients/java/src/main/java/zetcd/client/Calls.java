@@ -25,6 +25,9 @@ final class Calls {
     private static final long DEADLINE_MILLIS_MAX = 0xffffffffL;
     /** The number of consecutive rejections after which the client tries another member. */
     private static final int UNAVAILABLE_MAX = 3;
+    /** How long a member may complete neither a lease renewal nor a write. This is longer than an election. */
+    private static final long STALL_NANOS = TimeUnit.MILLISECONDS.toNanos(2500);
+    private static final int RESOURCE_EXHAUSTED = 8;
 
     private record Retrial(long at, Call<?> call) {}
 
@@ -38,6 +41,8 @@ final class Calls {
     private long bytesMax;
     private int unavailableCount;
     private long lastAnswer;
+    /** When the member last completed a write, or when the session began. */
+    private long writtenAt;
     /**
      * The error returned by the member if it is a learner. The client sends no more requests to a learner, and
      * disconnects once all in-flight writes have received a response.
@@ -55,6 +60,7 @@ final class Calls {
         this.bytesMax = bytesMax;
         unavailableCount = 0;
         lastAnswer = now;
+        writtenAt = now;
     }
 
     boolean isEmpty() {
@@ -70,6 +76,7 @@ final class Calls {
             return;
         }
         deadline = Math.min(deadline, call.deadline);
+        call.submittedAt = Math.min(call.submittedAt, now);
         waiting.add(call);
         session.want(now);
         sendWaiting(now);
@@ -148,6 +155,7 @@ final class Calls {
         call.succeed(frame.body(Response.class));
         inflight.remove(frame.requestId());
         lastAnswer = now;
+        writtenAt = call.isRepeatable ? writtenAt : now;
         unavailableCount = 0;
         session.route.works();
         sendWaiting(now);
@@ -195,11 +203,19 @@ final class Calls {
             }
             call.fail(isUnknown ? new UnknownOutcomeException(error) : explained(error));
         }
-        if (error.isUnavailable() && ++unavailableCount >= UNAVAILABLE_MAX) {
+        if (endangersLease(call, error, now)) {
+            session.leave(error, now);
+        } else if (error.isUnavailable() && ++unavailableCount >= UNAVAILABLE_MAX) {
             session.moveOn(error, now);
         }
         sendWaiting(now);
         return true;
+    }
+
+    /** Returns whether a call is a lease renewal that has failed because the member has stopped serving. */
+    private boolean endangersLease(Call<?> call, ZetcdException error, long now) {
+        return call.isRenewal && call.isDone && error.code() != RESOURCE_EXHAUSTED
+                && now - Math.max(call.submittedAt, writtenAt) >= STALL_NANOS;
     }
 
     /** Switches from a learner to the next member. A rejected watch or login is retried when the new session starts. */
@@ -294,6 +310,7 @@ final class Calls {
     private void expire(long now) {
         deadline = Session.NEVER;
         ZetcdException unanswered = null;
+        ZetcdException urgent = null;
         List<Call<?>> all = new ArrayList<>(inflight.values());
         all.addAll(held);
         all.addAll(waiting);
@@ -309,14 +326,18 @@ final class Calls {
             drop(call);
             ZetcdException error = expired(call);
             call.fail(error);
-            if (call.isSent && lastAnswer < call.sentAt) {
+            if (endangersLease(call, error, now)) {
+                urgent = error;
+            } else if (call.isSent && lastAnswer < call.sentAt) {
                 unanswered = error;
             }
         }
         held.removeIf(each -> each.isDone);
         waiting.removeIf(each -> each.isDone);
         retrials.removeIf(each -> each.call.isDone);
-        if (unanswered != null) {
+        if (urgent != null) {
+            session.leave(urgent, now);
+        } else if (unanswered != null) {
             session.moveOn(unanswered, now);
         }
         sendWaiting(now);

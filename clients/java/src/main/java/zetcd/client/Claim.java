@@ -31,6 +31,8 @@ final class Claim {
     private Attempt current;
     /** The future for the cleanup in progress, or null if there is none. */
     private CompletableFuture<Void> cleanUp;
+    /** The error of a delete request in this cleanup that may have been executed, or null. */
+    private Throwable unknown;
     private boolean isChecked;
 
     Claim(ZetcdClient client, Lease lease, Bytes key) {
@@ -87,6 +89,7 @@ final class Claim {
         CompletableFuture<Void> done = new CompletableFuture<>();
         current = null;
         cleanUp = done;
+        unknown = null;
         done.whenComplete((nothing, error) -> {
             cleanUp = null;
             // The cleanup waited for any pending fence, so we now know whether the write was fenced.
@@ -140,8 +143,9 @@ final class Claim {
             return;
         }
         client.loop.log.warn("lock clean-up failed", "key=" + key + " error=" + error.getMessage());
+        unknown = error instanceof UnknownOutcomeException ? error : unknown;
         if (lease.isLost() || client.loop.isClosed()) {
-            cleanUp.completeExceptionally(error);
+            cleanUp.completeExceptionally(unknown == null ? error : unknown);
         } else {
             client.loop.after(RETRY_NANOS, () -> delete(revision));
         }

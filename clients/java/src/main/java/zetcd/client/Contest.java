@@ -3,6 +3,7 @@ package zetcd.client;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.Executor;
 import java.util.function.Function;
 import zetcd.messages.Bytes;
 import zetcd.messages.Compare;
@@ -81,7 +82,11 @@ final class Contest {
 
     private <T> CompletableFuture<T> start(Attempt attempt, Function<Long, T> convert) {
         Outcome<T> outcome = new Outcome<>(() -> client.loop.run(attempt::leave));
-        report(attempt.result.thenApply(convert), outcome);
+        report(attempt.result.thenApply(convert), outcome, callbacks -> client.loop.callbacks.execute(() -> {
+            attempt.continuation = Thread.currentThread();
+            callbacks.run();
+            attempt.continuation = null;
+        }));
         client.loop.run(attempt::start);
         return outcome;
     }
@@ -127,7 +132,11 @@ final class Contest {
 
     /** Forwards a result from the client's thread to the user's future. */
     private <T> void report(CompletableFuture<T> work, Outcome<T> outcome) {
-        work.whenComplete((value, error) -> client.loop.callbacks.execute(
+        report(work, outcome, client.loop.callbacks);
+    }
+
+    private static <T> void report(CompletableFuture<T> work, Outcome<T> outcome, Executor executor) {
+        work.whenComplete((value, error) -> executor.execute(
                 () -> outcome.settle(value, error instanceof CompletionException ? error.getCause() : error)));
     }
 }

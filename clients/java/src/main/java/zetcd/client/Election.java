@@ -9,7 +9,7 @@ import zetcd.messages.RangeResponse;
 
 /**
  * Elects one leader among the candidates that campaign under the same name. Use {@link Lease#election} to create an
- * instance.
+ * instance. Threads that share an instance compete with each other, as they do for a {@link Lock}.
  */
 public final class Election {
     private final Contest contest;

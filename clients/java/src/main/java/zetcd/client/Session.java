@@ -313,8 +313,14 @@ final class Session {
      * unknown outcome.
      */
     void moveOn(ZetcdException error, long now) {
-        boolean isOld = now >= readyAt + STAY;
-        if (state == State.READY && isOld && route.hasOthers() && !calls.hasMutationInFlight()) {
+        if (now >= readyAt + STAY && !calls.hasMutationInFlight()) {
+            leave(error, now);
+        }
+    }
+
+    /** Switches to another member, if there is one, without waiting for the writes in flight. */
+    void leave(ZetcdException error, long now) {
+        if (state == State.READY && route.hasOthers()) {
             end(new NotConnectedException(route.endpoint() + ": " + error.getMessage()), now, true);
         }
     }

@@ -13,6 +13,7 @@ import java.util.Iterator;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Supplier;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -137,6 +138,41 @@ class ClusterTest {
         assertEquals(ErrorKind.MUTEX_SESSION_EXPIRED, assertThrows(ZetcdException.class, () -> await(third)).kind());
         assertFalse(second.isHeld());
         second.close();
+    }
+
+    /** Starts an operation in a new thread, and returns its future once the operation has been submitted. */
+    private static <T> CompletableFuture<T> inAnotherThread(Supplier<CompletableFuture<T>> operation) {
+        return CompletableFuture.supplyAsync(operation, task -> new Thread(task).start()).join();
+    }
+
+    @Test
+    void threadsThatShareALockTakeTurns() {
+        try (Lease lease = await(client.lease(Duration.ofMinutes(10)))) {
+            Lock shared = lease.lock(PREFIX + "lock");
+            long token = await(shared.acquire());
+            assertFalse(await(inAnotherThread(shared::tryAcquire)));
+            assertTrue(inAnotherThread(shared::acquire).cancel(true));
+            CompletableFuture<Long> waiting = inAnotherThread(shared::acquire);
+            assertEquals(token, await(shared.acquire()));
+            assertFalse(waiting.isDone());
+            await(inAnotherThread(shared::release));
+            assertTrue(await(waiting) > token);
+            assertFalse(await(shared.tryAcquire()));
+            shared.close();
+            assertTrue(await(client.getPrefix(PREFIX)).kvs().isEmpty());
+        }
+    }
+
+    @Test
+    void threadsThatShareAnElectionTakeTurns() {
+        try (Lease lease = await(client.lease(Duration.ofMinutes(10)))) {
+            Election shared = lease.election(PREFIX + "leader");
+            long token = await(shared.campaign("a").thenCompose(elected -> shared.campaign("b")));
+            CompletableFuture<Long> waiting = inAnotherThread(() -> shared.campaign("c"));
+            assertEquals("b", await(shared.leader()).orElseThrow().value().toString());
+            await(shared.resign());
+            assertTrue(await(waiting) > token);
+        }
     }
 
     @Test
