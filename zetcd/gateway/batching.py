@@ -2,7 +2,7 @@
 
 Requests accumulate until the actor calls `ProposalQueue.take`, which it does once per event loop iteration. If fewer
 than ``batches_inflight_max`` proposals are in flight, the queued requests are sent immediately. Otherwise they wait for
-a proposal to complete, so batches get larger as the cluster gets slower.
+a proposal to complete or for a fraction of the round, so batches get larger as the cluster gets slower.
 
 When there is no leader, native requests are rejected so that the client can try another member. etcd clients do not
 retry writes, so, as in etcd, their requests remain queued until a leader is elected or they time out. Requests are
@@ -55,6 +55,11 @@ _GIVE_WAY_SECONDS: Final = 1.0
 #: How long to wait before retrying a rejected batch. Even if the leader is known, it may not be ready yet or may have
 #: reached a limit.
 AGAIN_SECONDS: Final = 0.05
+#: A round that takes this long is slow, which usually means that it waits for a disk.
+_SLOW_ROUND_SECONDS: Final = 0.012
+#: During slow rounds, this many proposals per round may exceed ``batches_inflight_max``.
+_SPREAD_PER_ROUND: Final = 8
+_SPREAD_BATCHES_MAX: Final = 3 * _SPREAD_PER_ROUND
 #: The maximum number of callers that a batch can record. This also limits the batch size when authentication is
 #: enabled.
 CALLERS_MAX: Final = 256
@@ -159,6 +164,8 @@ class ProposalQueue:
         self._bulky_due_at = 0.0
         self._batches: dict[int, _Batch] = {}
         self._slots_used = 0
+        #: How long the most recently completed proposal took.
+        self._round_seconds = 0.0
         #: The time of the first proposal sent since the most recent result, or infinity if there is none.
         self._unanswered_since = float("inf")
         self._awaits_leader = awaits_leader
@@ -232,7 +239,7 @@ class ProposalQueue:
         if self._is_held(now):
             return proposals
         self._again_at = 0.0
-        while self._waiting and self._slots_used < self._batches_inflight_max:
+        while self._waiting and now >= self._slot_at():
             pendings, has_callers = self._take_batch()
             if pendings:
                 proposals.append(self._propose(pendings, now, has_callers=has_callers))
@@ -246,9 +253,30 @@ class ProposalQueue:
         """Return the time at which `take` should next be called, or infinity if it must wait for new input."""
         if self._awaits_leader and not self._has_leader:
             return float("inf")
-        if not self._waiting or self._slots_used >= self._batches_inflight_max:
+        return max(self._again_at, self._slot_at()) if self._waiting else float("inf")
+
+    def _slot_at(self) -> float:
+        """Return the time from which another proposal may be sent.
+
+        A request that waits here for a slow sync to finish also misses the next one. Beyond the limit, proposals are
+        therefore spread over the round, but they hold no more data than the limit allows. A limit of 1 is strict.
+        """
+        limit = self._batches_inflight_max
+        if self._slots_used < limit:
+            return 0.0
+        seconds = self._round_seconds
+        if (
+            limit == 1
+            or seconds < _SLOW_ROUND_SECONDS
+            or self._slots_used >= limit + _SPREAD_BATCHES_MAX
+        ):
             return float("inf")
-        return self._again_at
+        held = [each for each in self._batches.values() if each.holds_slot]
+        # If the rounds have stopped, requests stay in the queue, from where they can still move to another member.
+        has_stopped = self._waiting[0][0].started > held[0].proposed_at + 3 * seconds
+        if has_stopped or sum([each.size_bytes for each in held]) >= limit * self._batch_bytes_max:
+            return float("inf")
+        return held[-1].proposed_at + seconds / _SPREAD_PER_ROUND
 
     def _take_batch(self) -> tuple[list[Pending], bool]:
         """Dequeue a batch of requests, skipping canceled ones. A physical compaction gets its own batch.
@@ -357,8 +385,11 @@ class ProposalQueue:
         batch = self._batches.get(batch_id)
         return [] if batch is None else batch.pendings
 
-    def results(self, results: ApplyResults) -> None:
+    def results(self, results: ApplyResults, now: float) -> None:
         """Deliver the results of a batch to its waiting requests."""
+        batch = self._batches.get(results.batch_id)
+        if batch is not None:
+            self._round_seconds = now - batch.proposed_at
         self.results_count += 1
         self._unanswered_since = float("inf")
         pendings = self._remove(results.batch_id)
@@ -503,6 +534,6 @@ class ProposalQueue:
     def check(self) -> None:
         holders = sum(batch.holds_slot for batch in self._batches.values())
         assert self._slots_used == holders
-        assert self._slots_used <= self._batches_inflight_max
+        assert self._slots_used <= self._batches_inflight_max + _SPREAD_BATCHES_MAX
         assert self._waiting_bytes == sum(size for _, size in self._waiting)
         assert self._large_bytes == sum(size for _, size in self._waiting if size > _SMALL_BYTES)

@@ -126,7 +126,7 @@ class NodeMessages:
             if self._limits.is_active:
                 pendings = self._to.proposals.pendings_of(message.batch_id)
                 self._limits.written.applied(pendings, message, now)
-            self._to.proposals.results(message)
+            self._to.proposals.results(message, now)
         elif type(message) is ReadIndexResult:
             self._on_read_index(message, now)
         elif type(message) in self._handlers:
