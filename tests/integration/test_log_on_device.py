@@ -9,7 +9,15 @@ from bench.systems.device import FILE_SYSTEMS, Device
 from tests.integration.cluster import wait_until
 from tests.integration.devices import require_devices
 from zetcd.errors import DiskFailed, WalCorruption
-from zetcd.messages.raft import ConfState, EntryType, HardState, LogEntry, SnapshotMetadata
+from zetcd.messages.raft import (
+    ConfState,
+    EntryType,
+    HardState,
+    HistoryState,
+    KnownLogs,
+    LogEntry,
+    SnapshotMetadata,
+)
 from zetcd.messages.storage import StorageAppend
 from zetcd.offline.log_salvage import intact_parts
 from zetcd.runtime.files.durable import OSFileSystem
@@ -144,3 +152,17 @@ def test_a_release_does_not_wait_for_the_disk(device, has_failed):
                 log.downgrade(0)
         else:
             assert len(list(device.path.glob("*.wal"))) == 1
+
+
+def test_only_hints_in_the_history_file_are_written_in_the_background(device):
+    hint = HistoryState(known=KnownLogs(acknowledged=((2, 7),)))
+    promise = HistoryState(known=KnownLogs(admitted=((2, 9),)))
+    with opened(device) as log:
+        device.stall()
+        log.append([StorageAppend(history=hint)])
+        device.heal()
+        log.append([StorageAppend(history=promise)])
+        device.cut_power()
+    device.remount()
+    with opened(device) as log:
+        assert log.history == promise

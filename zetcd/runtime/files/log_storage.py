@@ -50,9 +50,9 @@ from zetcd.runtime.files.history_file import (
     has_equal_copies,
     read_history_file,
     remove_history,
-    renew_history,
     write_history_state,
 )
+from zetcd.runtime.files.history_writer import HistoryWriter
 from zetcd.runtime.files.log_background import LogBackground
 from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_reader import LogReader, Segment
@@ -113,6 +113,8 @@ class LogStorage:
         self.cut_bytes = 0
         #: The cluster history that this log belongs to.
         self.history = found.history
+        is_synced = not options.unsafe_no_fsync
+        self._history_writer = HistoryWriter(scan.filesystem, scan.directory, is_synced=is_synced)
         #: If set, it prepares, names and deletes segments. Otherwise, the caller waits for these operations.
         self.background: LogBackground | None = None
 
@@ -288,12 +290,9 @@ class LogStorage:
                 self._fail(error)
 
     def _write_history(self, state: HistoryState) -> None:
-        is_synced = not self._options.unsafe_no_fsync
+        previous = None if self.background is None else self.history
         try:
-            self._filesystem.make_directory(self._directory)
-            write_history_state(
-                self._filesystem, self._directory, self.life.id, state, is_synced=is_synced
-            )
+            self._history_writer.write(self.life.id, state, previous)
         except OSError as error:
             self._fail(error)
         self.history = state
@@ -596,9 +595,7 @@ class LogStorage:
             lost = headers[0]
             self._synced.close()
             self._cut_now()
-        if self.history != HistoryState():
-            with suppress(OSError):
-                renew_history(self._filesystem, self._directory, self.life.id, self.history)
+        self._history_writer.renew(self.life.id, self.history)
         return lost
 
     def seal(self, number: int) -> Index | None:
@@ -743,6 +740,7 @@ class LogStorage:
         try:
             if self.background is not None:
                 self.background.check()
+                self._history_writer.check()
         except OSError as error:
             self._fail(error)
 
@@ -763,7 +761,7 @@ class LogStorage:
     def close(self) -> None:
         """Close all files, releasing the lock last."""
         self._reader.close()
-        for file in (self.background, self._synced, self._file, self._lock):
+        for file in (self.background, self._history_writer, self._synced, self._file, self._lock):
             if file is not None:
                 file.close()
         self._file = self._lock = None

@@ -1,0 +1,63 @@
+"""Keeps the history file of an open log up to date.
+
+Invariant: a state is durable when `HistoryWriter.write` returns, unless it differs from the previous one only in the
+acknowledged indexes. These hints change once a minute (`zetcd.core.raft.old_logs`), so no batch waits for them.
+"""
+
+from __future__ import annotations
+
+from concurrent.futures import Future
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from zetcd.messages.raft import HistoryState
+from zetcd.runtime.files.background import in_background
+from zetcd.runtime.files.durable import FileSystem
+from zetcd.runtime.files.history_file import renew_history, write_history_state
+
+
+class HistoryWriter:
+    """Writes the states of one log in order, one at a time."""
+
+    def __init__(self, filesystem: FileSystem, directory: str, *, is_synced: bool) -> None:
+        self._filesystem = filesystem
+        self._directory = directory
+        self._is_synced = is_synced
+        self._pending: Future[None] | None = None
+
+    def write(self, log_id: int, state: HistoryState, previous: HistoryState | None) -> None:
+        """Store ``state``. Without the ``previous`` state, no thread is used."""
+        if self._pending is not None:
+            self._pending.result()
+        if previous is not None and _differs_in_hints(previous, state):
+            self._pending = in_background(lambda: self._write(log_id, state))
+        else:
+            self._write(log_id, state)
+
+    def _write(self, log_id: int, state: HistoryState) -> None:
+        files, directory = self._filesystem, self._directory
+        files.make_directory(directory)
+        write_history_state(files, directory, log_id, state, is_synced=self._is_synced)
+
+    def check(self) -> None:
+        """Raise the error of a background write that has failed."""
+        if self._pending is not None and self._pending.done():
+            self._pending.result()
+            self._pending = None
+
+    def renew(self, log_id: int, state: HistoryState) -> None:
+        """Rewrite the file if it is damaged, unless `check` has yet to see a background write succeed."""
+        if self._pending is None and state != HistoryState():
+            with suppress(OSError):
+                renew_history(self._filesystem, self._directory, log_id, state)
+
+    def close(self) -> None:
+        """Wait for a background write, which needs the log's lock."""
+        if self._pending is not None:
+            self._pending.exception()
+
+
+def _differs_in_hints(old: HistoryState, new: HistoryState) -> bool:
+    known = replace(old.known, acknowledged=new.known.acknowledged)
+    return new != old and new == replace(old, known=known)
