@@ -65,7 +65,23 @@ def test_a_stop_syncs_after_only_two_renames(tmp_path, memory):
     calls = []
     stop(*running_member(tmp_path, memory), calls.append)
     syncs = [len(each.split()) for each in " ".join(calls).split("rename")]
-    assert syncs == [2, 4, 1], "the stamps, the files of the store, and the marker's name"
+    assert syncs == [3, 4, 1], "the stamps, the files of the store, and the marker's name"
+
+
+def test_restarts_while_the_disk_of_the_log_fails_leave_matching_stamps(tmp_path):
+    require_devices()
+    with Device(tmp_path / "disk") as device:
+        parts = stamps.Parts(tmp_path / "data", device.path)
+        (parts.wal_dir / "00000000-0000000000000001.wal").touch()
+        stamps.stamp_start(parts)
+        before = parts.log_stamp.read_bytes()
+        device.fail()
+        for _ in range(2):
+            stamps.stamp_stop(parts)
+            stamps.stamp_start(parts)
+        device.remount()
+        assert parts.log_stamp.read_bytes() == before
+        stamps.refuse_mixed_parts(parts)
 
 
 def stop_until(step: int, device: Device, parts: stamps.Parts, places: Places) -> bool:

@@ -14,7 +14,7 @@ log's stamp is also encoded in the *name* of an empty marker file that survives 
 as well. If a stamp has an invalid checksum, or is missing even though its marker file exists, it is considered damaged
 and is rewritten.
 
-A start or a stop costs two disk writes and no journal commit: the two stamps are overwritten in place, and the marker
+A start or a stop costs three disk writes and no journal commit: both stamps are overwritten in place, and the marker
 files and the store's stamp are not synced. A power loss can leave those files older or empty, which every check allows.
 The wal actor syncs the log's directory, and with it the marker file, before it acknowledges anything.
 """
@@ -260,7 +260,6 @@ def stamp_new(parts: Parts, how: str) -> None:
             stale.unlink()
             files.sync_directory(str(stale.parent))
     first = Stamp(secrets.token_hex(16), 0, f"{how} {datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}")
-    _write(parts.log_stamp, first)
     _advance(parts, first)
 
 
@@ -272,9 +271,6 @@ def stamp_start(parts: Parts) -> None:
         if log is None or _DAMAGED in (log, member) or not has_log:
             stamp_new(parts, "upgraded" if has_log else "first started")
         else:
-            # A killed process may have left this stamp unsynced, and ``member/`` must never get two steps ahead of it.
-            with closing(OSFileSystem().open(str(parts.log_stamp), is_read_only=True)) as file:
-                file.fdatasync()
             _advance(parts, log)
     except OSError as error:
         _warn(error)
@@ -299,6 +295,9 @@ def stamp_stop(parts: Parts) -> None:
 
 
 def _advance(parts: Parts, log: Stamp) -> None:
+    # After a kill or a failed sync, ``log`` may exist only in the page cache, and another sync would prove nothing.
+    # Write it again, because ``member/`` must never get two steps ahead of the log's stamp on disk.
+    _write(parts.log_stamp, log)
     stamp = msgspec.structs.replace(log, number=log.number + 1)
     _write(parts.member_stamp, stamp)
     _write(parts.log_stamp, stamp)
