@@ -82,6 +82,17 @@ def test_a_batch_in_a_spare_segment_takes_one_request(device):
     assert after_power_loss(device) == [_DATA] * 21
 
 
+def test_a_segment_that_is_closed_early_frees_its_unused_space(device):
+    with opened(device) as log:
+        append(log)
+        fill_spare(log)
+        append(log)
+    closed = min(device.path.glob("*.wal")).stat()
+    assert closed.st_size == _SEGMENT_BYTES
+    assert closed.st_blocks * 512 < _SEGMENT_BYTES // 8
+    assert after_power_loss(device) == [_DATA] * 2
+
+
 def test_a_spare_segment_can_be_taken_while_it_is_filled(device):
     large = b"y" * _SEGMENT_BYTES
     with opened(device) as log:

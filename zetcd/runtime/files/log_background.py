@@ -21,8 +21,14 @@ from typing import Final
 
 from zetcd.runtime.files.background import in_background
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
+from zetcd.runtime.files.log_reader import Segment
 from zetcd.runtime.files.log_scan import PREPARED_NAME
-from zetcd.runtime.files.spare_segment import SLOW_SECONDS, create_spare, overwrites_in_place
+from zetcd.runtime.files.spare_segment import (
+    SLOW_SECONDS,
+    create_spare,
+    free_blocks,
+    overwrites_in_place,
+)
 
 #: A member writes about this many batches while it starts. They never cause a spare segment to be prepared.
 _STARTUP_BATCHES: Final = 4
@@ -34,6 +40,8 @@ _SPARE_SECONDS: Final = 60
 _SPARE_SHARE_MIN: Final = 8
 #: A spare segment is prepared only if the disk has room for this many segments of the configured size.
 _ROOM_SEGMENTS: Final = 4
+#: The unused space in a closed segment is freed if it exceeds 1/4 of the segment.
+_UNUSED_SHARE_MAX: Final = 4
 #: The interval between attempts that do not produce a filled segment.
 _RETRY_SECONDS: Final = 30.0
 #: The next attempt is made sooner if a batch takes this many times as long as the one that caused the last attempt.
@@ -136,9 +144,17 @@ class LogBackground:
         self._retry_at = 0.0
         return filled
 
-    def sync_name(self) -> None:
-        """Start making the new name of the active segment durable."""
-        self._naming = in_background(self._sync_directory)
+    def sync_name(self, replaced: Segment | None) -> None:
+        """Start making the active segment's name durable. ``replaced`` is the segment closed for a spare one."""
+        self._naming = in_background(lambda: self._finish_switch(replaced))
+
+    def _finish_switch(self, replaced: Segment | None) -> None:
+        if replaced is not None:
+            # The log's retention limits count only batches, so nothing else bounds the space in segments closed early.
+            header, end = replaced.header, replaced.end.offset
+            if header.segment_bytes - end > header.segment_bytes // _UNUSED_SHARE_MAX:
+                free_blocks(f"{self._directory}/{header.name}", end, header.segment_bytes)
+        self._sync_directory()
 
     def _sync_directory(self) -> None:
         # A missing directory is reported and repaired through `LogStorage.check_files`.

@@ -398,7 +398,7 @@ class LogStorage:
         self._extend(full, segment, trailer)
         self._sync(full)
         full.close()
-        self._name(following.header)
+        self._name(following.header, segment if zeroed else None)
         self._zeroed_end = zeroed or 0
         return following
 
@@ -443,14 +443,14 @@ class LogStorage:
         self._segments[number] = segment
         return segment
 
-    def _name(self, header: SegmentHeader) -> None:
+    def _name(self, header: SegmentHeader, replaced: Segment | None = None) -> None:
         """Give the prepared segment its final name. Until that is durable, recovery finds it through the trailer."""
         directory = self._directory
         self._filesystem.rename(f"{directory}/{PREPARED_NAME}", f"{directory}/{header.name}")
         if self.background is None:
             self._sync_directory()
         else:
-            self.background.sync_name()
+            self.background.sync_name(replaced)
 
     def _opening_records(self) -> list[Record]:
         records: list[Record] = []

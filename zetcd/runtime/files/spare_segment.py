@@ -11,6 +11,8 @@ import mmap
 import os
 import threading
 import time
+from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 from zetcd.runtime.files.durable import FILE_MODE
@@ -26,6 +28,8 @@ _INITIAL_BYTES_PER_SECOND: Final = 4 * 1024 * 1024
 _LAGGING_STEPS_MAX: Final = 4
 #: The statfs(2) types of ext4, XFS and overlayfs. Copy-on-write file systems gain nothing from zeros.
 _OVERWRITING_TYPES: Final = (0xEF53, 0x58465342, 0x794C7630)
+#: The fallocate(2) flags FALLOC_FL_KEEP_SIZE and FALLOC_FL_PUNCH_HOLE.
+_PUNCH_HOLE: Final = 0x01 | 0x02
 
 
 class FillPace:
@@ -63,6 +67,14 @@ def overwrites_in_place(directory: str) -> bool:
     status = (ctypes.c_long * 32)()
     has_failed = ctypes.CDLL(None).statfs(os.fsencode(directory), status)
     return not has_failed and status[0] in _OVERWRITING_TYPES
+
+
+def free_blocks(path: str, start: int, end: int) -> None:
+    """Try to free the whole pages in a range of zeros. The file keeps its size and contents."""
+    start += -start % mmap.PAGESIZE
+    with suppress(OSError), Path(path).open("r+b", buffering=0) as file:
+        span = ctypes.c_long(start), ctypes.c_long(end - start)
+        ctypes.CDLL(None).fallocate(file.fileno(), _PUNCH_HOLE, *span)
 
 
 def create_spare(
