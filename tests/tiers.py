@@ -70,6 +70,7 @@ _CASE = "tests/surroundings/test_cases.py::test_that"
 #: covers the same area in CI.
 OVERLAPPING = {
     f"{_CASE}[a_quiet_watch": "tests/unit/runtime/test_listening.py",
+    "tests/protocol/test_under_load.py": "tests/protocol/test_clients.py",
     f"{_CASE}[writes_and_snapshots": "tests/unit/runtime/peers/test_links.py",
     f"{_CASE}[a_snapshot_crosses": "tests/unit/core/checkpoint/test_receiving.py",
     f"{_CASE}[the_log_crosses": "tests/unit/core/raft/test_replication.py",

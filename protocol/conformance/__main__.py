@@ -13,12 +13,14 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
+from bench.systems.network import in_own_process, network_missing
 from protocol.conformance.driver import Driver
 from protocol.conformance.exclusion import contend
 from protocol.conformance.failover import try_all
 from protocol.conformance.matrix import clients_here, run_all
 from protocol.conformance.play import DIALOGUES, play
 from protocol.conformance.stories import tell_all
+from protocol.conformance.under_load import load_all
 
 PYTHON: Final = (sys.executable, "-m", "protocol.conformance.python_driver")
 
@@ -69,6 +71,10 @@ def main() -> int:
         failed = asyncio.run(contend(contenders, arguments.lock, arguments.seed))
     elif arguments.cluster:
         failed = asyncio.run(try_all(given or clients)) + asyncio.run(tell_all(given or clients))
+        if reason := network_missing():
+            print(f"failover under load: skipped: {reason}")
+        else:
+            failed += in_own_process(load_all, given or clients)
     else:
         failed = asyncio.run(run(arguments.driver, arguments.match))
     return int(failed > 0)

@@ -132,6 +132,12 @@ class Stage:
             # The client may reconnect to the same member if its own process was stalled for the whole timeout.
             connection = await self._hello()
 
+    async def _stall(self, _: object) -> None:
+        """Accept sessions but answer no requests, until the client has tried another member."""
+        first = self._session
+        while not self._gateways.has_moved_from(first):
+            (await self._hello()).send("WELCOME", 0, encode("Welcome", _WELCOME))
+
     async def _turn_away(self, error: str, until: str) -> None:
         asked = set()
 

@@ -1,4 +1,5 @@
-#![doc = include_str!("../README.md")]
+// The first example in the README compiles only with the `curve` feature.
+#![cfg_attr(any(feature = "curve", not(doctest)), doc = include_str!("../README.md"))]
 #![forbid(unsafe_code)]
 
 mod call;

@@ -27,6 +27,8 @@ export class Call {
   readonly isFence: boolean;
   /** A copy of the request, retained only for logins. */
   readonly login: AuthenticateRequest | undefined;
+  /** The time at which the call began, retained only for lease renewals. */
+  readonly renewingSince: number | undefined;
   requestId = 0;
   isSent = false;
   sentAt = 0;
@@ -53,6 +55,7 @@ export class Call {
     this.isRepeatable = isRepeatable(request);
     this.isRetried = request.kind !== "MoveLeaderRequest";
     this.login = request.kind === "AuthenticateRequest" ? { ...request } : undefined;
+    this.renewingSince = request.kind === "LeaseKeepAliveRequest" ? performance.now() : undefined;
     this.isFence = request.kind === "FenceRequest";
     this.waitsForFence = request.kind === "RangeRequest" ? !request.serializable : !UNORDERED.has(request.kind);
   }

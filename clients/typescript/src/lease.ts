@@ -57,20 +57,27 @@ export class Lease {
     return this.#isGone;
   }
 
-  /** Revokes the lease and deletes its keys. The lease is considered lost immediately, even if the call fails. */
+  /**
+   * Revokes the lease and deletes its keys. The lease is considered lost immediately, even if the call fails. If the
+   * call is aborted, the revocation continues in the background.
+   */
   async revoke(options: CallOptions = {}): Promise<void> {
     // Ignore the lease's own signal, which would otherwise abort the revocation.
     const { signal, ...patience } = options;
     const given = signal === this.signal ? patience : options;
     this.end("the lease was revoked");
+    let unknown: ZetcdError | undefined;
     for (let attempt = 1; !this.#isGone; attempt++) {
       try {
         await this.#context.client.call({ kind: "LeaseRevokeRequest", id: this.id }, given);
       } catch (error) {
-        if (!(error instanceof ZetcdError)) throw error;
+        const isAborted = signal !== this.signal && signal?.aborted === true;
+        if (isAborted) this.revoke(patience).catch(() => undefined);
+        if (isAborted || !(error instanceof ZetcdError)) throw error;
+        if (error.outcome === "unknown") unknown = error;
         // Revocation is idempotent, so it is safe to retry.
         if (error.outcome === "unknown" && attempt < 3) continue;
-        if (error.reason !== "LeaseNotFound") throw error;
+        if (error.reason !== "LeaseNotFound") throw unknown ?? error;
       }
       this.#isGone = true;
     }

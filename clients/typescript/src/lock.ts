@@ -162,7 +162,12 @@ export class Contender {
     if (this.#cleanup === undefined || (await this.#cleanup.wait(timeout)) || this.lease.isGone) return;
     // Delete the key directly, because background cleanup has stopped and the lease may still exist in the cluster
     // for a short time.
-    if (this.#token !== 0n) await this.#claim?.remove({ token: this.#token }, AbortSignal.timeout(timeout));
+    if (this.#token === 0n) return;
+    await this.#claim?.remove({ token: this.#token }, AbortSignal.timeout(timeout)).catch((error: unknown) => {
+      if (!(error instanceof ZetcdError)) throw error;
+      // The background cleanup may have deleted the key.
+      throw new ZetcdError(error.reason, error.message, { code: error.code, number: error.number, outcome: "unknown" });
+    });
   }
 
   /** Revokes the contender's private lease. This deletes the key and prevents a delayed request from recreating it. */

@@ -31,6 +31,9 @@ const CALL_BYTES_MAX = 2 ** 28;
 const UNAVAILABLE_MAX = 3;
 /** Minimum time in milliseconds to keep a session before failing over from a member that is not serving requests. */
 const SETTLE_MS = 1000;
+/** How long a member may complete neither a lease renewal nor a write. This is longer than an election. */
+const STALL_MS = 2500;
+const RESOURCE_EXHAUSTED = 8;
 /** Initial and maximum delay before retrying a rejected request. */
 const RETRY_MS = [10, 500] as const;
 
@@ -59,6 +62,7 @@ export class Session implements Owner, Sender, Carrier {
   readonly #heldBack = new Set<Call>();
   readonly #inflight = new Map<number, Call>();
   #answeredAt = 0;
+  #writtenAt = 0;
   #unavailableCount = 0;
 
   constructor(settings: Settings, dialer: Pick<Dialer, "dial">) {
@@ -170,8 +174,15 @@ export class Session implements Owner, Sender, Carrier {
     const error = call.expired(this.#obstacle(call));
     const isUnanswered = this.#forget(call) && this.#answeredAt < call.sentAt;
     call.reject(error);
-    if (isUnanswered) this.leave(error.message);
+    const isUrgent = this.#endangersLease(call, error);
+    if (isUnanswered || isUrgent) this.leave(error.message, isUrgent);
     this.#sendWaiting();
+  }
+
+  /** Returns whether a call is a lease renewal that has failed because the member has stopped serving. */
+  #endangersLease({ renewingSince }: Call, error: ZetcdError): boolean {
+    if (renewingSince === undefined || error.code === RESOURCE_EXHAUSTED) return false;
+    return now() - Math.max(renewingSince, this.#writtenAt, this.connector.openedAt) >= STALL_MS;
   }
 
   /** Returns an error that explains why a call cannot be sent, or undefined if nothing is blocking it. */
@@ -235,6 +246,7 @@ export class Session implements Owner, Sender, Carrier {
     this.#inflight.delete(id);
     this.#forget(call);
     this.#answeredAt = this.connector.heardAt;
+    if (!call.isRepeatable) this.#writtenAt = this.#answeredAt;
     this.connector.failures = this.#unavailableCount = 0;
     call.resolve(response);
     this.#sendWaiting();
@@ -374,11 +386,12 @@ export class Session implements Owner, Sender, Carrier {
 
   /**
    * Fails over from a member that is not serving requests, unless doing so would leave a write with an unknown outcome.
+   * An urgent failover saves a lease, and does not wait for writes.
    */
-  leave(reason: string): void {
+  leave(reason: string, isUrgent = false): void {
     const { endpoint, openedAt } = this.connector;
     if (!this.#isReady || this.#settings.endpoints.length < 2 || now() < openedAt + SETTLE_MS) return;
-    if (this.#hasUnansweredWrite()) return;
+    if (!isUrgent && this.#hasUnansweredWrite()) return;
     this.connector.end(notConnected(`${endpoint}: ${reason}`));
   }
 

@@ -76,6 +76,23 @@ describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not s
     await second.release();
   });
 
+  it("frees a lock even if the revocation of its lease is aborted", async () => {
+    using client = new Client(endpoints);
+    const lease = await client.lease(3600);
+    const first = await client.lock(`${root}aborted`, { lease });
+    await assert.rejects(lease.revoke({ signal: AbortSignal.abort() }), { name: "AbortError" });
+    await using second = await client.lock(`${root}aborted`);
+    assert.ok(second.fencingToken > first.fencingToken);
+  });
+
+  it("reports an unknown outcome for the writes that close interrupts", async () => {
+    const client = new Client(endpoints);
+    const [lease, lock] = [await client.lease(60), await client.lock(`${root}closed`)];
+    const writes = [client.put(`${root}last`, "1"), lease.revoke(), lock.release()];
+    client.close();
+    await Promise.all(writes.map((write) => assert.rejects(write, { outcome: "unknown" })));
+  });
+
   it("elects a leader whom others see", async () => {
     using client = new Client(endpoints);
     const seen = client.observe(`${root}election`);

@@ -18,8 +18,9 @@ from typing import Final
 import pytest
 
 from protocol.conformance.matrix import CLIENTS
-from tests.integration.cluster import Cluster, wait_until
-from zetcd.client import Client
+from tests.integration.cluster import wait_until
+from zetcd.client import Client, ClientOptions
+from zetcd.client.curve import CurveOptions
 
 pytestmark = [
     pytest.mark.built,
@@ -29,7 +30,7 @@ pytestmark = [
 ]
 
 _GO: Final = """package main
-import ("context"; "fmt"; "zetcd")
+import ("context"; "fmt"; "os"; "zetcd"; "zetcd/curve")
 func run(ctx context.Context) error {
 %s
 if err == nil { fmt.Println(string(found.KVs[0].Value)) }
@@ -80,9 +81,14 @@ class Project:
     def watch(self, command: list[str], key: bytes) -> list[str]:
         """Run an example that watches indefinitely, modify the key, and return the first two output lines."""
         output = self.folder / "output"
+        options = ClientOptions(
+            user="shop",
+            password=(self.folder / "shop/password").read_text(),
+            curve=CurveOptions(server_keys_file=str(self.folder / "shop/members.pub")),
+        )
         with (
             output.open("w") as file,
-            Client(self._endpoint, timeout=60) as client,
+            Client(self._endpoint, timeout=60, options=options) as client,
             subprocess.Popen(command, cwd=self.folder, stdout=file) as process,
         ):
 
@@ -121,8 +127,11 @@ def origin(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def project(language: str, tmp_path: Path, origin: Path, cluster: Cluster) -> Project:
-    return Project(language, tmp_path, origin, cluster.endpoints[0])
+def project(language: str, tmp_path: Path, origin: Path, granted: tuple[str, Path]) -> Project:
+    endpoint, credentials = granted
+    project = Project(language, tmp_path, origin, endpoint)
+    shutil.copytree(credentials, project.folder / "shop")
+    return project
 
 
 @pytest.mark.parametrize("language", ["python"])
@@ -169,7 +178,7 @@ def test_typescript_from_a_package(project: Project) -> None:
     project.run(
         f"{tools}/.bin/tsc --strict --module nodenext --typeRoots {tools}/@types --types node hello.mts"
     )
-    assert project.watch(["node", "hello.mjs"], b"color") == ["green", "PUT new"]
+    assert project.watch(["node", "hello.mjs"], b"/shop/color") == ["green", "PUT new"]
 
 
 @pytest.mark.parametrize("language", ["java"])
@@ -179,12 +188,12 @@ def test_java_from_a_package(project: Project) -> None:
     imports, _, body = project.block("java").partition("\n\n")
     project.write(
         "Hello.java",
-        f"{imports}\nclass Hello {{ public static void main(String[] words) {{ {body} }} }}",
+        f"{imports}\nclass Hello {{ public static void main(String[] words) throws Exception {{ {body} }} }}",
     )
     plugin = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1"
     project.run(f"mvn -B -q {plugin}:copy-dependencies")
     command = ["java", "-cp", "target/dependency/*", "Hello.java"]
-    assert project.watch(command, b"job/1") == ["hello", "PUT job/1"]
+    assert project.watch(command, b"/shop/job/1") == ["hello", "PUT /shop/job/1"]
 
 
 @pytest.mark.parametrize("language", ["c"])

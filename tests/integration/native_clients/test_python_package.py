@@ -88,8 +88,10 @@ def names_in(wheel):
 
 
 def test_the_client_alone_imports_all_its_modules_and_runs_the_example(
-    environment, wheels, cluster
+    environment, wheels, granted
 ):
+    endpoint, credentials = granted
+    (environment.folder / "shop").symlink_to(credentials)
     environment.install(wheels["client"])
     assert wheels["client"].name == f"zetcd_client-{zetcd.__version__}-py3-none-any.whl"
     imported = environment.run(
@@ -102,7 +104,7 @@ def test_the_client_alone_imports_all_its_modules_and_runs_the_example(
         imported
     )
     example = re.findall(r"```python\n(.*?)```", (PROJECT / "README.md").read_text(), re.DOTALL)[0]
-    assert environment.run(re.sub(r"tcp://[^\"]+", cluster.endpoints[0], example)) == "hello"
+    assert environment.run(re.sub(r"tcp://[^\"]+", endpoint, example)) == "hello"
 
 
 @pytest.mark.parametrize("order", [("client", "server"), ("server", "client")], ids="-".join)
