@@ -10,11 +10,12 @@ import { describe, it } from "node:test";
 import { Client, compare, op } from "../src/index.js";
 
 const endpoints = process.env["ZETCD_ENDPOINTS"] ?? "";
+const options = { endpoints, timeout: 60_000 };
 const root = `zetcd-node-test/${randomUUID()}/`;
 
 describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not set" }, () => {
   it("writes, reads and deletes", async () => {
-    using client = new Client(endpoints);
+    using client = new Client(options);
     const { header } = await client.put(`${root}a`, "1");
     const found = await client.get(`${root}a`);
     assert.deepEqual([found?.value.toString(), found?.modRevision], ["1", header.revision]);
@@ -30,7 +31,7 @@ describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not s
   });
 
   it("watches every change once, also one that is read late", async () => {
-    using client = new Client(endpoints);
+    using client = new Client(options);
     const watch = await client.watch(`${root}w/`, { prefix: true });
     const count = 3000;
     await Promise.all(Array.from({ length: count }, (_, index) => client.put(`${root}w/${index}`, "v")));
@@ -47,7 +48,7 @@ describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not s
   });
 
   it("gives a lock to one after the other, with a growing token", async () => {
-    using client = new Client(endpoints);
+    using client = new Client(options);
     const first = await client.lock(`${root}lock`, { ttl: 10 });
     assert.equal(await client.tryLock(`${root}lock`), undefined);
     const impatient = client.lock(`${root}lock`, { signal: AbortSignal.timeout(200) });
@@ -61,7 +62,7 @@ describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not s
   });
 
   it("lets one lease hold a name once, and protects a transaction while it does", async () => {
-    using client = new Client(endpoints);
+    using client = new Client(options);
     const lease = await client.lease(60);
     const first = await client.lock(`${root}shared`, { lease });
     assert.equal(await client.tryLock(`${root}shared`, { lease }), undefined);
@@ -77,7 +78,7 @@ describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not s
   });
 
   it("frees a lock even if the revocation of its lease is aborted", async () => {
-    using client = new Client(endpoints);
+    using client = new Client(options);
     const lease = await client.lease(3600);
     const first = await client.lock(`${root}aborted`, { lease });
     await assert.rejects(lease.revoke({ signal: AbortSignal.abort() }), { name: "AbortError" });
@@ -86,7 +87,7 @@ describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not s
   });
 
   it("reports an unknown outcome for the writes that close interrupts", async () => {
-    const client = new Client(endpoints);
+    const client = new Client(options);
     const [lease, lock] = [await client.lease(60), await client.lock(`${root}closed`)];
     const writes = [client.put(`${root}last`, "1"), lease.revoke(), lock.release()];
     client.close();
@@ -94,7 +95,7 @@ describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not s
   });
 
   it("elects a leader whom others see", async () => {
-    using client = new Client(endpoints);
+    using client = new Client(options);
     const seen = client.observe(`${root}election`);
     assert.equal((await seen.next()).value, undefined);
     const leadership = await client.campaign(`${root}election`, "one", { ttl: 10 });
@@ -107,11 +108,11 @@ describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not s
   });
 
   it("loses a lease that somebody revokes", async () => {
-    using client = new Client(endpoints);
+    using client = new Client(options);
     const lease = await client.lease(5);
     await client.put(`${root}leased`, "1", { lease: lease.id });
     const lost = once(lease.signal, "abort");
-    using other = new Client(endpoints);
+    using other = new Client(options);
     await other.call({ kind: "LeaseRevokeRequest", id: lease.id });
     assert.equal(await client.get(`${root}leased`), undefined);
     await lost;
