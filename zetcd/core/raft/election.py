@@ -411,9 +411,10 @@ def hand_over_if_due(r: Raft) -> None:
     if not _has_majority_synced(r):
         return
     if not is_committed:
-        # A transfer cannot finish without this member's disk, but the others can hold an election.
-        r.say("cannot commit, and leaves the election to the others")
-        r.become_follower(r.term, 0)
+        if sync_probe.is_own_disk_silent(r):
+            # A transfer cannot finish without this member's disk, but the others can hold an election.
+            r.say("cannot commit, and leaves the election to the others")
+            r.become_follower(r.term, 0)
         return
     if fitness.may_keep_leading(r):
         if not priority.outranks(r, r.progress[target]):

@@ -51,6 +51,7 @@ class Fitness:
 
     __slots__ = (
         "announced_index",
+        "confirmed_at",
         "confirmed_count",
         "held_back",
         "is_able",
@@ -74,6 +75,8 @@ class Fitness:
         self.writes: deque[tuple[int, Ticks]] = deque()
         #: Number of writes confirmed by the wal actor as of the last tick.
         self.confirmed_count = 0
+        #: The tick at which that number last changed.
+        self.confirmed_at: Ticks = 0
         #: Whether the most recently confirmed write took more than half an election timeout. A slow write alone does
         #: not trigger a leadership transfer.
         self.was_write_slow = False
@@ -109,6 +112,7 @@ def tick(r: Raft) -> None:
         writes.append((disk.handed_count, fitness.now))
     if disk.confirmed_count != fitness.confirmed_count:
         fitness.confirmed_count = disk.confirmed_count
+        fitness.confirmed_at = fitness.now
         fitness.was_write_slow = unstable_ticks(r) > r.options.election_ticks // 2
     while writes and writes[0][0] <= disk.confirmed_count:
         writes.popleft()

@@ -74,6 +74,14 @@ def blocks_commits(r: Raft) -> bool:
     return is_any_late and not quorum.has_majority(r.conf.voters, current)
 
 
+def is_own_disk_silent(r: Raft) -> bool:
+    """Return whether the leader has synced nothing since two election timeouts before the probe.
+
+    If all disks are equally slow, the others often sync the probe first, but an election would gain nothing.
+    """
+    return r.fitness.probed_at - r.fitness.confirmed_at >= 2 * r.options.election_ticks
+
+
 def can_others_elect(r: Raft) -> bool:
     """Return whether the probe is overdue, although the other voters that have synced form a majority."""
     # By this time, a peer that understands the announcement has responded to it.

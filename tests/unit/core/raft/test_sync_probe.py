@@ -43,7 +43,7 @@ def test_a_stalled_leader_steps_down_only_if_the_others_can_elect(
     limit, syncing, late_answers, stays
 ):
     node, probe = stalled_leader(unstable_ticks_max=limit), 0
-    for _ in range(40):
+    for _ in range(50):
         node.step(HeartbeatResp(2, 1, node.term))
         acknowledge(node, node.last_index, *syncing)
         for answer in late_answers:
@@ -78,3 +78,27 @@ def test_a_follower_that_lacks_the_probe_writes_once_and_reports_the_sync():
     steps = (first, second, heartbeat())
     assert [each.append and each.append.life for each in steps] == [Life(id=7), None, None]
     assert [each.messages[0].has_backlog for each in steps] == [True, True, False]
+
+
+def test_a_leader_stays_if_its_disk_is_only_as_slow_as_the_others():
+    """Each sync takes three election timeouts, and covers the writes that were waiting when it began."""
+    node, probe = stalled_leader(unstable_ticks_max=500), 0
+    node.propose([(NORMAL, b"x")])
+    waiting, syncing, follower_index = [], [node.ready()], node.last_index
+    for tick in range(200):
+        node.propose([(NORMAL, b"x")])
+        if tick % 30 == 25:
+            acknowledge(node, follower_index, 2)
+            follower_index = node.last_index
+        if tick % 30 == 29:
+            for ready in syncing:
+                absorb(node, ready)
+            waiting, syncing = [], waiting
+        node.step(HeartbeatResp(2, 1, node.term))
+        node.step(HeartbeatResp(_LATE, 1, node.term, probe_index=probe))
+        node.tick()
+        waiting.append(node.ready())
+        for heartbeat in of_type(waiting[-1].messages, Heartbeat):
+            probe = heartbeat.probe_index
+    assert probe
+    assert node.is_leader
