@@ -17,7 +17,11 @@ from zetcd.api.http2.frames import (
 )
 from zetcd.errors import Code, RequestTooManyRequests, RetryClass
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest, RangeResponse
+from zetcd.gateway.etcd.watch_calls import STREAM
+from zetcd.messages.codec import encode
+from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest, RangeResponse, ResponseHeader
+from zetcd.messages.watch import WatchResponse
+from zetcd.messages.watch_feed import WatchDelivery, WatchPositions
 
 PUT = pb.PutRequest(key=b"k")
 GET = pb.RangeRequest(key=b"k")
@@ -102,6 +106,25 @@ def test_a_lagging_member_accepts_only_watches_that_resume_where_it_stopped(star
     request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"k", start_revision=start))
     peer = begin_as_clientv3(stage, "Watch/Watch", request, is_last=False)
     assert stage.has_ended(peer, 1) == is_moved
+
+
+@pytest.mark.parametrize(
+    ("part", "compacted", "positions"), [("store", 0, []), ("store", 40, [40]), ("log", 0, [50])]
+)
+def test_a_watch_replays_the_history_that_a_damaged_store_may_have_got_wrong(
+    part, compacted, positions
+):
+    stage = EtcdStage()
+    request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"k", start_revision=2))
+    peer = begin_as_clientv3(stage, "Watch/Watch", request, is_last=False)
+    session = stage.to_watch[0].session_id
+    created = encode(WatchResponse(ResponseHeader(1, 1), 1, 0, created=True))
+    stage.gateway.step_node(WatchDelivery(session, ((STREAM, created),)), stage.now)
+    stage.gateway.watches.record_positions(WatchPositions(50, compacted, ((session, STREAM, 1),)))
+    repair(stage, part)
+    stage.turn()
+    responses = stage.messages(peer, 1, pb.WatchResponse)
+    assert [each.header.revision for each in responses] == [1, *positions]
 
 
 def test_patroni_gets_a_transport_error_during_a_repair():

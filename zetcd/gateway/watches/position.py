@@ -145,6 +145,10 @@ class StreamPosition:
         self.progress_count += 1
         self.progress_revision = revision
 
+    def limit_progress(self, revision: Revision) -> None:
+        """Forget the progress beyond ``revision``, unless the client has already been told of it."""
+        self.progress_revision = min(self.progress_revision, max(revision, self.notified_revision))
+
     def final_notifications(self, compact_revision: Revision, term: Term) -> list[WatchResponse]:
         """Return the progress notifications to send before the stream is closed.
 

@@ -32,6 +32,7 @@ from zetcd.gateway.watches.session import Held, Request, Stream, WatchSession, b
 from zetcd.health.serving import Need
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import encode
+from zetcd.messages.damage import Part
 from zetcd.messages.node import WatchDelivery, WatchForward, WatchRegister, WatchSessionClosed
 from zetcd.messages.watch import (
     WatchCancelRequest,
@@ -478,6 +479,9 @@ class Watches:
             return
         compact_revision = self._positions.revision if to_all else self._positions.compact_revision
         for stream in session.streams.values():
+            if self._service.standing.repaired_part == Part.STORE:
+                # A damaged store may have missed an event, so another member must replay the remaining history.
+                stream.limit_progress(self._positions.compact_revision)
             for response in stream.final_notifications(compact_revision, info.term):
                 encoded = encode(response)
                 session.send(stream, decode_body(encoded), encoded)
