@@ -112,17 +112,17 @@ class LogBackground:
             has_room = files.room(self._directory) >= _ROOM_SEGMENTS * self._segment_bytes
             if has_room and overwrites_in_place(self._directory):
                 filled = create_spare(path, self._spare_bytes, rate, self._stop_filling)
-            if self._is_closed:
-                return None
-            if filled is not None:
-                with closing(files.open(path)) as file:
-                    file.fdatasync()
-                files.sync_directory(self._directory)
-                return filled
         except OSError as error:
             # The log works without a spare segment, for example if the disk is full or does not support direct I/O.
             if error.errno == errno.EIO:
                 raise
+        if self._is_closed:
+            return None
+        if filled is not None:
+            with suppress(FileNotFoundError), closing(files.open(path)) as file:
+                file.fdatasync()
+                files.sync_directory(self._directory)
+                return filled
         self._spare_path.unlink(missing_ok=True)
         return None
 
