@@ -15,6 +15,7 @@ from typing import Self
 
 from zetcd.client import recipe
 from zetcd.client.arguments import as_bytes
+from zetcd.client.async_caller import AsyncCaller, acquisition
 from zetcd.client.async_calls import AsyncCalls
 from zetcd.client.async_clean_up import GracefulTask, clean_up, finish
 from zetcd.client.async_client import AsyncClient
@@ -155,6 +156,8 @@ async def _tried(clean_up: Awaitable[None], claim: Claim[asyncio.Lock]) -> None:
 class _AsyncContender(Holding[asyncio.Lock]):
     """Base class that implements acquiring and releasing for both locks and elections."""
 
+    _new_caller = AsyncCaller
+
     def __init__(self, session: AsyncLeaseSession, name: bytes | str) -> None:
         """Create a contender for the lock or election called ``name``, using the lease from ``session``."""
         super().__init__(Contender(as_bytes("name", name), session.lease_id), session._clock)
@@ -235,6 +238,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
 class AsyncLock(_AsyncContender):
     """A named distributed lock, which can be used as a context manager."""
 
+    @acquisition
     async def acquire(self) -> None:
         """Acquire the lock, waiting until it becomes available.
 
@@ -243,6 +247,7 @@ class AsyncLock(_AsyncContender):
         """
         await self._acquire(b"", waits=True)
 
+    @acquisition
     async def try_acquire(self) -> bool:
         """Acquire the lock if it is free, and return whether it was acquired."""
         return await self._acquire(b"", waits=False)
@@ -267,6 +272,7 @@ class AsyncLock(_AsyncContender):
 class AsyncElection(_AsyncContender):
     """A leader election. All candidates that use the same election name compete with each other."""
 
+    @acquisition
     async def campaign(self, value: bytes | str) -> None:
         """Wait until this candidate is elected, and publish ``value`` to observers.
 

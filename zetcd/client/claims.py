@@ -264,6 +264,8 @@ class Holding(Generic[Mutex]):
     It decides which caller is the holder (docs/clients.md, "Who holds a lock").
     """
 
+    _new_caller: type[Caller] = Caller
+
     def __init__(self, contender: Contender, clock: LeaseClock) -> None:
         self._name = contender.name
         self._key = contender.key
@@ -303,7 +305,8 @@ class Holding(Generic[Mutex]):
         """Identify the running code. A caller keeps its identity while it holds the lock or has a block open."""
         with self._guard:
             known = (self._holder, *self._blocks)
-            return next((each for each in known if each and each.is_current), None) or Caller()
+            current = next((each for each in known if each and each.is_current), None)
+            return current or self._new_caller()
 
     def _hold(self, caller: Caller, claim: Claim[Mutex], own: Ownership) -> None:
         """Record a successful acquisition."""
@@ -339,7 +342,7 @@ class Holding(Generic[Mutex]):
     def _open_block(self) -> None:
         """Record that the acquisition which just succeeded starts a ``with`` block."""
         with self._guard:
-            self._blocks.append(self._holder or Caller())
+            self._blocks.append(self._holder or self._new_caller())
 
     def _close_block(self) -> bool:
         """Record the end of a ``with`` block, and return whether it must call ``release``."""

@@ -151,3 +151,30 @@ def test_tasks_that_share_an_object_take_turns(client, endpoints):
 
     asyncio.run(main())
     assert client.get("count").kvs[0].value == b"5"
+
+
+def test_wait_for_acquires_on_behalf_of_the_task_that_calls_it(client, endpoints):
+    async def within(acquisition):
+        return await asyncio.wait_for(acquisition, PATIENCE_SECONDS)
+
+    async def main():
+        async with (
+            AsyncClient(endpoints, timeout=PATIENCE_SECONDS) as own,
+            await AsyncLeaseSession.open(own, 600) as session,
+        ):
+            lock, election = AsyncLock(session, "lock"), AsyncElection(session, "vote")
+            await within(lock.acquire())
+            assert await within(lock.try_acquire())
+            await within(lock.acquire())
+            async with lock:
+                await within(lock.acquire())
+                await within(lock.release())
+                assert is_locked(client)
+                assert not await within(asyncio.create_task(within(lock.try_acquire())))
+                assert await within(asyncio.gather(lock.try_acquire())) == [False]
+            assert not is_locked(client)
+            await within(election.campaign("first"))
+            await within(election.campaign("again"))
+            assert (await election.leader()).value == b"again"
+
+    asyncio.run(main())
