@@ -18,6 +18,8 @@ _MOVE_INTERVAL_SECONDS: Final = 1.0
 #: How long a member may complete neither a lease renewal nor a write. This is longer than an election, and shorter than
 #: the renewal timeout of a 10 s lease.
 _STALL_SECONDS: Final = 2.5
+#: The longest time between checks of a responsive member. At each check, idle watches may ask for their progress.
+_CHECK_SECONDS_MAX: Final = 5.0
 
 
 class Reconnects:
@@ -60,6 +62,7 @@ class Liveness:
 
     def __init__(self, ping_interval: float, dead_after: float = 0.0, now: float = 0.0) -> None:
         self.ping_interval = ping_interval
+        self.check_interval = min(ping_interval, _CHECK_SECONDS_MAX)
         self._dead_after = dead_after or 3 * ping_interval
         self._ready_at = now
         #: The arrival times of the latest frame of any type and of the latest response.
@@ -111,5 +114,5 @@ class Liveness:
 
     def next_check(self, now: float) -> float:
         if not self.needs_ping(now):
-            return self.last_received + self.ping_interval
+            return min(self.last_received + self.ping_interval, now + self.check_interval)
         return min(now + self.ping_interval, max(self.last_received + self._dead_after, now))

@@ -55,7 +55,7 @@ from zetcd.client.responses import (
     decode_welcome,
     joined,
 )
-from zetcd.client.session_watches import SessionWatches
+from zetcd.client.session_watches import SessionWatches, has_ordered_progress
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import (
     AuthFailed,
@@ -353,7 +353,8 @@ class ClientSession:
         for call in self._waiting:
             self._liveness.note_call(call, now)
         self._revision = 0
-        self._progress_at = now + _PROGRESS_SECONDS
+        asks = not is_web(self._endpoint) or has_ordered_progress(welcome.server_version)
+        self._progress_at = now + _PROGRESS_SECONDS if asks else _FAR
         self.fence.welcomed(welcome)
         self._reconnects.refusing.clear()
         # With the etcd API, the transport has already logged in as part of connecting.
@@ -366,7 +367,7 @@ class ClientSession:
         """Mark the session as ready, and send the queued calls and watch requests."""
         self.state = SessionState.READY
         self._login.unanswered_at = ""
-        self._timer_at = now + self._liveness.ping_interval
+        self._timer_at = now + self._liveness.check_interval
         for stream in list(self.watches.wanted):
             if stream.can_open:
                 self.watches.open(stream, self.welcome)
@@ -727,8 +728,7 @@ class ClientSession:
             self._timer_at = _FAR
 
     def _check_liveness(self, now: float) -> None:
-        # Skip etcd API endpoints, because some etcd versions send a progress notification ahead of pending events.
-        if now >= self._progress_at and not is_web(self._endpoint):
+        if now >= self._progress_at:
             self._progress_at = now + _PROGRESS_SECONDS
             self.watches.ask_idle()
         if self._liveness.is_dead(now):

@@ -5,6 +5,7 @@ The session is responsible for reporting when a connection is ready or lost, and
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Final
 
@@ -16,6 +17,11 @@ from zetcd.messages.watch import WatchCloseRequest, WatchProgressRequest, WatchR
 
 _WATCH: Final = int(FrameType.WATCH)
 _CREDIT: Final = int(FrameType.CREDIT)
+
+
+def has_ordered_progress(etcd_version: str) -> bool:
+    """Return whether an etcd API server of this version never reports progress ahead of pending events."""
+    return [int(each) for each in re.findall(r"\d{1,9}", etcd_version)[:3]] >= [3, 5, 13]
 
 
 class SessionWatches:

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
-from tests.unit.client.dialogue import ENDPOINTS, Dialogue
+from tests.unit.client.dialogue import ENDPOINTS, Dialogue, watch_created
+from tests.unit.client.scripted_server import welcome
+from zetcd.common.version import API_VERSION
 from zetcd.errors import NoLeader, RateLimited, Timeout, UnknownOutcome
 from zetcd.messages.client import FrameType
 from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest, RangeResponse, ResponseHeader
 from zetcd.messages.lease import LeaseKeepAliveRequest
+from zetcd.messages.watch import WatchCreateRequest, WatchProgressRequest, WatchResponse
 
 HEADER = ResponseHeader(7, 2)
 PUT = PutRequest(b"k", b"v")
@@ -104,3 +108,22 @@ def test_a_rejected_renewal_moves_the_session_only_in_a_partition(error, seconds
         dialogue.refuse(renewal.request_id, error)
         dialogue.wait(0.05)
     assert write.is_done is moves
+
+
+@pytest.mark.parametrize(
+    ("version", "revision"), [(API_VERSION, 51), ("3.5.13", 51), ("3.5.9", 11), ("", 11)]
+)
+def test_a_quiet_watch_takes_its_position_to_the_next_etcd_api_endpoint(version, revision):
+    dialogue = Dialogue(("http://a:1", "http://b:1"))
+    stream = dialogue.session.watch(WatchCreateRequest(0, b"quiet"), dialogue.now)
+    dialogue.connect(replace(welcome(), server_version=version, ping_interval_ms=10_000))
+    dialogue.feed(FrameType.WATCH, stream.stream_id, watch_created(revision=10))
+    dialogue.wait(0.5)
+    write_for(dialogue, 6)
+    if any(isinstance(each.body, WatchProgressRequest) for each in dialogue.sent()):
+        progress = WatchResponse(ResponseHeader(50, 2), 2, -1)
+        dialogue.feed(FrameType.WATCH, stream.stream_id, progress)
+    write_for(dialogue, 3.5)
+    assert dialogue.endpoint == "http://b:1"
+    assert stream.next_revision == revision
+    assert not stream.has_news
