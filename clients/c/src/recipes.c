@@ -17,6 +17,8 @@ enum {
     ATTEMPTS = 3,
     /* How often a waiting contender checks that its lease is still alive. */
     LOOK_INTERVAL = 1000,
+    /* How often a waiting contender checks that its member can still reach a quorum. */
+    PROBE_INTERVAL = 10000,
     /* How often a contender checks whether another thread has finished using the same key. */
     CLAIM_INTERVAL = 20
 };
@@ -183,6 +185,15 @@ static int fail_taken(zetcd_error *error, bool is_lost)
     return error->number;
 }
 
+/** Send a read whose failure makes the client switch members. A watch alone would stay at a member that is cut off. */
+static void probe_member(const contender *self, zetcd_bytes key)
+{
+    zetcd_range_response *found = NULL;
+    zetcd_error ignored = {0};
+    zetcd_get(self->client, key, &found, &ignored);
+    zetcd_free(found);
+}
+
 /** Wait for an event after the given revision. Return false on timeout or error. */
 static bool wait_event(
     const contender *self, zetcd_watch_create_request request, int64_t revision, int64_t until, zetcd_error *error)
@@ -190,7 +201,12 @@ static bool wait_event(
     request.start_revision = revision > 0 ? add(revision, 1) : 1;
     zetcd_watch *watch = zetcd_watch_begin(self->client, &request, NULL, NULL, error);
     bool has_event = false, is_over = watch == NULL;
+    int64_t probe_at = add(clock_ms(), PROBE_INTERVAL);
     while (!has_event && !is_over) {
+        if (clock_ms() >= probe_at && add(clock_ms(), self->client->timeout_ms) < until) {
+            probe_member(self, request.key);
+            probe_at = add(clock_ms(), PROBE_INTERVAL);
+        }
         zetcd_watch_response *response = NULL;
         int64_t left = until == FAR ? LOOK_INTERVAL : earliest(until - clock_ms(), LOOK_INTERVAL);
         zetcd_watch_next(watch, left > 0 ? left : 0, &response, error);
