@@ -163,7 +163,7 @@ def test_a_mount_after_another_has_another_name(tmp_path: Path, kind: str) -> No
     first, its_store, second, another_store = (line.split() for line in done.stdout.splitlines())
     assert first[0] == second[0]
     assert first[1] != second[1]
-    # The boot id, device and inode are unchanged. If only those were checked, a store that had lost unsynced data would
-    # be trusted.
-    assert its_store[:3] == another_store[:3]
+    # The boot id and inode are unchanged, and so is the device number unless other mounts come and go. If only those
+    # were checked, a store that had lost unsynced data would be trusted.
+    assert (its_store[0], its_store[2]) == (another_store[0], another_store[2])
     assert its_store != another_store
