@@ -17,6 +17,7 @@ def has_keys(one: PrefixCache, other: AsyncPrefixCache) -> bool:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("platform", ["darwin", "win32"])
 def test_the_client_needs_nothing_that_only_linux_has(platform, tmp_path):
