@@ -13,13 +13,13 @@ from zetcd.messages.health import Shortage
 _REMEDIES: Final = {
     Shortage.CONTAINER_TMPFS: (
         "Enlarge /dev/shm for {} to at least 256 MiB and three times the size of the store. "
-        "With Docker Compose, set `shm_size`. "
+        "With Docker Compose, set shm_size. "
         'With kubeadm, apply the patch from "Keep the store in memory" in `zetcd manual kubeadm`.'
     ),
     Shortage.TMPFS: (
         "Give {} a tmpfs with room for at least 256 MiB and three times the size of the store. "
-        "With Docker Compose, set `shm_size`. "
-        "To use a different tmpfs, set `store-location`."
+        "With Docker Compose, set shm_size. "
+        "To use a different tmpfs, set store-location."
     ),
     Shortage.LIMIT: "Raise the memory limit of {}.",
     Shortage.MACHINE: "Add or free up machine memory for {}.",
