@@ -75,7 +75,7 @@ class AsyncRegistration:
         try:
             await self._register(timeout)
         except ZetcdError as error:
-            if self.lease_id and error.retry is RetryClass.NEVER:
+            if self.lease_id and (error.retry is RetryClass.NEVER or self._client.is_closed):
                 await self._end(self._revoke)
             raise
         except BaseException:
