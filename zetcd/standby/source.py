@@ -349,7 +349,7 @@ class Source:
         output, connection.output = connection.output, bytearray()
         try:
             if output:
-                carrier.send(bytearray(output))
+                carrier.send(output)
         except OSError:
             return  # The connection is closed. The next read reports the reason.
 
