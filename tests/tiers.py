@@ -65,6 +65,8 @@ STORIES = {
 _ROUND = "tests/robustness/test_rounds.py::test_every_promise_holds_when"
 _MEMORY = f"{_REAL}/test_store_in_memory.py"
 _UPGRADE = "tests/compatibility/test_rolling_upgrade.py::test_a_rolling_upgrade_loses_nothing"
+_SEEDS = "tests/simulation/test_simulation.py::test_promises_hold"
+_LIFECYCLE = "tests/lifecycle/test_lifecycle.py::test_a_lifecycle_keeps_every_promise"
 _CASE = "tests/surroundings/test_cases.py::test_that"
 #: Slow tests that are excluded from CI and run by `make test-overlapping`. Each test id prefix maps to the test that
 #: covers the same area in CI.
@@ -85,6 +87,14 @@ OVERLAPPING = {
     f"{_ROUND}[kill -9 the leader]": f"{_REAL}/test_cluster_faults.py",
     f"{_ROUND}[kill -9 all members]": f"{_ROUND}[power loss of all members]",
     f"{_ROUND}[fdatasync + 300 ms": f"{_REAL}/test_slow_disk.py",
+    f"{_UPGRADE}[0.3.0]": "tests/compatibility/test_downgrade.py",
+    f"{_SEEDS}[1]": f"{_SEEDS}[0]",
+    f"{_LIFECYCLE}[7": f"{_LIFECYCLE}[6",
+    f"{_ROUND}[10000 leases": f"{_REAL}/test_watch_lease.py",
+    f"{_ROUND}[50 watchers": f"{_REAL}/test_watch_bursts.py",
+    f"{_ROUND}[kill -9 apply-0": f"{_REAL}/test_actor_faults.py",
+    f"{_ROUND}[log: flipped bits": "tests/robustness/test_damage.py",
+    f"{_ROUND}[a member starts on an empty disk": f"{_REAL}/test_lost_disks.py",
     f"{_ROUND}[torn log": "tests/property/test_wal_recovery.py",
     f"{_ROUND}[network: a follower hears nothing": f"{_REAL}/test_snapshot_transfer.py",
 }
