@@ -20,6 +20,8 @@ STEPS  ?=
 ROW    ?=
 ROUNDS ?=
 MINUTES ?=
+SUITES ?=
+DATE   ?=
 UPGRADE ?=
 MEETING ?=
 STORY  ?=
@@ -59,6 +61,19 @@ APISERVER ?= $(CURDIR)/build/apiserver/bin/kube-apiserver
 NEED_APISERVER = [ -x "$(APISERVER)" ] || micromamba create -y -q -p "$(CURDIR)/build/apiserver" -c conda-forge kubernetes-server=1.34
 NEED_HELM = export PATH="$$PATH:$(CURDIR)/build/helm/bin"; type helm shellcheck lua actionlint >/dev/null 2>&1 || \
   micromamba create -y -q -p "$(CURDIR)/build/helm" -c conda-forge kubernetes-helm shellcheck lua actionlint
+# The one list of long suites. `make test-long` runs them in order, and the nightly workflow gives each a job.
+# An entry is a target, optionally followed by a colon and one variable.
+LONG_SUITES := test-overlapping test-properties test-races mutants search fuzz fuzz-pipes
+LONG_SUITES += sim sim:MILD=1 sim:UPGRADE=1 sim:MEETING=1 sim:REPAIR=1 sim:STALL=1 sim-operator
+LONG_SUITES += robustness damage disk-faults layouts lifecycle cutovers failovers
+LONG_SUITES += test-setup test-sources test-load test-frameworks test-s3 clients test-install
+LONG_SUITES += test-kubernetes
+# These long suites need cgroup v1, so the nightly workflow omits them on a runner that lacks it.
+CGROUP_V1_SUITES := test-kubernetes
+# Unlike SEED, which replays one seed, FIRST_SEED moves a suite's whole range of seeds.
+FIRST_SEED ?=
+first_seed = $(or $(SEED),$(FIRST_SEED))
+seeds = --seed $(or $(first_seed),1) --count $(or $(COUNT),$(if $(SEED),1,$(1)))
 CODE   := hatch_build.py zetcd tests tools protocol clients examples $(if $(wildcard bench/*.py),bench)
 
 .PHONY: help
@@ -195,8 +210,23 @@ test-all: ## run everything that CI runs, in about an hour
 	$(MAKE) --no-print-directory test-rest
 
 .PHONY: test-long
-test-long: ## run the pre-release suites, which take several hours: mutants, all faults, search, lifecycle, fuzzing, S3, built clients, Kubernetes
-	@for target in test-overlapping mutants robustness damage disk-faults layouts search lifecycle cutovers failovers test-setup test-sources test-load test-frameworks fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
+test-long: ## run the long suites, which take several hours, and list the commands that replay failures (SUITES="sim damage" DATE=today for new seeds)
+	@exec .ci/long "$(DATE)" $(or $(SUITES),$(LONG_SUITES))
+
+.PHONY: long-suites
+long-suites: ## print the long suites that this machine's kernel can run, as a JSON array
+	@omitted="$(if $(wildcard /sys/fs/cgroup/memory/tasks),,$(CGROUP_V1_SUITES))"
+	[ -z "$$omitted" ] || echo "zetcd: omitting $$omitted, because this machine has no cgroup v1" >&2
+	for suite in $(LONG_SUITES); do [[ " $$omitted " = *" $$suite "* ]] || echo "\"$$suite\""; done | paste -sd, | sed 's/.*/[&]/'
+
+.PHONY: test-properties
+test-properties: $(VENV)/.dev-stamp ## run the property tests with four times as many examples (SEED=n; HYPOTHESIS_PROFILE=nightly for 100 times)
+	@HYPOTHESIS_PROFILE=$(or $(HYPOTHESIS_PROFILE),ci) exec $(BIN)/python -m pytest -n $(or $(JOBS),3) --timeout 3600 \
+	  $(addprefix --hypothesis-seed ,$(first_seed)) tests/property $(PYTEST)
+
+.PHONY: test-races
+test-races: $(VENV)/.dev-stamp ## run all rounds of the tests for races between requests and changes of users and roles
+	@ZETCD_ALL_ROUNDS=1 exec $(BIN)/python -m pytest tests/integration/etcd_api/test_{auth,auth_members,passwords}.py $(PYTEST)
 
 .PHONY: fresh
 fresh: ## run the README's commands on clean Debian systems, as root (DEBIAN=trixie PYTEST=tests/unit for a short run)
@@ -206,12 +236,12 @@ fresh: ## run the README's commands on clean Debian systems, as root (DEBIAN=tri
 
 .PHONY: sim
 sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs n seeds, MILD=1, UPGRADE=1, MEETING=1, REPAIR=1, STALL=1)
-	@exec $(BIN)/python -m tests.simulation --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,100)) $(if $(MILD),--mild) \
+	@exec $(BIN)/python -m tests.simulation $(call seeds,100) $(if $(MILD),--mild) \
 	  $(if $(UPGRADE),--upgrade) $(if $(MEETING),--meeting) $(if $(REPAIR),--repair) $(if $(STALL),--stall) $(if $(STORY),--story $(STORY))
 
 .PHONY: sim-operator
 sim-operator: $(VENV)/.dev-stamp ## run the operator's rules against random faults (SEED=n replays one, COUNT=n runs n seeds)
-	@exec $(BIN)/python -m tests.simulation.operator --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,2000))
+	@exec $(BIN)/python -m tests.simulation.operator $(call seeds,2000)
 
 .PHONY: search
 search: $(VENV)/.dev-stamp ## explore all event orderings in the Raft and cutover cores, within small bounds (STORY=removal BOUND=timeouts=2)
@@ -220,11 +250,11 @@ search: $(VENV)/.dev-stamp ## explore all event orderings in the Raft and cutove
 
 .PHONY: fuzz
 fuzz: $(VENV)/.dev-stamp ## fuzz the parsers, stopping at the first failure (TARGET=name SEED=n COUNT=inputs)
-	@exec $(BIN)/python -m tests.fuzz $(if $(TARGET),--target $(TARGET)) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT))
+	@exec $(BIN)/python -m tests.fuzz $(if $(TARGET),--target $(TARGET)) $(addprefix --seed ,$(first_seed)) $(if $(COUNT),--count $(COUNT))
 
 .PHONY: fuzz-pipes
 fuzz-pipes: $(VENV)/.dev-stamp ## fuzz the C pipe implementation under sanitizers for ten minutes (SEED=n COUNT=100 short runs)
-	@exec $(BIN)/python -m tests.fuzz.pipes.programs $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--times $(COUNT))
+	@exec $(BIN)/python -m tests.fuzz.pipes.programs $(addprefix --seed ,$(first_seed)) $(if $(COUNT),--times $(COUNT))
 
 .PHONY: mutants
 mutants: $(VENV)/.dev-stamp ## inject known bugs into copies of the code and check that the simulator and tests catch them (MATCH=text JOBS=2)
@@ -233,12 +263,12 @@ mutants: $(VENV)/.dev-stamp ## inject known bugs into copies of the code and che
 .PHONY: robustness
 robustness: $(VENV)/.dev-stamp ## inject faults into real clusters and check every guarantee (DRAW=20 ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)
 	@exec $(BIN)/python -m tests.robustness $(if $(ROW),--row $(ROW)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
-	  $(if $(SEED),--seed $(SEED)) $(if $(MATCH),--match "$(MATCH)") $(if $(JSON),--json) $(if $(KEEP),--keep) \
+	  $(addprefix --seed ,$(first_seed)) $(if $(MATCH),--match "$(MATCH)") $(if $(JSON),--json) $(if $(KEEP),--keep) \
 	  $(if $(DRAW),--draw $(DRAW)) $(if $(PROGRAMS),--programs $(PROGRAMS)) $(if $(SURROUNDINGS),--surroundings $(SURROUNDINGS))
 
 .PHONY: lifecycle
 lifecycle: $(VENV)/.dev-stamp ## run real clusters through random operations and failures (SEED=n replays one, COUNT=n runs n seeds, STEPS=20, SURROUNDINGS=random JOBS=4)
-	@exec $(BIN)/python -m tests.lifecycle --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,20)) $(if $(STEPS),--steps $(STEPS)) \
+	@exec $(BIN)/python -m tests.lifecycle $(call seeds,20) $(if $(STEPS),--steps $(STEPS)) \
 	  $(if $(SURROUNDINGS),--surroundings $(SURROUNDINGS)) $(if $(JOBS),--jobs $(JOBS))
 
 .PHONY: test-surroundings
@@ -248,12 +278,12 @@ test-surroundings: $(VENV)/.dev-stamp ## test high latency, low bandwidth, firew
 .PHONY: cutovers
 cutovers: $(VENV)/.dev-stamp ## migrate from real etcd clusters, first as documented, then under load with random kills (SEED=n replays one, COUNT=n runs n seeds)
 	@$(if $(SEED)$(COUNT),,$(BIN)/python -m pytest -m cutovers tests/manual/test_migrate.py)
-	exec $(BIN)/python -m tests.robustness.cutover --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,50))
+	exec $(BIN)/python -m tests.robustness.cutover $(call seeds,50)
 
 .PHONY: failovers
 failovers: $(VENV)/.dev-stamp ## run 30 planned and unplanned failovers between two regions, behind HAProxy with an apiserver, as root (SEED=n replays ten, COUNT=n seeds, MEMBERS=n)
 	@$(NEED_APISERVER)
-	exec $(BIN)/python -m tests.robustness.failover --apiserver "$(APISERVER)" --members $(or $(MEMBERS),3) --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,3))
+	exec $(BIN)/python -m tests.robustness.failover --apiserver "$(APISERVER)" --members $(or $(MEMBERS),3) $(call seeds,3)
 
 .PHONY: test-setup
 test-setup: $(VENV)/.dev-stamp ## follow docs/setup.md on three systemd hosts in namespaces, as root; simulates two years, a host loss and a restore
@@ -261,25 +291,25 @@ test-setup: $(VENV)/.dev-stamp ## follow docs/setup.md on three systemd hosts in
 
 .PHONY: damage
 damage: $(VENV)/.dev-stamp ## corrupt members' files under load and check that the files are repaired (SEED=n replays one, COUNT=n runs n seeds)
-	@exec $(BIN)/python -m tests.robustness.damage --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,200))
+	@exec $(BIN)/python -m tests.robustness.damage $(call seeds,200)
 
 .PHONY: disk-faults
 disk-faults: $(VENV)/.dev-stamp ## slow, stall and fail real devices under load, with kills and power losses, as root (SEED=n replays one, COUNT=n runs n seeds)
-	@exec $(BIN)/python -m tests.robustness.disk_faults --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,50))
+	@exec $(BIN)/python -m tests.robustness.disk_faults $(call seeds,50)
 
 .PHONY: layouts
 layouts: $(VENV)/.dev-stamp ## compare deployments on slow disks with etcd and 0.5.0, as root (SEED=n COUNT=n JOBS=2 SYSTEMS="tree etcd" ROW="store=disk" CASE=hiccups KEEP=1)
-	@exec $(BIN)/python -m tests.layouts --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,30)) $(if $(JOBS),--jobs $(JOBS)) \
+	@exec $(BIN)/python -m tests.layouts $(call seeds,30) $(if $(JOBS),--jobs $(JOBS)) \
 	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(addprefix --,$(ROW)) $(if $(CASE),--case $(CASE)) $(if $(KEEP),--keep)
 
 .PHONY: test-sources
 test-sources: $(VENV)/.dev-stamp ## test replication and cutover from etcd 3.5, 3.6, the pinned 3.7, and the current and previous zetcd
 	@for version in 3.5 3.6; do
 	  ZETCD_TEST_ETCD=$$version $(BIN)/python -m pytest -m "sources or cutovers or integration" -k "not zetcd_source and not test_member" tests/integration/standby $(PYTEST)
-	  ZETCD_TEST_ETCD=$$version $(BIN)/python -m tests.robustness.cutover
+	  ZETCD_TEST_ETCD=$$version $(BIN)/python -m tests.robustness.cutover $(addprefix --seed ,$(first_seed))
 	done
 	$(BIN)/python -m pytest -m "sources or cutovers or integration" tests/integration/standby $(PYTEST)
-	exec $(BIN)/python -m tests.robustness.cutover
+	exec $(BIN)/python -m tests.robustness.cutover $(addprefix --seed ,$(first_seed))
 
 .PHONY: test-frameworks
 test-frameworks: $(VENV)/.frameworks-stamp ## count under a shared lock in uvicorn and Gunicorn while requests are abandoned and members are cut off
@@ -293,7 +323,7 @@ test-load: $(VENV)/.dev-stamp ## run the same bursts and a rolling restart on et
 
 .PHONY: protocol
 protocol: $(VENV)/.dev-stamp ## run the protocol conformance tests against one or all clients (DRIVER="node driver.js" MATCH=watch CLUSTER=1 LOCK=600)
-	@exec $(BIN)/python -m protocol.conformance $(if $(CLUSTER),--cluster) $(if $(LOCK),--lock $(LOCK)) $(if $(SEED),--seed $(SEED)) $(if $(MATCH),--match "$(MATCH)") $(if $(DRIVER),-- $(DRIVER))
+	@exec $(BIN)/python -m protocol.conformance $(if $(CLUSTER),--cluster) $(if $(LOCK),--lock $(LOCK)) $(addprefix --seed ,$(first_seed)) $(if $(MATCH),--match "$(MATCH)") $(if $(DRIVER),-- $(DRIVER))
 
 .PHONY: test-clients
 test-clients: $(VENV)/.dev-stamp ## run the tests and linters in clients/, and test key and user authentication (part of `make test-all`; MATCH=rust)

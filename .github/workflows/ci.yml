@@ -4,6 +4,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  # The release workflow runs this one before it publishes.
+  workflow_call:
 
 permissions:
   contents: read
@@ -15,7 +17,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 100
+    timeout-minutes: 150
     container:
       image: debian:bookworm
       # The tests make namespaces and loop devices, and keep stores in /dev/shm.
@@ -24,27 +26,16 @@ jobs:
       run:
         shell: bash
     steps:
-      - name: Install what Debian provides
+      - name: Install what the actions need
         run: |
           apt-get update -qq
-          apt-get install -y -qq --no-install-recommends \
-            build-essential bzip2 ca-certificates curl default-jdk-headless git maven procps python3-dev python3-venv
+          apt-get install -y -qq --no-install-recommends bzip2 ca-certificates git
           git config --global --add safe.directory '*'
       - uses: actions/checkout@v4
         with:
           # The upgrade tests run earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-go@v5
-        with:
-          go-version: stable
-          cache: false
-      - uses: actions/setup-node@v4
-        with:
-          node-version: lts/*
-      - uses: dtolnay/rust-toolchain@stable
-        with:
-          components: clippy, rustfmt
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -1,0 +1,50 @@
+"""Tests the list of long suites and the script that runs it."""
+
+import json
+import os
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+#: Exclude the variables of the make or the workflow that runs this test.
+ENVIRONMENT = {"PATH": os.environ["PATH"]}
+
+
+def run(*command, folder=ROOT, **variables):
+    options = {"cwd": folder, "env": ENVIRONMENT | variables, "capture_output": True, "text": True}
+    return subprocess.run(command, check=False, **options)
+
+
+def test_the_nightly_matrix_lists_targets_and_includes_the_simulator():
+    suites = json.loads(run("make", "long-suites").stdout)
+    targets = re.findall(r"^([\w-]+):.*## ", (ROOT / "Makefile").read_text(), re.MULTILINE)
+    assert {each.partition(":")[0] for each in suites} <= set(targets)
+    assert {"sim", "sim:REPAIR=1", "test-overlapping"} <= set(suites)
+
+
+@pytest.mark.parametrize(
+    ("variable", "options"),
+    [("FIRST_SEED=700", "--seed 700 --count 200"), ("SEED=700", "--seed 700 --count 1")],
+)
+def test_a_first_seed_keeps_the_length_of_a_suite(variable, options):
+    assert f"{options}\n" in run("make", "--dry-run", "damage", variable).stdout
+
+
+def test_a_failure_stops_no_other_suite_and_prints_its_replay(tmp_path):
+    (tmp_path / "Makefile").write_text("bad:\n\t@false\ngood:\n\t@echo $(FIRST_SEED) > ran\n")
+    summary = tmp_path / "summary"
+    command = (ROOT / ".ci/long", "2027-01-02", "bad:MILD=1", "good")
+    done = run(*command, folder=tmp_path, GITHUB_STEP_SUMMARY=str(summary))
+    assert done.returncode == 1
+    assert (tmp_path / "ran").read_text() == "27010200000\n"
+    for text in (done.stdout, summary.read_text()):
+        assert text.endswith("\n\n    make bad MILD=1 FIRST_SEED=27010200000\n")
+
+
+def test_ci_installs_the_tools_that_build_the_c_client():
+    script = (ROOT / "clients/c/conformance").read_text()
+    tools = re.search(r"for tool in (.+); do", script)[1].replace(" cc ", " build-essential ")
+    assert set(tools.split()) <= set((ROOT / ".ci/install").read_text().split())
