@@ -215,7 +215,9 @@ class Maintenance:
                 DefragmentFailed("the apply actor restarted while the request was in progress"),
             )
 
-    def read_snapshot(self, pending: Pending, needed_index: Index) -> SnapshotRead:
+    def read_snapshot(
+        self, pending: Pending, needed_index: Index, unconfirmed_index: Index = 0
+    ) -> SnapshotRead:
         """Request part of a snapshot from the snapshot actor.
 
         The first read blocks until the whole file has been written.
@@ -226,7 +228,12 @@ class Maintenance:
         self._snapshot_reads[self._last_snapshot_read_id] = pending
         rest_seconds = _rest_seconds(pending)
         return SnapshotRead(
-            self._last_snapshot_read_id, request.id, request.offset, rest_seconds, needed_index
+            self._last_snapshot_read_id,
+            request.id,
+            request.offset,
+            rest_seconds,
+            needed_index,
+            unconfirmed_index,
         )
 
     def snapshot_part(self, part: SnapshotPart, term: Term) -> None:

@@ -353,5 +353,6 @@ class Routing:
             self._current_if_possible(pending, self._ask_for_snapshot)
 
     def _ask_for_snapshot(self, pending: Pending) -> None:
-        needed_index = self._to.gate.standing.needed_index
-        self._to.to_apply.append(self._to.maintenance.read_snapshot(pending, needed_index))
+        standing = self._to.gate.standing
+        indexes = standing.needed_index, standing.info.unconfirmed_index
+        self._to.to_apply.append(self._to.maintenance.read_snapshot(pending, *indexes))

@@ -107,6 +107,8 @@ class SnapshotRead(Message, frozen=True, tag=233):
     rest_seconds: float = 0.0
     #: The log index that the store must reach before a new snapshot is taken.
     needed_index: Index = 0
+    #: See `LeaderInfo.unconfirmed_index`.
+    unconfirmed_index: Index = 0
 
 
 class SnapshotPart(Message, frozen=True, tag=234):
@@ -303,6 +305,8 @@ class LeaderInfo(Message, frozen=True, tag=181):
     serves_from: Index | None = 0
     #: The reason why this member's log must not be used to serve clients, or empty if it can be used.
     contradiction: str = ""
+    #: The last index in the log, if there is no leader and the log has entries that are not known to be committed.
+    unconfirmed_index: Index = 0
 
 
 class TransferLeader(Message, frozen=True, tag=182):

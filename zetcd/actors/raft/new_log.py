@@ -119,7 +119,9 @@ class NewLogNotice:
         missing: tuple[str, ...] = ()
         if not info.leader:
             missing = self._missing(core, waiting, now)
-            self._tell_missing(replace(info, missing=missing), now)
+            status = core.status()
+            unconfirmed = status.last_index if status.last_index > status.committed else 0
+            self._tell_missing(replace(info, missing=missing, unconfirmed_index=unconfirmed), now)
         if waiting is None or now < self._next_word or core.history.divergence is not None:
             return
         self._next_word = now + _INTERVAL_SECONDS

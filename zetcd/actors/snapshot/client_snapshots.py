@@ -151,6 +151,12 @@ class Backups:
         if len(self._backups) >= BACKUPS_MAX:
             self._refuse(sender, request, f"{BACKUPS_MAX} snapshots are already being saved")
             return
+        if request.unconfirmed_index:
+            self._log.warning(
+                "this snapshot may lack acknowledged writes: there is no leader to commit the end of the log",
+                last_index=request.unconfirmed_index,
+                mend="stop the member and use zetcdutl export, which includes the whole log",
+            )
         self._last_id += 1
         rest_until = now + request.rest_seconds
         self._backups[self._last_id] = _Backup(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import click
@@ -12,6 +13,7 @@ from zetcd.commands.zetcdctl.cli import Cli, command
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
 from zetcd.commands.zetcdctl.groups import CtlGroup
 from zetcd.common.go_text import os_error_text
+from zetcd.errors import ZetcdError
 
 
 @click.group("snapshot", cls=CtlGroup, short_help="Manages etcd node snapshots")
@@ -54,6 +56,24 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
     sys.stdout.write(f"Snapshot saved at {path}\n")
     if version:
         sys.stdout.write(f"Server version {version}\n")
+    if _log_holds_more(cli):
+        sys.stderr.write(
+            "Warning: this member has no leader, and its log has entries that are not in the snapshot. They may "
+            "include acknowledged writes. To save them too, stop the member and run: "
+            "zetcdutl export --data-dir DIRECTORY FILE\n"
+        )
+
+
+def _log_holds_more(cli: Cli) -> bool:
+    """Return whether a zetcd member without a leader has entries that it has not applied."""
+    with suppress(ZetcdError):
+        status = cli.client.status()
+        if not status.leader:
+            verdict = cli.client.health()
+            ends = [each.recoverable for each in verdict.members if each.id == verdict.seen_by]
+            # The end of the log is unknown only while the member reads entries that its store lacks.
+            return any(each is None or each.index > status.raft_applied_index for each in ends)
+    return False
 
 
 snapshot.add_command(save)

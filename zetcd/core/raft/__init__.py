@@ -77,7 +77,7 @@ Differences from the papers, and why they are safe
       a member's store can therefore be ahead of its log. The member does not base any vote or response on the lost
       entries. It receives them again from the leader and does not apply them a second time. See `log`.
     * It is safe to lose the commit index in a crash. The stored value is only a hint, and is written along with other
-      state.
+      state or once the member is idle.
 
 Limits
     `options.RaftOptions` limits everything that can grow: entries in flight to each peer (in messages and bytes),

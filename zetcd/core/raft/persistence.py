@@ -1,6 +1,6 @@
 """Ensures that a Raft response is never sent before the state that it depends on is durable.
 
-The following four rules determine when state is persisted and when messages are sent:
+The following five rules determine when state is persisted and when messages are sent:
 
 1. A response that grants a vote, accepts an append or otherwise reveals a term is sent only after the term, the vote
    and the accepted entries are on disk (Raft §5, "updated on stable storage before responding").
@@ -14,6 +14,9 @@ The following four rules determine when state is persisted and when messages are
 4. When a membership change is committed, the commit index is persisted immediately, although nothing waits for that
    write. Without the write, if one of two voters were removed and shut down, the remaining voter would have no way to
    learn of the commit after a restart.
+5. Any other commit index is written along with the next entries. If none follow, it is written by itself, once. After a
+   power failure, a member that has no quorum applies only the entries that it knows are committed, and its snapshots
+   would otherwise lack the last acknowledged writes.
 
 The wal actor persists each `StorageAppend` in order and then sends the responses attached to it. Any number of
 `StorageAppend` messages may be in flight. Each one that modifies state includes a `StorageAppendResp` addressed to this
@@ -31,12 +34,15 @@ from zetcd.messages.raft import HardState, StorageAppendResp
 from zetcd.messages.storage import StorageAppend
 
 if TYPE_CHECKING:
-    from zetcd.common.scalars import Index, NodeID, Term
+    from zetcd.common.scalars import Index, NodeID, Term, Ticks
     from zetcd.core.raft.raft import Raft
     from zetcd.messages.raft import AppendResp, HistoryState, Life, PeerMessage, SnapshotMetadata
 
 #: While the wal actor is far behind, entries are batched until they reach this size.
 COLLECTED_BYTES: Final = 1024 * 1024
+#: How many election timeouts a commit index waits for another write to carry it. A client that writes more often than
+#: this never causes an extra write.
+IDLE_TIMEOUTS: Final = 4
 
 
 class Persistence:
@@ -53,6 +59,7 @@ class Persistence:
         "handed_history",
         "handed_life",
         "handed_state",
+        "idle_ticks",
         "responses",
         "snapshot",
         "snapshot_index",
@@ -72,6 +79,8 @@ class Persistence:
         self.state_at_count = 0
         #: A commit index at least this high must be persisted, even if there is nothing else to write.
         self.commit_wanted: Index = 0
+        #: How long the disk has been idle while the stored commit index was out of date.
+        self.idle_ticks: Ticks = 0
         #: Number of response-only messages sent to the wal actor since its last confirmation. The wal actor does not
         #: confirm such messages.
         self.answers_count = 0
@@ -106,6 +115,19 @@ class Persistence:
         assert self.state_at_count <= self.handed_count
         assert self.handed_state.term <= r.term
         assert self.snapshot_index <= r.log.snapshot_index
+
+
+def tick(r: Raft) -> None:
+    """Persist the commit index once the member has become idle (rule 5).
+
+    The only voter of a cluster does not need to, because it commits its whole log when it starts.
+    """
+    disk = r.persistence
+    is_idle = disk.confirmed_count == disk.handed_count
+    if is_idle and disk.handed_state.commit < r.log.committed and not r.is_alone:
+        disk.idle_ticks += 1
+        if disk.idle_ticks >= IDLE_TIMEOUTS * r.options.election_ticks:
+            disk.commit_wanted = r.log.committed
 
 
 def send_when_durable(r: Raft, message: PeerMessage) -> None:
@@ -170,6 +192,7 @@ def take_storage_append(r: Raft) -> StorageAppend | None:
         # Put the confirmation first, so that this core knows the write is durable before it counts its own vote.
         disk.responses.insert(0, _confirmation(r, snapshot))
         disk.handed_count += 1
+        disk.idle_ticks = 0
         is_new_pair = hard_state is not None and _pair(hard_state) != _pair(disk.handed_state)
         if is_new_pair or life is not None or history_state is not None:
             disk.state_at_count = disk.handed_count
@@ -193,7 +216,7 @@ def _take_hard_state(r: Raft, *, has_company: bool) -> HardState | None:
     """Return the hard state if it needs to be persisted, or None otherwise.
 
     The persisted commit index is a hint that speeds up restarts. It is normally written along with other state, and
-    triggers its own fdatasync only for membership changes (rule 4 in the module docstring). However, it *must* be
+    triggers its own fdatasync only under rules 4 and 5 in the module docstring. However, it *must* be
     written together with new entries. A membership change is proposed only after the previous one is committed, and a
     member that has persisted the newer entry must still know about that commit after a restart (see `membership`).
     """

@@ -368,6 +368,7 @@ def tick(r: Raft) -> None:
     if r.histories.state.divergence is not None:
         return
     old_logs.tick(r)
+    persistence.tick(r)
     r.election_elapsed += 1
     if r.life.is_mute:
         recovery.ask_founders(r)

@@ -1,5 +1,6 @@
 from tests.unit.core.raft.nodes import (
     NORMAL,
+    absorb,
     acknowledge,
     entries,
     follower_of,
@@ -8,7 +9,7 @@ from tests.unit.core.raft.nodes import (
     of_type,
     persist,
 )
-from zetcd.core.raft.persistence import COLLECTED_BYTES
+from zetcd.core.raft.persistence import COLLECTED_BYTES, IDLE_TIMEOUTS
 from zetcd.messages.raft import (
     Append,
     AppendResp,
@@ -218,3 +219,33 @@ def test_a_follower_with_a_stalled_disk_keeps_up_until_its_limit_in_bytes() -> N
         write(100)
     assert 200 <= follower.last_index <= 212
     assert follower.status().durable_index == 0
+
+
+def hard_states_while_following(node, ticks: int, commit: int) -> list[HardState]:
+    written = []
+    for _ in range(ticks):
+        node.step(Heartbeat(2, 1, 5, commit))
+        node.tick()
+        ready = node.ready()
+        written += [ready.append.hard_state] if ready.append else []
+        absorb(node, ready)
+    return written
+
+
+def test_an_idle_member_stores_its_commit_index_once() -> None:
+    node, patience = follower_of(), IDLE_TIMEOUTS * 10
+    node.step(Append(2, 1, 5, 0, 0, 0, entries(5)))
+    persist(node)
+    assert hard_states_while_following(node, patience - 1, commit=1) == []
+    assert hard_states_while_following(node, 1, commit=1) == [HardState(5, 0, 1)]
+    assert hard_states_while_following(node, 3 * patience, commit=1) == []
+
+
+def test_steady_writes_carry_the_commit_index() -> None:
+    node = follower_of()
+    for index in range(1, 5):
+        node.step(
+            Append(2, 1, 5, index - 1, 5 if index > 1 else 0, index - 1, entries(5, first=index))
+        )
+        persist(node)
+        assert hard_states_while_following(node, IDLE_TIMEOUTS * 10 - 1, commit=index) == []
