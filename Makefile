@@ -43,6 +43,16 @@ REGISTRY ?= localhost
 COMPILE ?= 1
 BASE ?=
 ENGINE ?= $(firstword $(foreach each,buildah podman docker,$(shell command -v $(each))))
+TAG    ?=
+INDEX  ?=
+SITE   ?= $(shell git remote get-url origin)
+VERSION := $(shell sed -n 's/^__version__ = "\(.*\)"/\1/p' zetcd/__init__.py)
+API_VERSION := $(shell sed -n 's/^API_VERSION: Final = "\(.*\)"/\1/p' zetcd/common/version.py)
+# Each image's stage in the Containerfile, and its name. kubeadm expects an image named etcd, and selects its flags
+# based on the version in the tag.
+IMAGES = zetcd=$(REGISTRY)/zetcd:$(VERSION) kubeadm=$(REGISTRY)/etcd:$(API_VERSION)-zetcd.$(VERSION)
+# Identifies what the files and images of a release were built from.
+BUILT_FROM = $$(git describe --always --dirty --exclude '*') for $(REGISTRY)
 RELEASE := build/release
 LOWEST := build/lowest
 # Together, these tests exercise every dependency.
@@ -87,45 +97,119 @@ run: $(VENV)/.run-stamp ## start a local three-node cluster, run a demo and sugg
 	@exec $(BIN)/zetcd local --nodes $(NODES) $(if $(BASE_PORT),--base-port $(BASE_PORT)) --demo --console edit
 
 .PHONY: wheel
-wheel: $(RELEASE)/.stamp ## build dist/*.whl with the hot modules compiled, for production and `make bench`
+wheel: $(VENV)/.dev-stamp ## build dist/*.whl with the hot modules compiled, for production and `make bench`
+	@$(BIN)/python -m tools.release.wheels dist/zetcd-$(VERSION)-*.whl || rm -f $(RELEASE)/.stamp
+	$(MAKE) --no-print-directory $(RELEASE)/.stamp
 
 .PHONY: wheels
-wheels: | $(BIN)/python ## build dist/all/*.whl for each Python version and architecture; takes minutes per wheel (PYTHONS=3.13 MACHINES=aarch64)
-	@$(PIP) install 'uv>=0.8'
-	for python in $(PYTHONS); do
+wheels: $(VENV)/.uv-stamp ## build the missing or outdated portable wheels in dist/all; takes minutes per wheel (PYTHONS=3.13 MACHINES=aarch64)
+	@for python in $(PYTHONS); do
 	  for machine in $(MACHINES); do
 	    echo "zetcd: the wheel for Python $$python on $$machine"
-	    ZETCD_COMPILE=1 ZETCD_MACHINE=$$machine $(BIN)/uv build --wheel --python $$python --out-dir dist/all
+	    $(BIN)/python -m tools.release.wheels dist/all/zetcd-$(VERSION)-cp$${python/./}-*_$$machine.whl ||
+	      ZETCD_COMPILE=1 ZETCD_MACHINE=$$machine $(BIN)/uv build --wheel --python $$python \
+	        --build-constraints requirements-dev.lock --out-dir dist/all
 	  done
 	done
 
 .PHONY: image
 image: ## build the images for Kubernetes and for kubeadm, with buildah, podman or docker (REGISTRY=example.org/me COMPILE=0)
 	@[ -n "$(ENGINE)" ] || { echo "zetcd: install buildah, podman or docker" >&2; exit 1; }
-	version=$$(sed -n 's/^__version__ = "\(.*\)"/\1/p' zetcd/__init__.py)
-	api=$$(sed -n 's/^API_VERSION: Final = "\(.*\)"/\1/p' zetcd/common/version.py)
-	options="--file deploy/Containerfile --build-arg COMPILE=$(COMPILE) $(if $(BASE),--build-arg BASE=$(BASE))"
-	export BUILDAH_LAYERS=true
-	$(ENGINE) build $$options --target zetcd --tag "$(REGISTRY)/zetcd:$$version" .
-	# kubeadm expects an image named etcd, and selects its flags based on the version in the tag.
-	$(ENGINE) build $$options --target kubeadm --tag "$(REGISTRY)/etcd:$$api-zetcd.$$version" .
-	echo "zetcd: built $(REGISTRY)/zetcd:$$version and $(REGISTRY)/etcd:$$api-zetcd.$$version"
+	for image in $(IMAGES); do
+	  BUILDAH_LAYERS=true $(ENGINE) build --file deploy/Containerfile --build-arg COMPILE=$(COMPILE) \
+	    $(if $(BASE),--build-arg BASE=$(BASE)) --target "$${image%%=*}" --tag "$${image#*=}" .
+	  echo "zetcd: built $${image#*=}"
+	done
 
 .PHONY: docs
 docs: $(VENV)/.docs-stamp ## build the manual as a searchable site in build/site, treating warnings as errors
-	@$(BIN)/sphinx-build --quiet --fail-on-warning --fresh-env --conf-dir tools/site --doctree-dir build/doctrees . build/site
+	@rm -rf build/site
+	$(BIN)/sphinx-build --quiet --fail-on-warning --fresh-env --conf-dir tools/site --doctree-dir build/doctrees . build/site
 	echo "zetcd: open build/site/index.html"
-
-.PHONY: release
-release: $(RELEASE)/.stamp ## build the packages and charts into dist/release with checksums, and test them outside the checkout
-	@$(NEED_HELM)
-	exec $(BIN)/python -m tools.release
 
 .PHONY: clean
 clean: ## remove build output and caches, but not data directories
 	@rm -rf $(VENV) .go-programs build dist *.egg-info .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage.*
 	rm -f zetcd/gateway/etcd/proto/*_pb2.py zetcd/gateway/etcd/proto/*_pb2.pyi
 	find zetcd tests bench -name __pycache__ -type d -prune -exec rm -rf {} + 2>/dev/null || true
+
+##@ Release (the workflow runs these when a tag is pushed)
+
+.PHONY: release
+release: wheels docs ## build the site, and the packages and charts in dist/release with checksums, and test them outside the checkout (REGISTRY=example.org/me)
+	@$(NEED_HELM)
+	rm -f build/released-*
+	$(BIN)/python -m tools.release "$(REGISTRY)"
+	echo "$(BUILT_FROM)" > build/released-files
+
+.PHONY: release-images
+release-images: ## build the images for all MACHINES from the wheels of `make release`; needs buildah, and QEMU for other architectures
+	@$(call need_built,files,release)
+	for image in $(IMAGES); do
+	  name=$${image#*=}
+	  buildah manifest rm "$$name" >/dev/null 2>&1 || buildah rmi "$$name" >/dev/null 2>&1 || true
+	  for machine in $(subst x86_64,amd64,$(subst aarch64,arm64,$(MACHINES))); do
+	    buildah build --layers --file deploy/Containerfile --build-arg COMPILE=0 --build-arg WHEELS=1 \
+	      $(if $(BASE),--build-arg BASE=$(BASE)) --platform linux/$$machine --target "$${image%%=*}" --manifest "$$name" .
+	  done
+	done
+	echo "$(BUILT_FROM)" > build/released-images
+
+.PHONY: publish
+publish: ## upload everything that `make release release-images` built (TAG=v1.2.3 REGISTRY=example.org/me INDEX=pypi or a URL, SITE=a Git URL)
+	@[ -n "$(INDEX)" ] || { echo "zetcd: set INDEX to pypi, or to the upload URL of another package index" >&2; exit 1; }
+	# A package index never replaces a file, so the packages go last.
+	for part in images charts site files packages; do $(MAKE) --no-print-directory publish-$$part; done
+
+.PHONY: check-tag
+check-tag: $(VENV)/.run-stamp ## check that TAG names this commit and version, and that the changelog dates the release
+	@mkdir -p build
+	$(BIN)/python -m tools.release.notes "$(TAG)" > build/notes.md
+	[ "$$(git rev-parse --quiet --verify "$(TAG)^{commit}")" = "$$(git rev-parse HEAD)" ] && git diff --quiet HEAD ||
+	  { echo "zetcd: check out the tag $(TAG) without local changes" >&2; exit 1; }
+
+need_built = [ "$$(cat build/released-$(1) 2>/dev/null)" = "$(BUILT_FROM)" ] || \
+  { echo "zetcd: first run make $(2) REGISTRY=$(REGISTRY) on this commit" >&2; exit 1; }
+log_in = [ -z "$${REGISTRY_PASSWORD:-}" ] || \
+  $(1) login --username "$$REGISTRY_USER" --password-stdin "$(firstword $(subst /, ,$(REGISTRY)))" <<<"$$REGISTRY_PASSWORD"
+
+# Each part can be run by itself, and run again after a failure.
+.PHONY: check-release publish-images publish-charts publish-site publish-files publish-packages
+check-release: check-tag
+	@$(call need_built,files,release)
+	cd dist/release && sha256sum --check --quiet SHA256SUMS
+
+publish-images: check-release
+	@$(call need_built,images,release-images)
+	$(call log_in,buildah)
+	for image in $(IMAGES); do buildah manifest push --all "$${image#*=}" "docker://$${image#*=}"; done
+
+publish-charts: check-release
+	@$(NEED_HELM)
+	$(call log_in,helm registry)
+	for chart in dist/release/*.tgz; do helm push "$$chart" "oci://$(REGISTRY)/charts"; done
+
+# The branch gh-pages holds only the latest site, in a commit by the author of the release.
+publish-site: check-release
+	@site="$(SITE)"
+	name=$$(git log -1 --format=%an) email=$$(git log -1 --format=%ae)
+	export GIT_DIR="$(CURDIR)/build/site.git" GIT_WORK_TREE="$(CURDIR)/build/site"
+	rm -rf "$$GIT_DIR"
+	touch build/site/.nojekyll
+	git init --quiet --initial-branch gh-pages
+	git add --all
+	git -c user.name="$$name" -c user.email="$$email" commit --quiet --message "Publish the manual of $(TAG)"
+	git -c credential.helper='!gh auth git-credential' push --quiet --force "$$site" gh-pages
+
+publish-files: check-release
+	@if gh release view "$(TAG)" >/dev/null 2>&1; then
+	  gh release upload --clobber "$(TAG)" dist/release/*
+	else
+	  gh release create --title "zetcd $(VERSION)" --notes-file build/notes.md "$(TAG)" dist/release/*
+	fi
+
+publish-packages: check-release $(VENV)/.uv-stamp
+	@$(BIN)/uv publish $(if $(filter pypi,$(INDEX)),,--publish-url "$(INDEX)") dist/release/*.whl dist/release/*.tar.gz
 
 ##@ Change the code
 
@@ -435,6 +519,10 @@ $(VENV)/.docs-stamp: requirements-docs.lock $(VENV)/.run-stamp
 	$(PIP) install --no-deps --require-hashes --requirement requirements-docs.lock
 	touch $@
 
+$(VENV)/.uv-stamp: $(VENV)/.run-stamp
+	@$(PIP) install 'uv>=0.8'
+	touch $@
+
 # Install only wheels and prefer the oldest Python, because old releases have no wheels for newer Pythons and fail to
 # build on them.
 $(LOWEST)/.stamp: pyproject.toml requirements-dev.lock | $(VENV)/.run-stamp
@@ -457,7 +545,7 @@ $(NEWEST)/.stamp: requirements-dev.lock | $(VENV)/.run-stamp
 	$(NEWEST)/bin/python -m pip --disable-pip-version-check --quiet install --no-deps --require-hashes --requirement requirements-dev.lock
 	touch $@
 
-$(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -name '*.[ch]' -o -name '*.py' -not -name '*_pb2.py')
+$(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -type f -not -name '*.pyc' -not -name '*_pb2.py*')
 	@headers="import os, sysconfig, sys; sys.exit(not os.path.exists(sysconfig.get_path('include') + '/Python.h'))"
 	if ! command -v cc >/dev/null || ! $(BIN)/python -c "$$headers"; then
 	  if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
