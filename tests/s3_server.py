@@ -47,6 +47,7 @@ class S3Server(ThreadingHTTPServer):
         #: Whether to require checksums, as a bucket with Object Lock does.
         self.needs_checksums = False
         self.ignores_conditions = False
+        self.rejects_conditions = False
 
     def handle_error(self, request: object, client_address: object) -> None:
         """Ignore errors caused by clients that disconnect early."""
@@ -65,6 +66,8 @@ class S3Server(ThreadingHTTPServer):
             return _error(403, "AccessDenied")
         if self.needs_checksums and method == "PUT" and "x-amz-checksum-sha256" not in head:
             return _error(400, "Content-MD5 OR x-amz-checksum- HTTP header is required")
+        if self.rejects_conditions and "if-none-match" in head:
+            return _error(501, "NotImplemented")
         if "uploads" in query or "uploadId" in query:
             return self._upload(method, key, query, body)
         if method == "PUT":

@@ -52,7 +52,9 @@ def prune(
     sizes, cutoff_ms = archive.sizes(), int((now - retention.seconds) * 1000)
     contents = Contents.of(sizes)
     old = _outside(archive, contents, cutoff_ms)
-    kept = contents.bases[len(old.bases) :][:BASES_KEPT]
+    left = contents.bases[len(old.bases) :]
+    indexes = sorted({each.index for each in left})[:BASES_KEPT]
+    kept = [each for each in left if each.index in indexes]
     manifests = {each: _manifest(archive, contents, each) for each in old.bases}
     spared = long_term({base: each.state_ms for base, each in manifests.items()}, retention)
     gone: tuple[BaseName | SegmentName | str, ...] = (
@@ -60,7 +62,7 @@ def prune(
         *old.segments,
     )
     if not gone:
-        return Pruned(lacks_bases=len(contents.bases) < BASES_KEPT)
+        return Pruned(lacks_bases=len({each.index for each in contents.bases}) < BASES_KEPT)
     _require_no_failed_proof(sizes)
     # Daily and weekly base backups are verified before their segments are removed.
     losing = [each for each in spared if old.segments and each.index + 1 >= old.segments[0].first]

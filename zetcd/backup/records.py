@@ -62,9 +62,10 @@ class Records:
         self._cache.pop(name, None)
         if not self._store.put(path, [content]):
             return
-        with suppress(FileNotFoundError):
-            if self._store.size(path) == len(content):
-                return
+        # The stored file may be the version of a concurrent writer, which must not be deleted.
+        with suppress(FileNotFoundError, CorruptArchive):
+            decode_record(self._store.read(path, FILE_BYTES_MAX), type(record), name)
+            return
         self._store.delete(path)
         raise OSError(
             f"{path}: the object store accepted the file but did not store it; the store may be full"

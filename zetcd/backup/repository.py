@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import secrets
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -345,19 +346,27 @@ class StoredArchive:
         Raises:
             CorruptArchive: the base backup is damaged.
         """
-        manifest = self.records.manifest(base) if base.is_sealed else None
-        if manifest is not None and manifest.sha256:
-            file, digest = StoredFile(self._store, self._folder + str(base)), hashlib.sha256()
-            for offset in range(0, file.size(), _READ_BYTES):
-                digest.update(file.pread(_READ_BYTES, offset))
-                progress(0)
-            if digest.hexdigest() != manifest.sha256:
-                raise CorruptArchive(f"{base} does not match the checksum in its manifest")
+        if (is_intact := self.matches_manifest(base, progress)) is not None:
+            if not is_intact:
+                raise CorruptArchive(
+                    f"{base} does not match the checksum in its manifest: run zetcd backup verify"
+                )
         elif base.is_sealed and self.keys.unseal is None:
             self.revision_of(base)
         else:
             for _ in self.base_slices(base):
                 progress(0)
+
+    def matches_manifest(self, base: BaseName, progress: Callable[[Index], None]) -> bool | None:
+        """Return whether an encrypted base backup has the checksum in its manifest, or None if there is no checksum."""
+        manifest = self.records.manifest(base) if base.is_sealed else None
+        if manifest is None or not manifest.sha256:
+            return None
+        file, digest = StoredFile(self._store, self._folder + str(base)), hashlib.sha256()
+        for offset in range(0, file.size(), _READ_BYTES):
+            digest.update(file.pread(_READ_BYTES, offset))
+            progress(0)
+        return digest.hexdigest() == manifest.sha256
 
     def time_of(self, index: Index, contents: Contents) -> int:
         """Return an upper bound on an entry's commit time, in Unix milliseconds, or 0 if no segment records it."""
@@ -463,12 +472,25 @@ class StoredArchive:
             found = self._store.size(path)
         except FileNotFoundError:
             found = 0
-        if found != size:
-            # Delete the incomplete object, or the next attempt would mistake it for a successful write.
-            self._store.delete(path)
-            raise OSError(
-                f"{path}: the object store accepted {size} bytes but stored {found}; the store may be full"
-            )
+        if found == size:
+            return True
+        if found and isinstance(name, SegmentName) and self._was_replaced(name, found):
+            return False
+        # Delete the incomplete object, or the next attempt would mistake it for a successful write.
+        self._store.delete(path)
+        raise OSError(
+            f"{path}: the object store accepted {size} bytes but stored {found}; the store may be full"
+        )
+
+    def _was_replaced(self, name: SegmentName, size: int) -> bool:
+        """Return whether a segment that has an unexpected size is another archiver's version of the same entries."""
+        try:
+            self.checked(name)
+        except CorruptArchive:
+            if self.size(name) == size:
+                return False
+            # A third archiver replaced the segment while it was being read.
+            return self._was_replaced(name, self.size(name))
         return True
 
     def put_named_point(self, name: str, point: NamedPoint) -> bool:
@@ -520,7 +542,8 @@ class StoredArchive:
             content = _checkpoint_bytes(files, info, stop)
             if self.keys.seal is not None:
                 content = sealed(content, self.keys.seal, self.cluster_id, revision)
-            is_new = self._put_new(base, _hashed(content, digest.update))
+            # An encrypted backup has a unique name, so it can only already exist if its own request was retried.
+            is_new = self._put_new(base, _hashed(content, digest.update)) or base.is_sealed
         if is_new or not base.is_sealed:
             times = self.time_of(name.index, contents), time.time_ns() // 1_000_000
             checksum = digest.hexdigest() if is_new else ""
@@ -528,15 +551,19 @@ class StoredArchive:
         return self.size(base)
 
     def _name_for(self, info: CheckpointInfo, contents: Contents) -> BaseName:
-        """Return a base backup's name, choosing a new one if the existing copy is encrypted for other recipients."""
-        recipients, is_sealed = self.keys.recipients, self.keys.seal is not None
-        base = BaseName(info.name.index, info.name.term, short(info.digest), is_sealed)
-        if not is_sealed or base not in contents.bases:
+        """Return the name of the existing base backup of a checkpoint, or a name for a new one.
+
+        Encryption yields different bytes each time, and large uploads cannot be conditional. Each encrypted upload
+        therefore gets a random name, so that it cannot replace a backup whose checksum is already in a manifest.
+        """
+        base = BaseName(info.name.index, info.name.term, short(info.digest), bool(self.keys.seal))
+        if not base.is_sealed:
             return base
-        manifest = self.records.manifest(base)
-        if manifest and manifest.keys and manifest.keys.recipients == recipients:
-            return base
-        return replace(base, copy=hashlib.sha256(" ".join(recipients).encode()).hexdigest()[:8])
+        copies = (each for each in contents.bases if replace(each, copy="") == base)
+        for copy, manifest in self.records.manifests(copies).items():
+            if manifest.keys and manifest.keys.recipients == self.keys.recipients:
+                return copy
+        return replace(base, copy=secrets.token_hex(4))
 
 
 def _hashed(parts: Iterable[bytes], update: Callable[[bytes], None]) -> Iterator[bytes]:

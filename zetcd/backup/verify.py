@@ -14,6 +14,7 @@ from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import naming_the_last_good, opened_store
 from zetcd.common.scalars import Index, Revision
 from zetcd.core.archive.cover import Contents, Route, is_broken, routes
+from zetcd.core.archive.manifests import manifest_name
 from zetcd.core.archive.segment import Description
 from zetcd.errors import CorruptArchive, InvariantViolation, NotArchived
 from zetcd.messages.raft import LogEntry
@@ -55,7 +56,14 @@ def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> 
     archive.records.manifests(contents.bases)
     archive.records.periods(archive.sizes())
     archive.named_points()
-    for damage in archive.records.damage.values():
+    damages = [*archive.records.damage.values()]
+    # Every base backup has been decrypted and verified by now, so a mismatch is the fault of the manifest.
+    damages += (
+        f"{manifest_name(base)} has the wrong checksum, which prevents pruning"
+        for base in contents.bases
+        if archive.matches_manifest(base, progress) is False
+    )
+    for damage in damages:
         raise CorruptArchive(f"{damage}. Remove this file; it is not required for restores")
     if is_broken(contents):
         last = proved[-1]

@@ -39,6 +39,7 @@ _CHECK_CONTENT: Final = b"zetcd checks with this file that the object store keep
 NEEDS_CHECKSUM: Final = re.compile(r"Content-MD5|x-amz-checksum", re.IGNORECASE)
 NO_BUCKET: Final = re.compile(r"NoSuchBucket|ContainerNotFound|bucket does not exist")
 _DENIED: Final = re.compile(r"AccessDenied|PermissionDenied|status: 403")
+_UNSUPPORTED: Final = re.compile(r"NotImplemented|status: 501")
 
 #: Maps error message patterns to explanations. The first match wins.
 _CAUSES: Final = tuple(
@@ -72,8 +73,8 @@ _CAUSES: Final = tuple(
         (r"QuotaExceeded|StorageFull|status: 507", "the object store is full: free up space or increase its quota"),
         (_DENIED.pattern,
          "access is denied: the credentials must have list, read, write and delete permissions on this folder"),
-        (r"NotImplemented",
-         "the server does not support a required feature: archiving relies on conditional writes (If-None-Match)"),
+        (_UNSUPPORTED.pattern,
+         "the server does not support a required request: use a store that implements the S3 API"),
     )
 )  # fmt: skip
 #: Patterns for redacting URLs, which may contain a signature in the query string or a password before the host name.
@@ -124,7 +125,8 @@ class CloudStore:
         # Disable bulk deletion, because objects are deleted individually anyway and some servers do not support
         # DeleteObjects.
         self._s3: S3Config = {"disable_bulk_delete": True}
-        self._ignores_conditions = False
+        #: Whether the server is assumed to honor ``If-None-Match``. Some servers ignore the header, and some reject it.
+        self._has_conditions = True
         try:
             self._store = self._opened(self._options)
         except (BaseError, ValueError) as error:
@@ -172,12 +174,7 @@ class CloudStore:
 
     def check(self, name: str) -> None:
         if self.put(name, [_CHECK_CONTENT]) and self.put(name, [_CHECK_CONTENT]):
-            self._ignores_conditions = True
-            structlog.get_logger().warning(
-                "the object store ignores If-None-Match, so files are not protected from being overwritten; "
-                "upgrade it, or archive from one member only",
-                url=self._url,
-            )
+            self._drop_conditions("ignores")
         try:
             is_kept = self.read(name, 2 * len(_CHECK_CONTENT)) == _CHECK_CONTENT
         except FileNotFoundError:
@@ -187,6 +184,14 @@ class CloudStore:
                 f"{self._url}: the object store accepted {name}, but a subsequent read or listing did not return "
                 "what was written: use a store with read-after-write consistency"
             )
+
+    def _drop_conditions(self, behavior: str) -> None:
+        self._has_conditions = False
+        structlog.get_logger().warning(
+            f"the object store {behavior} If-None-Match, so each write is preceded by an existence check; "
+            "do not let two clusters share this folder",
+            url=self._url,
+        )
 
     def _exists(self, name: str) -> bool:
         with suppress(FileNotFoundError):
@@ -201,30 +206,36 @@ class CloudStore:
             size += len(part)
             if size > self._whole_bytes:
                 return self._put_large(name, chain(begun, left))
-        if self._ignores_conditions and self._exists(name):
-            return False
-        content, store = b"".join(begun), self._store
-        try:
-            return self._put_whole(name, content)
-        except OSError:
-            if self._store is store:
-                raise
-        # Retry with a checksum.
-        return self._put_whole(name, content)
+        content = b"".join(begun)
+        # A failure can reveal that the server needs checksums or rejects conditions. Each setting changes only once.
+        while True:
+            store, had_conditions = self._store, self._has_conditions
+            try:
+                return self._put_whole(name, content)
+            except OSError:
+                if self._store is store and self._has_conditions == had_conditions:
+                    raise
 
     def _put_whole(self, name: str, content: bytes) -> bool:
+        is_conditional = self._has_conditions
+        if not is_conditional and self._exists(name):
+            return False
         with self._answers():
             try:
-                obstore.put(self._store_for(len(content)), name, content, mode="create")
+                store = self._store_for(len(content))
+                obstore.put(store, name, content, mode="create" if is_conditional else "overwrite")
             except AlreadyExistsError:
                 return False
+            except BaseError as error:
+                if is_conditional and _UNSUPPORTED.search(str(error)):
+                    self._drop_conditions("rejects")
+                raise
         return True
 
     def _put_large(self, name: str, parts: Iterator[bytes]) -> bool:
         """Store an object using a multipart upload.
 
-        Multipart uploads cannot be conditional. An unconditional upload is safe because concurrent writers upload
-        identical bytes.
+        Multipart uploads cannot be conditional, so the last of several concurrent writers wins.
         """
         if self._exists(name):
             return False

@@ -27,6 +27,9 @@ class ObjectStore(Protocol):
     def put(self, name: str, parts: Iterable[bytes]) -> bool:
         """Store an object durably and atomically. If it already exists, change nothing and return False.
 
+        If two writers store the same name concurrently, both may succeed, and either version may remain. Objects that
+        share a name must therefore be interchangeable.
+
         If iterating over ``parts`` raises an exception, no object is created.
         """
         ...

@@ -55,7 +55,7 @@ class BaseName:
     digest: str
     #: Whether the base backup is encrypted.
     is_sealed: bool = False
-    #: Distinguishes copies of the same checkpoint that are encrypted for different recipients. Usually empty.
+    #: Distinguishes the encrypted uploads of the same checkpoint from each other.
     copy: str = ""
 
     def __str__(self) -> str:

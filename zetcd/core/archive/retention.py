@@ -41,13 +41,14 @@ def dispensable(contents: Contents, keep_from: Index) -> Contents:
 
     The newest segment is always retained, because an archiver compares that segment with the log before resuming.
     """
-    before = [each for each in contents.bases if each.index <= keep_from]
+    # Several copies of one checkpoint count as one base backup.
+    before = sorted({each.index for each in contents.bases if each.index <= keep_from})
     if len(before) < BASES_KEPT:
         return Contents((), ())
     oldest, newest = before[-BASES_KEPT], contents.newest
     return Contents(
-        tuple(each for each in contents.segments if each.last <= oldest.index and each != newest),
-        tuple(each for each in contents.bases if each.index < oldest.index),
+        tuple(each for each in contents.segments if each.last <= oldest and each != newest),
+        tuple(each for each in contents.bases if each.index < oldest),
     )
 
 

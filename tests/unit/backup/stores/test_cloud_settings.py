@@ -197,7 +197,7 @@ def test_an_endpoint_must_be_a_url(monkeypatch, endpoint: str) -> None:
         (403, "InvalidAccessKeyId", "the credentials are invalid"),
         (400, "ExpiredToken", "the credentials have expired"),
         (507, "XMinioStorageFull", "the object store is full"),
-        (501, "NotImplemented", "conditional writes"),
+        (501, "NotImplemented", "does not support"),
     ],
 )
 def test_a_refusal_has_its_cause(server: S3Server, status: int, code: str, advice: str) -> None:
@@ -220,6 +220,16 @@ def test_a_store_that_ignores_conditions_is_noticed(server: S3Server) -> None:
         store.check("c1/write-check")
     assert "ignores If-None-Match" in logs[0]["event"]
     assert [store.put("a", [each]) for each in (b"1", b"2")] == [True, False]
+    assert server.objects["a"] == b"1"
+
+
+def test_a_store_that_rejects_conditions_is_used_without_them(server: S3Server) -> None:
+    server.rejects_conditions = server.needs_checksums = True
+    store = cloud.CloudStore("s3://bucket", seconds_max=0.1)
+    with capture_logs() as logs:
+        assert [store.put("a", [each]) for each in (b"1", b"2")] == [True, False]
+        store.check("c1/write-check")
+    assert ["rejects If-None-Match" in each["event"] for each in logs] == [True]
     assert server.objects["a"] == b"1"
 
 
