@@ -1,6 +1,6 @@
 """Compares the resource usage of large stores in zetcd and etcd.
 
-The benchmark measures disk usage, memory usage, and the CPU time for startup, catch-up, snapshot and restore.
+The benchmark measures disk usage, memory usage, and the elapsed time for startup, catch-up, snapshot and restore.
 
 Files
     member       runs a zetcd or etcd member as a process group and tracks its resource usage

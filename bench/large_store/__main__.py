@@ -6,73 +6,108 @@ import argparse
 import asyncio
 import sys
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from itertools import product
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from bench.large_store.member import System
-from bench.large_store.steps import Costs, Plan, Run, prepare
+from bench.large_store.steps import Plan, Run, Sizes, Times, churn
 from bench.peers.build import build_program
 from bench.report.manual import for_both, markdown
 from bench.report.publishing import save_table
 from bench.report.tables import number
+from bench.systems.device import device_missing
 from zetcd.health.verdict.text import table
 
 _PROGRAM: Final = "python -m bench.large_store"
 _MB: Final = 1e6
-#: The label, unit and target for each field of `Costs`. The target is the maximum allowed ratio of zetcd's cost to
-#: etcd's, or 0 if there is no target.
-_ROWS: Final = (
-    ("counted by the quota after loading, MB", _MB, 1),
-    ("files after the overwrites, MB", _MB, 2),
-    ("files at their peak, MB", _MB, 2),
-    ("peak memory without the page cache, MB", _MB, 0),
-    ("start after a crash, CPU s", 1, 2),
-    ("catch-up of a new member, CPU s", 1, 2),
-    ("snapshot, CPU s", 1, 2),
-    ("restore and start, CPU s", 1, 2),
+#: The label and target for each field of `Sizes`. The target is the maximum allowed ratio of zetcd's cost to etcd's, or
+#: 0 if there is no target.
+_SIZES: Final = (
+    ("counted by the quota after loading, MB", 1),
+    ("files at the end, MB", 2),
+    ("files at their peak, MB", 2),
+    ("peak memory without the page cache, MB", 0),
+    ("peak memory without the store, MB", 0),
+)
+#: The label, unit and target for each field of `Times`.
+_TIMES: Final = (
+    ("start after a power loss, s", 1, 1.5),
+    ("catch-up of a new member, s", 1, 1.5),
+    ("snapshot save, s", 1, 1.5),
+    ("restore and start, s", 1, 2),
+    ("median put meanwhile, ms", 0.001, 0),
+    ("99th percentile put meanwhile, ms", 0.001, 0),
 )
 #: Tolerance for the scaling targets. Ten times as much data may take twelve times as long, and memory usage, which
 #: should be constant, may grow by at most this factor.
 _SLACK: Final = 1.2
 
 
-def _row(name: str, unit: float, value: float, base: float, target: float) -> tuple[str, ...]:
+class Cost(NamedTuple):
+    """One measured figure, in the unit that its name ends with."""
+
+    name: str
+    value: float
+    #: The maximum allowed ratio to etcd's figure, or 0 if there is no target.
+    target: float
+
+
+def costs_of(sizes: Sizes, times: Mapping[str, Times], *, is_slow: bool = False) -> list[Cost]:
+    """List a store's costs. ``times`` is keyed by the store's state. On a slow disk, zetcd must be faster than etcd."""
+    costs = [
+        Cost(name, value / _MB, target) for (name, target), value in zip(_SIZES, sizes, strict=True)
+    ]
+    for state, measured in times.items():
+        costs += [
+            Cost(f"{state}: {name}", value / unit, min(target, 1) if is_slow else target)
+            for (name, unit, target), value in zip(_TIMES, measured, strict=True)
+        ]
+    return costs
+
+
+def _row(name: str, value: float, base: float, target: float) -> tuple[str, ...]:
     ratio = value / max(base, 0.01)
     outcome = (f"{target:g}", "met" if ratio <= target else "MISSED") if target else ("", "")
-    return (name, f"{value / unit:,.1f}", f"{base / unit:,.1f}", f"{ratio:.2f}", *outcome)
+    return (name, f"{value:,.1f}", f"{base:,.1f}", f"{ratio:.2f}", *outcome)
 
 
-def beside_etcd(keys: int, ours: Costs, theirs: Costs) -> Iterator[tuple[str, ...]]:
+def beside_etcd(keys: int, ours: list[Cost], theirs: list[Cost]) -> Iterator[tuple[str, ...]]:
     """Yield the table rows that compare zetcd with etcd for one store size."""
     yield (f"{keys:,} values", "zetcd", "etcd", "ratio", "target", "")
-    for (name, unit, target), value, base in zip(_ROWS, ours, theirs, strict=True):
-        yield _row(name, unit, value, base, target)
+    for cost, base in zip(ours, theirs, strict=True):
+        yield _row(cost.name, cost.value, base.value, cost.target)
 
 
-def growth(sizes: tuple[int, int], small: Costs, large: Costs) -> Iterator[tuple[str, ...]]:
-    """Yield the table rows that show how zetcd's memory usage and CPU times grow between two store sizes."""
+def growth(
+    sizes: tuple[int, int], small: list[Cost], large: list[Cost]
+) -> Iterator[tuple[str, ...]]:
+    """Yield the table rows that show how zetcd's times, and its memory besides the store, grow with the data."""
     yield ("growth of zetcd", f"{sizes[1]:,}", f"{sizes[0]:,}", "ratio", "target", "")
-    first = Costs._fields.index("memory_bytes")
-    for at, (name, unit, _) in enumerate(_ROWS[first:], first):
-        target = _SLACK if at == first else _SLACK * sizes[1] / sizes[0]
-        yield _row(name, unit, large[at], small[at], target)
+    for base, cost in zip(small, large, strict=True):
+        if cost.name == _SIZES[-1][0]:
+            yield _row(cost.name, cost.value, base.value, _SLACK)
+        elif cost.name.endswith(", s"):
+            yield _row(cost.name, cost.value, base.value, _SLACK * sizes[1] / sizes[0])
 
 
-def manual_table(ours: Mapping[int, Costs], theirs: Mapping[int, Costs]) -> str:
+def manual_table(ours: Mapping[int, list[Cost]], theirs: Mapping[int, list[Cost]]) -> str:
     """Build the table for the manual from each system's costs, which are keyed by store size."""
-    costs = [each[keys] for keys in ours for each in (theirs, ours)]
+    columns = [each[keys] for keys in ours for each in (theirs, ours)]
     rows = (
-        (name, *(number(each[at] / unit) for each in costs))
-        for at, (name, unit, _) in enumerate(_ROWS)
+        (row[0].name, *(number(each.value) for each in row)) for row in zip(*columns, strict=True)
     )
     return markdown(("Cost", *for_both(*(f"{keys:,} values" for keys in ours))), rows)
 
 
-def _compare(systems: Sequence[System], sizes: Sequence[int], plan: Plan, directory: Path) -> None:
+def _measure(
+    systems: Sequence[System], sizes: Sequence[int], plan: Plan, directory: Path
+) -> dict[str, dict[int, list[Cost]]]:
+    """Return the costs by system and store size."""
     runs: dict[tuple[int, str], Run] = {}
+    times: dict[Run, dict[str, Times]] = {}
     with ExitStack() as stack:
         for keys, system in product(sizes, systems):
             own = directory / f"{system.name}-{keys}"
@@ -80,37 +115,62 @@ def _compare(systems: Sequence[System], sizes: Sequence[int], plan: Plan, direct
             run = runs[keys, system.name] = Run(system, keys, plan, own)
             stack.callback(run.close)
             run.start()
-        asyncio.run(prepare(list(runs.values())))
-        ours: dict[int, Costs] = {}
-        theirs: dict[int, Costs] = {}
-        for keys in sizes:
-            ours[keys] = runs[keys, "zetcd"].measure()
-            theirs[keys] = runs[keys, "etcd"].measure()
-            rows = list(beside_etcd(keys, ours[keys], theirs[keys]))
-            if keys > sizes[0]:
-                rows += growth((sizes[0], keys), ours[sizes[0]], ours[keys])
-            print("\n".join(table(rows)), end="\n\n", flush=True)
-            save_table("large-stores", _PROGRAM, manual_table(ours, theirs))
+            asyncio.run(run.load())
+            times[run] = {"just loaded": run.measure()}
+        if plan.churn_seconds:
+            for run in runs.values():
+                run.start()
+            asyncio.run(churn(list(runs.values())))
+            for run in runs.values():
+                times[run]["after churn"] = run.measure()
+        costs: dict[str, dict[int, list[Cost]]] = {each.name: {} for each in systems}
+        for (keys, name), run in runs.items():
+            is_slow = bool(plan.disk_bytes_per_second)
+            costs[name][keys] = costs_of(run.sizes(), times[run], is_slow=is_slow)
+        return costs
+
+
+def _tables(
+    ours: Mapping[int, list[Cost]], theirs: Mapping[int, list[Cost]]
+) -> Iterator[Iterable[tuple[str, ...]]]:
+    smallest = min(ours)
+    for keys, costs in ours.items():
+        if theirs:
+            yield beside_etcd(keys, costs, theirs[keys])
+        else:
+            yield [(f"{keys:,} values", "zetcd"), *((c.name, f"{c.value:,.1f}") for c in costs)]
+        if keys > smallest:
+            yield growth((smallest, keys), ours[smallest], costs)
 
 
 def main() -> int:
     """Parse the command-line arguments and run the benchmark."""
     parser = argparse.ArgumentParser(prog=_PROGRAM, description=__doc__)
-    parser.add_argument("--values", type=int, nargs="+", default=[150_000, 1_500_000])
+    parser.add_argument("--values", type=int, nargs="+", default=[150_000])
     parser.add_argument("--churn-seconds", type=float, default=1_800.0)
     parser.add_argument("--rate", type=int, default=100, help="puts a second during churn")
     parser.add_argument("--directory", type=Path, help="where the stores are made and removed")
     parser.add_argument("--bin", type=Path, default=Path(sys.executable).parent, help="of zetcd")
+    parser.add_argument("--disk-rate", type=float, default=0, help="MB/s of each disk; needs root")
+    parser.add_argument("--alone", action="store_true", help="do not measure etcd")
     given = parser.parse_args()
-    if min(*given.values, given.rate) < 1 or given.churn_seconds < 0:
-        parser.error("--values and --rate must be at least 1, --churn-seconds at least 0")
-    plan = Plan(given.churn_seconds, given.rate, build_program("etcdctl"))
-    systems = (
-        System("zetcd", [str(given.bin / "zetcd"), "etcd"], [str(given.bin / "zetcdutl")]),
-        System("etcd", [str(build_program("etcd"))], [str(build_program("etcdutl"))]),
-    )
+    if min(*given.values, given.rate) < 1 or min(given.churn_seconds, given.disk_rate) < 0:
+        parser.error(
+            "--values and --rate must be at least 1, --churn-seconds and --disk-rate at least 0"
+        )
+    if given.disk_rate and (reason := device_missing()):
+        parser.error(f"--disk-rate: {reason}")
+    plan = Plan(given.churn_seconds, given.rate, build_program("etcdctl"), given.disk_rate * _MB)
+    systems = [System("zetcd", [str(given.bin / "zetcd"), "etcd"], [str(given.bin / "zetcdutl")])]
+    if not given.alone:
+        etcd, etcdutl = build_program("etcd"), build_program("etcdutl")
+        systems.append(System("etcd", [str(etcd)], [str(etcdutl)]))
     with tempfile.TemporaryDirectory(prefix="large-", dir=given.directory) as directory:
-        _compare(systems, sorted(set(given.values)), plan, Path(directory))
+        costs = _measure(systems, sorted(set(given.values)), plan, Path(directory))
+    for rows in _tables(costs["zetcd"], costs.get("etcd", {})):
+        print("\n".join(table(list(rows))), end="\n\n")
+    if not given.alone and not given.disk_rate:
+        save_table("large-stores", _PROGRAM, manual_table(costs["zetcd"], costs["etcd"]))
     return 0
 
 

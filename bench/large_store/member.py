@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import http.client
+import json
 import os
 import signal
 import socket
@@ -9,7 +11,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -23,8 +25,9 @@ from zetcd.runtime.lmdb.memory_directory import remove_orphans
 #: Timeout for each step of a run.
 STEP_SECONDS_MAX: Final = 7_200.0
 _SAMPLE_SECONDS: Final = 1.0
+_POLL_SECONDS: Final = 0.05
 #: Interval between memory samples. Each sample makes the kernel walk all mapped pages.
-_MEMORY_SECONDS: Final = 15.0
+_MEMORY_SECONDS: Final = 5.0
 
 
 class System(NamedTuple):
@@ -44,14 +47,15 @@ def _free_urls() -> list[str]:
 class Member:
     """A cluster member whose resource and disk usage are sampled while it runs."""
 
-    def __init__(self, system: System, directory: Path, name: str, quota_bytes: int) -> None:
+    def __init__(self, system: System, data_dir: Path, log: Path, quota_bytes: int) -> None:
         """Choose the member's ports without starting it."""
-        self.system, self.name, self.quota_bytes = system, name, quota_bytes
-        self.data_dir, self._log = directory / name, directory / f"{name}.log"
+        self.system, self.name, self.quota_bytes = system, data_dir.name, quota_bytes
+        self.data_dir, self._log = data_dir, log
         self.client_url, self.peer_url = _free_urls()
         #: The peak total file size, and the peak memory usage excluding the page cache.
         self.file_bytes_max = self.memory_bytes_max = 0
-        self._cpu_seconds: dict[int, float] = {}
+        #: The peak memory usage excluding both the page cache and an in-memory store.
+        self.heap_bytes_max = 0
         self._process: subprocess.Popen[bytes] | None = None
 
     def identity(self, *others: Member) -> list[str]:
@@ -92,21 +96,31 @@ class Member:
             time.sleep(_SAMPLE_SECONDS)
         raise RuntimeError(f"{self.name} does not serve:\n{self._log.read_text()[-2000:]}")
 
+    def wait_for_read(self, revision: int, *, is_linearizable: bool = True) -> None:
+        """Poll until a read returns at least ``revision``. Plain HTTP keeps a client's backoff out of the timing."""
+        body = json.dumps({"key": "AA==", "serializable": not is_linearizable})
+        address = self.client_url.removeprefix("http://")
+        deadline = time.monotonic() + STEP_SECONDS_MAX
+        while self._process and self._process.poll() is None and time.monotonic() < deadline:
+            connection = http.client.HTTPConnection(address, timeout=5)
+            with closing(connection), suppress(OSError, http.client.HTTPException, ValueError):
+                connection.request("POST", "/v3/kv/range", body)
+                header = json.load(connection.getresponse()).get("header", {})
+                if int(header.get("revision", 0)) >= revision:
+                    return
+            time.sleep(_POLL_SECONDS)
+        raise RuntimeError(f"{self.name} does not serve:\n{self._log.read_text()[-2000:]}")
+
     def kill(self) -> None:
         """Simulate a machine crash by killing all of the member's processes and discarding any in-memory store."""
         if self._process is not None:
-            processes = self._sample()
+            processes = self._processes()
             with suppress(ProcessLookupError):
                 os.killpg(self._process.pid, signal.SIGKILL)
             self._process.wait()
             self._process = None
             psutil.wait_procs(processes, timeout=5)
             remove_orphans(abandoned=self.data_dir.resolve())
-
-    def cpu_seconds(self) -> float:
-        """Return the total CPU time of the member's processes, including those that have exited."""
-        self._sample()
-        return sum(list(self._cpu_seconds.values()))
 
     def file_bytes(self) -> int:
         """Return the disk space used by the member's files."""
@@ -120,23 +134,18 @@ class Member:
     def _keep_sampling(self, process: subprocess.Popen[bytes]) -> None:
         measure_at = 0.0
         while self._process is process:
-            self._sample()
             if time.monotonic() >= measure_at:
                 used = memory_of(process.pid)
                 memory = used.anonymous_bytes + used.tmpfs_bytes
                 self.memory_bytes_max = max(self.memory_bytes_max, memory)
+                self.heap_bytes_max = max(self.heap_bytes_max, used.anonymous_bytes)
                 measure_at = time.monotonic() + _MEMORY_SECONDS
             self.file_bytes_max = max(self.file_bytes_max, self.file_bytes())
             time.sleep(_SAMPLE_SECONDS)
 
-    def _sample(self) -> list[psutil.Process]:
-        processes: list[psutil.Process] = []
+    def _processes(self) -> list[psutil.Process]:
         with suppress(psutil.Error):
             if (process := self._process) is not None:
                 first = psutil.Process(process.pid)
-                processes = [first, *first.children(recursive=True)]
-        for each in processes:
-            with suppress(psutil.Error):
-                times = each.cpu_times()
-                self._cpu_seconds[each.pid] = times.user + times.system
-        return processes
+                return [first, *first.children(recursive=True)]
+        return []

@@ -5,25 +5,32 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import resource
 import shutil
 import subprocess
 import sys
+import threading
 import time
-from collections.abc import Iterable, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from random import Random
 from typing import Final, NamedTuple
 
 from bench.large_store.member import STEP_SECONDS_MAX, Member, System
-from zetcd.client import AsyncClient, Client
+from bench.systems.device import Device
+from zetcd.client import AsyncClient
 from zetcd.client.requests import Request, Response
-from zetcd.errors import Compacted, Timeout, TimeoutDueToConnectionLost, UnknownOutcome
+from zetcd.errors import Compacted, Timeout, TimeoutDueToConnectionLost, UnknownOutcome, ZetcdError
 from zetcd.messages.kv import CompactionRequest, PutRequest, TxnRequest
 
-#: Number of puts per transaction during the initial load.
-_LOAD_PUTS: Final = 50
+#: Number of puts per transaction during the initial load. With larger transactions, etcd would log too few entries to
+#: take a snapshot, and its new member would have to replay the whole log.
+_LOAD_PUTS: Final = 10
+_LOAD_CLIENTS: Final = 4
+#: The pause between the puts that are timed during a catch-up and a snapshot.
+_PUT_PAUSE_SECONDS: Final = 0.02
+#: Disk space to allow per value.
+_DISK_BYTES: Final = 40_000
 #: Number of puts sent concurrently during the churn phase.
 _CHURN_PUTS: Final = 10
 _REPEATS_MAX: Final = 20
@@ -42,19 +49,30 @@ class Plan(NamedTuple):
     churn_seconds: float
     puts_per_second: int
     etcdctl: Path
+    #: The bandwidth of the members' disks during the timed steps, or 0 to use the machine's own disk.
+    disk_bytes_per_second: float = 0
 
 
-class Costs(NamedTuple):
-    """The measured costs of one store. Times are in CPU seconds."""
+class Sizes(NamedTuple):
+    """The space that one store uses, in bytes."""
 
-    quota_bytes: float
-    file_bytes: float
-    file_bytes_max: float
-    memory_bytes: float
+    quota: float
+    files: float
+    files_max: float
+    memory_max: float
+    heap_max: float
+
+
+class Times(NamedTuple):
+    """Elapsed seconds."""
+
     start: float
     catch_up: float
     snapshot: float
     restore: float
+    #: The latency of the puts that were sent during the catch-up and the snapshot.
+    put_median: float
+    put_p99: float
 
 
 def pods() -> list[bytes]:
@@ -87,7 +105,11 @@ class Run:
         self._system, self._keys, self._plan, self._directory = system, keys, plan, directory
         self._values = pods()
         self._members = ExitStack()
-        self._first = self._member("first")
+        self._devices: list[Device] = []
+        self._disk, self._learner_disk = self._new_disk("disk"), self._new_disk("learner-disk")
+        self._first = self._member(self._disk / "first")
+        self._revision = 0
+        self._put_seconds: list[float] = []
         self._next_progress = 0.0
         self._quota_bytes = 0
 
@@ -97,18 +119,25 @@ class Run:
         self._first.wait(lambda client: client.put(b"/serving", b""))
 
     def close(self) -> None:
-        """Stop all members."""
+        """Stop all members, and remove their devices."""
         self._members.close()
 
     async def load(self) -> None:
-        """Put every key once."""
-        async with AsyncClient(self._first.client_url, timeout=600.0) as client:
-            for low in range(0, self._keys, _LOAD_PUTS):
+        """Put every key once, and then kill the member."""
+        lows = iter(range(0, self._keys, _LOAD_PUTS))
+
+        async def put_some() -> None:
+            for low in lows:
                 self._say(f"loaded {low:,}", is_progress=True)
                 numbers = range(low, min(low + _LOAD_PUTS, self._keys))
                 puts = tuple(PutRequest(_key(n), self._values[n % _VALUES]) for n in numbers)
                 await self._write(client, TxnRequest(success=puts))
-            self._quota_bytes = (await client.status()).db_size_in_use
+
+        async with AsyncClient(self._first.client_url, timeout=600.0) as client:
+            await asyncio.gather(*(put_some() for _ in range(_LOAD_CLIENTS)))
+            status = await client.status()
+        self._quota_bytes, self._revision = status.db_size_in_use, status.header.revision
+        await asyncio.to_thread(self._first.kill)
 
     async def churn(self) -> None:
         """Repeatedly overwrite values and compact the store, and then kill the member."""
@@ -129,26 +158,42 @@ class Run:
                             await self._write(client, CompactionRequest(earlier))
                     earlier = (await client.status()).header.revision
                 await asyncio.sleep(max(0.0, began + done * pause - time.monotonic()))
+            self._revision = (await client.status()).header.revision
         self._say(f"churn took {time.monotonic() - began:.0f} s")
         await asyncio.to_thread(self._first.kill)
 
-    def measure(self) -> Costs:
-        """Measure the steps that follow the churn phase, and then remove all files."""
+    def sizes(self) -> Sizes:
+        """Return the space that the first member uses now, and has used at its peak."""
         first = self._first
-        sizes = (self._quota_bytes, first.file_bytes(), first.file_bytes_max)
-        start, snapshot, catch_up = self._crash(first), self._save(first), self._join(first)
-        first.kill()
-        shutil.rmtree(first.data_dir)
-        restore = self._restore()
-        self.close()
-        shutil.rmtree(self._directory)
-        return Costs(*sizes, first.memory_bytes_max, start, catch_up, snapshot, restore)
+        peaks = (first.file_bytes_max, first.memory_bytes_max, first.heap_bytes_max)
+        return Sizes(self._quota_bytes, first.file_bytes(), *peaks)
 
-    def _member(self, name: str) -> Member:
-        history = int(self._plan.churn_seconds * self._plan.puts_per_second)
-        member = Member(
-            self._system, self._directory, name, 2**31 + 16_384 * (self._keys + history)
-        )
+    def measure(self) -> Times:
+        """Time each way of getting back into service. The member must be stopped, and is stopped afterward."""
+        first, saved = self._first, self._disk / "saved"
+        self._put_seconds.clear()
+        start, catch_up, snapshot = self._crash(first), self._join(first), self._save(first, saved)
+        first.kill()
+        restore = self._restore(saved)
+        saved.unlink()
+        puts = sorted(self._put_seconds) or [0.0]
+        percentiles = (puts[len(puts) // 2], puts[len(puts) * 99 // 100])
+        return Times(start, catch_up, snapshot, restore, *percentiles)
+
+    def _new_disk(self, name: str) -> Path:
+        path = self._directory / name
+        path.mkdir()
+        if self._plan.disk_bytes_per_second:
+            device = Device(path, size_bytes=2**32 + _DISK_BYTES * self._records())
+            self._devices.append(self._members.enter_context(device))
+        return path
+
+    def _records(self) -> int:
+        return self._keys + int(self._plan.churn_seconds * self._plan.puts_per_second)
+
+    def _member(self, data_dir: Path) -> Member:
+        log = self._directory / f"{data_dir.name}.log"
+        member = Member(self._system, data_dir, log, 2**31 + 16_384 * self._records())
         self._members.callback(member.kill)
         return member
 
@@ -166,56 +211,100 @@ class Run:
                 self._say(f"repeating a write: {error}")
         return await client.call_any(request)
 
+    @contextmanager
+    def _timed(self, step: str) -> Iterator[list[float]]:
+        """Limit the disks while a block runs. The list that is yielded receives the elapsed seconds."""
+        self._say(step)
+        for device in self._devices:
+            device.slow(bytes_per_second=self._plan.disk_bytes_per_second)
+        began, seconds = time.monotonic(), []
+        try:
+            yield seconds
+        finally:
+            seconds.append(time.monotonic() - began)
+            for device in self._devices:
+                device.heal()
+        self._say(f"{step} took {seconds[0]:.1f} s")
+
+    @contextmanager
+    def _putting(self, member: Member) -> Iterator[None]:
+        """Send small puts while a block runs, and record their latency."""
+        stop = threading.Event()
+
+        def put() -> None:
+            with member.client() as client:
+                client.status()
+                while not stop.wait(_PUT_PAUSE_SECONDS):
+                    began, seconds = time.monotonic(), float("inf")
+                    with suppress(ZetcdError):
+                        client.put(b"/serving", b"")
+                        seconds = time.monotonic() - began
+                    self._put_seconds.append(seconds)
+
+        thread = threading.Thread(target=put)
+        thread.start()
+        try:
+            yield
+        finally:
+            stop.set()
+            thread.join()
+
     def _crash(self, member: Member) -> float:
-        """Return the CPU time needed to start the member after a simulated operating system crash."""
-        self._say("start after a crash")
+        """Time a start after a simulated power loss, until the first linearizable read."""
         marker = member.data_dir / "db" / "trust"
         if marker.exists():
             marker.write_text("another-boot 0 0 0")
         _evict(member.data_dir.rglob("*"))
-        before = member.cpu_seconds()
-        member.start()
-        member.wait(self._has_all)
-        return member.cpu_seconds() - before
+        with self._timed("start after a power loss") as seconds:
+            member.start()
+            member.wait_for_read(self._revision)
+        self._check_count(member)
+        return seconds[0]
 
-    def _has_all(self, client: Client) -> bool:
-        return client.get_prefix(b"/registry/", count_only=True).count == self._keys
-
-    def _save(self, member: Member) -> float:
-        """Return the member's CPU time for saving a snapshot. Both systems use the same client."""
-        self._say("snapshot")
-        before = member.cpu_seconds()
-        flags = [f"--endpoints={member.client_url}", f"--command-timeout={STEP_SECONDS_MAX:.0f}s"]
-        _run([str(self._plan.etcdctl), *flags, "snapshot", "save", str(self._directory / "saved")])
-        return member.cpu_seconds() - before
+    def _check_count(self, member: Member) -> None:
+        with member.client() as client:
+            count = client.get_prefix(b"/registry/", count_only=True).count
+        if count != self._keys:
+            raise RuntimeError(f"{member.name} has {count:,} of {self._keys:,} values")
 
     def _join(self, leader: Member) -> float:
-        """Return the combined CPU time that the leader and a new learner use while the learner catches up."""
-        self._say("catch-up")
-        learner, before = self._member("learner"), leader.cpu_seconds()
+        """Time a new learner from its start until it can serve the leader's revision."""
+        learner = self._member(self._learner_disk / "learner")
         leader.wait(lambda client: client.member_add([learner.peer_url], is_learner=True))
         with leader.client() as client:
             revision = client.put(b"/serving", b"").header.revision
-        learner.start(leader)
-        learner.wait(lambda client: client.status().header.revision >= revision)
-        seconds = leader.cpu_seconds() - before + learner.cpu_seconds()
-        learner.kill()
+            with self._putting(leader), self._timed("catch-up") as seconds:
+                learner.start(leader)
+                learner.wait_for_read(revision, is_linearizable=False)
+            learner.kill()
+            members = client.member_list().members
+            client.member_remove(next(each.id for each in members if each.is_learner))
         shutil.rmtree(learner.data_dir)
-        return seconds
+        return seconds[0]
 
-    def _restore(self) -> float:
-        """Return the CPU time needed to restore a snapshot and start the restored member."""
-        self._say("restore")
-        member, saved = self._member("restored"), str(self._directory / "saved")
-        seconds = _run([*self._system.utl, "snapshot", "restore", saved, *member.identity()])
-        member.start()
-        member.wait(self._has_all)
-        return seconds + member.cpu_seconds()
+    def _save(self, member: Member, file: Path) -> float:
+        """Time ``etcdctl snapshot save``. Both systems use the same client."""
+        command = [str(self._plan.etcdctl), f"--endpoints={member.client_url}"]
+        with self._putting(member), self._timed("snapshot save") as seconds:
+            _run([*command, "snapshot", "save", str(file)])
+        return seconds[0]
+
+    def _restore(self, file: Path) -> float:
+        """Time a restore from a file that is not cached, until the restored member serves a linearizable read."""
+        member = self._member(self._disk / "restored")
+        _evict([file])
+        with self._timed("restore") as seconds:
+            _run([*self._system.utl, "snapshot", "restore", str(file), *member.identity()])
+            member.start()
+            member.wait_for_read(self._revision)
+        self._check_count(member)
+        member.kill()
+        shutil.rmtree(member.data_dir)
+        return seconds[0]
 
 
-async def prepare(runs: Sequence[Run]) -> None:
-    """Run the load and churn phases for all stores concurrently, since these phases are not timed."""
-    await asyncio.gather(*(run.load() for run in runs))
+async def churn(runs: Sequence[Run]) -> None:
+    """Run the churn phase for all stores concurrently, since it is not timed."""
     await asyncio.gather(*(run.churn() for run in runs))
 
 
@@ -227,13 +316,9 @@ def _evict(paths: Iterable[Path]) -> None:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
-def _run(command: Sequence[str]) -> float:
-    """Run a command and return its CPU time in seconds."""
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+def _run(command: Sequence[str]) -> None:
     done = subprocess.run(
         command, capture_output=True, text=True, check=False, timeout=STEP_SECONDS_MAX
     )
     if done.returncode:
         raise RuntimeError(f"{' '.join(command)} failed:\n{done.stderr[-2000:]}")
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime

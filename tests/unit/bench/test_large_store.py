@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import zstandard
 
-from bench.large_store.__main__ import beside_etcd, growth, manual_table
-from bench.large_store.steps import Costs, pods
+from bench.large_store.__main__ import beside_etcd, costs_of, growth, manual_table
+from bench.large_store.steps import Sizes, Times, pods
 
-ONES = Costs(*[1e6] * 4, *[1.0] * 4)
+SIZES, TIMES = Sizes(*[1e6] * 5), Times(*[1.0] * 6)
+ONES = costs_of(SIZES, {"loaded": TIMES})
+
+
+def missed(rows) -> list[str]:
+    return [row[0] for row in rows if row[-1] == "MISSED"]
 
 
 def test_values_shrink_as_pods_do() -> None:
@@ -16,17 +21,28 @@ def test_values_shrink_as_pods_do() -> None:
 
 
 def test_each_cost_is_held_against_its_target() -> None:
-    ours = ONES._replace(quota_bytes=1.1e6, file_bytes=2e6, memory_bytes=9e6, restore=2.1)
-    missed = [row[0] for row in beside_etcd(10, ours, ONES) if row[-1] == "MISSED"]
-    assert missed == ["counted by the quota after loading, MB", "restore and start, CPU s"]
+    sizes = SIZES._replace(quota=1.1e6, files=2e6, memory_max=9e6)
+    ours = costs_of(sizes, {"loaded": TIMES._replace(start=1.6, restore=1.9)})
+    assert missed(beside_etcd(10, ours, ONES)) == [
+        "counted by the quota after loading, MB",
+        "loaded: start after a power loss, s",
+    ]
+
+
+def test_on_a_slow_disk_no_step_may_take_longer_than_etcds() -> None:
+    ours = costs_of(SIZES, {"loaded": TIMES._replace(restore=1.1, put_p99=5)}, is_slow=True)
+    assert missed(beside_etcd(10, ours, ONES)) == ["loaded: restore and start, s"]
 
 
 def test_the_manual_shows_etcd_and_then_zetcd_without_a_target() -> None:
-    table = manual_table({10: ONES._replace(restore=3)}, {10: ONES})
-    assert table.endswith(" s | 1.00 | 3.00 |")
+    ours = costs_of(SIZES, {"loaded": TIMES._replace(restore=3)})
+    assert "| loaded: restore and start, s | 1.00 | 3.00 |" in manual_table({10: ours}, {10: ONES})
 
 
-def test_times_may_grow_with_the_data_and_memory_may_not() -> None:
-    large = ONES._replace(memory_bytes=2e6, start=11.9, snapshot=12.1)
-    missed = [row[0] for row in growth((10, 100), ONES, large) if row[-1] == "MISSED"]
-    assert missed == ["peak memory without the page cache, MB", "snapshot, CPU s"]
+def test_times_may_grow_with_the_data_and_memory_besides_the_store_may_not() -> None:
+    sizes = SIZES._replace(memory_max=9e6, heap_max=2e6)
+    large = costs_of(sizes, {"loaded": TIMES._replace(start=11.9, snapshot=12.1)})
+    assert missed(growth((10, 100), ONES, large)) == [
+        "peak memory without the store, MB",
+        "loaded: snapshot save, s",
+    ]
