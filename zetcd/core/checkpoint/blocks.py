@@ -19,6 +19,7 @@ import zstandard
 
 from zetcd.common.keys.encryption import EncryptionKeys, key_of
 from zetcd.common.scalars import Index
+from zetcd.core.mvcc.compression import is_compressed
 from zetcd.errors import CorruptCheckpoint, DamagedCiphertext
 
 _FIELDS: Final = struct.Struct(">II")
@@ -26,6 +27,8 @@ _HEAD: Final = struct.Struct(">8sI")
 _PLACE: Final = struct.Struct(">10sQQ")
 #: The zstd compression level. Level 3 takes 50% longer and reduces the size by only a few percent.
 _LEVEL: Final = 1
+#: The level for a block that consists of compressed records. It is four times as fast, and the block is 2% larger.
+_FAST_LEVEL: Final = -20
 
 #: A table number and a batch of key-value pairs from that table.
 Block = tuple[int, list[tuple[bytes, bytes]]]
@@ -42,10 +45,14 @@ class BlockWriter:
         self._keys = keys
         self._count = 0
         self._compressor = zstandard.ZstdCompressor(level=_LEVEL)
+        self._fast_compressor = zstandard.ZstdCompressor(level=_FAST_LEVEL)
 
     def encode(self, block: Block) -> bytes:
         """Encode the next block and return the bytes to append to the file."""
-        compressed = self._compressor.compress(msgspec.msgpack.encode(block))
+        packed = msgspec.msgpack.encode(block)
+        compressed_bytes = sum([len(value) for _, value in block[1] if is_compressed(value)])
+        is_dense = 10 * compressed_bytes > 9 * len(packed)
+        compressed = (self._fast_compressor if is_dense else self._compressor).compress(packed)
         body = self._keys.encrypt(compressed, _place(self._index, self._count))
         self._count += 1
         fields = _FIELDS.pack(len(body), google_crc32c.value(body))
