@@ -41,6 +41,20 @@ def test_a_rendering_without_a_cluster_is_repeatable_and_has_no_secret():
     assert not secrets(objects)
 
 
+@pytest.mark.parametrize(
+    "tls",
+    [{"generation": 2}, {"days": 90}, {"extraNames": ["db"]}, {"extraAddresses": ["192.0.2.1"]}],
+    ids=min,
+)
+def test_a_certificate_change_shows_outside_the_hooks_and_restarts_no_pod(tls):
+    before, after = (
+        objects_of(each)["StatefulSet/main"] for each in (template(), template(tls=tls))
+    )
+    assert after["metadata"]["annotations"] != before["metadata"]["annotations"]
+    assert "helm.sh/hook" not in after["metadata"]["annotations"]
+    assert after["spec"] == before["spec"]
+
+
 def test_authorities_are_made_once_and_helm_continues_with_them(apiserver):
     assert run_job(apiserver) == 0
     first = secrets(apiserver.objects)

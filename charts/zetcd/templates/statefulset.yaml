@@ -14,6 +14,10 @@ metadata:
     zetcd.dev/members: {{ include "zetcd.initialCluster" . }}
     zetcd.dev/chart-path: {{ include "zetcd.chartPath" . | quote }}
     zetcd.dev/storage: {{ include "zetcd.storage" . | quote }}
+    {{- if eq (include "zetcd.issuer" .) "job" }}
+    # Argo CD does not compare hooks, so this makes it run the certificate Job after a change. It restarts no pod.
+    zetcd.dev/certificates: {{ include "zetcd.certificatePlan" . | sha256sum | quote }}
+    {{- end }}
 spec:
   replicas: {{ $v.replicas }}
   serviceName: {{ include "zetcd.name" . }}-members
