@@ -9,6 +9,7 @@ from tools.protocol import files
 
 MADE = {
     commands.FILE: commands.text,
+    commands.ZETCDCTL_FILE: commands.zetcdctl_text,
     etcd_flags.FILE: etcd_flags.document,
     settings.FILE: settings.text,
     **{synchronous.CLIENT / f"{n}.py": partial(synchronous.made, n) for n in synchronous.MADE},

@@ -1,4 +1,4 @@
-"""Generates docs/commands.md from the ``--help`` text of the `zetcd` and `zetcdutl` commands."""
+"""Generates docs/commands.md and docs/zetcdctl-commands.md from the commands' ``--help`` text."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import Final
 import click
 
 from zetcd.commands.main import main
+from zetcd.commands.zetcdctl.main import root as zetcdctl
 from zetcd.commands.zetcdutl.main import root
 
 FILE: Final = Path(__file__).parents[1] / "docs" / "commands.md"
@@ -19,21 +20,39 @@ _HEAD: Final = """# Commands
 
 `zetcd` runs members and manages backups.
 `zetcdutl` works on snapshot files and on the files of a stopped member, as etcdutl does.
-Separate pages cover the [`zetcdctl`](zetcdctl.md) client, the flags of [`zetcd etcd`](etcd-flags.md),
+Separate pages cover the [`zetcdctl`](zetcdctl-commands.md) client, the flags of [`zetcd etcd`](etcd-flags.md),
 and the [exit codes](troubleshooting.md#exit-codes).
+"""
+ZETCDCTL_FILE: Final = FILE.with_name("zetcdctl-commands.md")
+_ZETCDCTL_HEAD: Final = """# zetcdctl commands
+
+<!-- `python -m tools` writes this page from the commands' help. -->
+
+Every command accepts the [global options](#global-options).
+[zetcdctl.md](zetcdctl.md) explains endpoints, exit codes and the differences from etcdctl, and has examples.
 """
 #: This command takes etcd's flags, which are documented on a separate page.
 _WITHOUT_OPTIONS: Final = "zetcd etcd"
 
 
 def text() -> str:
-    """Return the whole page."""
-    found = [*_contexts(main, "zetcd"), *_contexts(root, "zetcdutl")]
+    """Return the page for `zetcd` and `zetcdutl`."""
+    return _page(_HEAD, [*_contexts(main, "zetcd"), *_contexts(root, "zetcdutl")])
+
+
+def zetcdctl_text() -> str:
+    """Return the page for `zetcdctl`."""
+    shared = _options(click.Context(zetcdctl, None, "zetcdctl"))
+    page = _page(_ZETCDCTL_HEAD, list(_contexts(zetcdctl, "zetcdctl")))
+    return f"{page}\n## Global options\n\n{shared}\n"
+
+
+def _page(head: str, found: list[click.Context]) -> str:
     overview = ["| Command | Description |", "| --- | --- |"]
     for each in found:
         path, summary = each.command_path, _help(each.command).partition("\n\n")[0]
         overview.append(f"| [`{path}`](#{path.replace(' ', '-')}) | {_cell(summary)} |")
-    return "\n\n".join([_HEAD.rstrip(), "\n".join(overview), *map(_chapter, found)]) + "\n"
+    return "\n\n".join([head.rstrip(), "\n".join(overview), *map(_chapter, found)]) + "\n"
 
 
 def _contexts(
@@ -52,18 +71,25 @@ def _contexts(
 
 def _chapter(context: click.Context) -> str:
     command, path = context.command, context.command_path
-    usage = " ".join([path, *command.collect_usage_pieces(context)])
+    usage = " ".join([path, *command.collect_usage_pieces(context)]).rstrip()
     blocks = [f"## {path}", f"```\n{usage}\n```", _help(command)]
-    options = (each for each in command.params if isinstance(each, click.Option))
-    records = filter(None, (each.get_help_record(context) for each in options))
-    rows = [f"| `{_cell(flags)}` | {_cell(meaning)} |" for flags, meaning in records]
-    if rows and path != _WITHOUT_OPTIONS:
-        blocks.append("\n".join(["| Option | Meaning |", "| --- | --- |", *rows]))
-    return "\n\n".join(blocks)
+    if path != _WITHOUT_OPTIONS:
+        blocks.append(_options(context))
+    return "\n\n".join(filter(None, blocks))
+
+
+def _options(context: click.Context) -> str:
+    """Return a table of a command's options, except the global options of zetcdctl's subcommands."""
+    is_subcommand = context.command_path.startswith("zetcdctl ")
+    shared = {each.name for each in zetcdctl.params} if is_subcommand else set()
+    options = (each for each in context.command.params if isinstance(each, click.Option))
+    records = (each.get_help_record(context) for each in options if each.name not in shared)
+    rows = [f"| `{_cell(flags)}` | {_cell(meaning)} |" for flags, meaning in filter(None, records)]
+    return "\n".join(["| Option | Meaning |", "| --- | --- |", *rows]) if rows else ""
 
 
 def _help(command: click.Command) -> str:
-    return inspect.cleandoc(command.help or "").replace("\b\n", "")
+    return inspect.cleandoc(command.help or command.short_help or "").replace("\b\n", "")
 
 
 def _cell(words: str) -> str:

@@ -43,6 +43,8 @@ def test_a_command_is_found_with_its_own_flags():
 def test_every_command_that_is_named_is_run():
     sources = [each for end in ("py", "js", "html") for each in ROOT.glob(f"zetcd/**/*.{end}")]
     sources += [*ROOT.glob("charts/*/templates/NOTES.txt"), ROOT / "README.md", *DOCS.glob("*.md")]
+    # This page lists every command of zetcdctl, instead of recommending any.
+    sources.remove(DOCS / "zetcdctl-commands.md")
     run = typed()
     missing = {
         command: str(source.relative_to(ROOT))

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from tools import commands, settings, synchronous
+from tools.__main__ import MADE
 from tools.protocol import files
 from zetcd.config import Config
 from zetcd.errors import BY_NUMBER
@@ -280,11 +281,13 @@ def test_the_generated_files_of_the_protocol_are_current(path: Path, rewrite: bo
     assert path.read_text() == text, "python -m tools writes it again"
 
 
-@pytest.mark.parametrize("page", [settings, commands], ids=["settings", "commands"])
-def test_the_reference_is_current(page, rewrite: bool) -> None:
+@pytest.mark.parametrize(
+    "path", [settings.FILE, commands.FILE, commands.ZETCDCTL_FILE], ids=relative
+)
+def test_the_reference_is_current(path: Path, rewrite: bool) -> None:
     if rewrite:
-        page.FILE.write_text(page.text())
-    assert page.FILE.read_text() == page.text(), "python -m tools writes it again"
+        path.write_text(MADE[path]())
+    assert path.read_text() == MADE[path](), "python -m tools writes it again"
 
 
 def test_the_reference_has_every_setting_that_a_member_prints() -> None:
