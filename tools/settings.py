@@ -14,12 +14,38 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from zetcd.config.rules import Rule, format_duration, key_of, write_section
+from zetcd.config.rules import BYTES, Rule, format_duration, key_of, unit_of, write_section
 from zetcd.config.tree import SECTIONS, Config
 
 FILE: Final = Path(__file__).parents[1] / "docs" / "configuration.md"
 MARK: Final = "<!-- `python -m tools` writes the rest of this page from zetcd/config. -->"
 _UNITS: Final = (("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10))
+
+#: The settings that most clusters should review, and when to change each of them.
+_IMPORTANT: Final = {
+    "data-dir": "Always set it to a persistent volume. The default is relative to the working directory.",
+    "quota-backend-bytes": (
+        'Raise it, for example to `"8GiB"`, before the store reaches 2 GiB (the meaning of 0). A full store '
+        "rejects writes."
+    ),
+    "auto-compaction-retention": (
+        'Set it, for example to `"1h"`, or the history will eventually fill the quota. Keep `"0"` for '
+        "Kubernetes, which compacts the history itself."
+    ),
+    "auto-disarm-nospace": "Enable it so that writes resume without an administrator once space has been freed.",
+    "heartbeat-interval": "Raise it to about the round-trip time if the members are far apart.",
+    "election-timeout": (
+        "Keep it at about ten heartbeat intervals. A longer timeout causes fewer elections, but makes "
+        "failover slower."
+    ),
+    "max-request-bytes": "Raise it on all members if clients write larger values or transactions.",
+    "listen-metrics-urls": "Set it so that Prometheus and health probes need no client certificate.",
+    "apply.store-location": (
+        'Set it to `"disk"` only if the store must stay out of memory. [A slow disk then delays '
+        "requests](store-in-memory.md)."
+    ),
+    "gateway.etcd-processes": "Raise it if the gateway uses a whole core and the machine has cores to spare.",
+}
 
 
 class Comment(NamedTuple):
@@ -40,7 +66,7 @@ def text() -> str:
     """Return the whole page."""
     by_hand, mark, _ = FILE.read_text().partition(MARK)
     assert mark, f"{FILE} lacks the line {MARK}"
-    blocks = [by_hand + MARK, "## Top-level settings"]
+    blocks = [by_hand + MARK, *_important(), "## Top-level settings"]
     for group, rows in groupby(_rows(Config), key=lambda row: row.group):
         blocks += [f"### {group[0].upper()}{group[1:]}", _table(rows)]
     blocks.append("## Sections")
@@ -50,20 +76,35 @@ def text() -> str:
     return "\n\n".join(blocks) + "\n"
 
 
+def _important() -> list[str]:
+    rows = ["| Setting | Default | When to change it |", "| --- | --- | --- |"]
+    for path, advice in _IMPORTANT.items():
+        section, _, key = path.rpartition(".")
+        default = _defaults(SECTIONS[section] if section else Config)[key]
+        rows.append(f"| {f'`[{section}]` ' if section else ''}`{key}` | `{default}` | {advice} |")
+    about = (
+        "Apart from its name, addresses and certificates, a member rarely needs any other setting."
+    )
+    return ["## The ten settings that matter", about, "\n".join(rows)]
+
+
+def _defaults(kind: type) -> dict[str, str]:
+    return dict(line.split(" = ", 1) for line in write_section(kind(), is_whole=True))
+
+
 def _table(rows: Iterator[Row]) -> str:
     head = ["| Setting | Default | Allowed | Meaning |", "| --- | --- | --- | --- |"]
     return "\n".join([*head, *(row.line for row in rows)])
 
 
 def _rows(kind: type) -> Iterator[Row]:
-    comments = _comments(kind)
-    defaults = dict(line.split(" = ", 1) for line in write_section(kind(), is_whole=True))
+    comments, defaults = _comments(kind), _defaults(kind)
     for each in fields(kind):
         if "rule" not in each.metadata:
             continue
         key, (group, description) = key_of(each.name), comments[each.name]
         assert description, f"{kind.__name__}.{each.name} needs a `#:` comment"
-        is_size = "bytes" in key
+        is_size = unit_of(each) == BYTES
         default = f"`{defaults[key]}`"
         if is_size and each.default >= 1024:
             default += f" ({_size(each.default)})"

@@ -8,21 +8,9 @@ from datetime import UTC, datetime
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from zetcd.common.units import seconds_in
 from zetcd.errors import InvalidArgument
 
-_UNITS: Final = {
-    name: seconds
-    for names, seconds in (
-        ("ms", 0.001),
-        ("s sec secs second seconds", 1),
-        ("m min mins minute minutes", 60),
-        ("h hr hrs hour hours", 3600),
-        ("d day days", 86_400),
-        ("w week weeks", 604_800),
-    )
-    for name in names.split()
-}
-_AMOUNT: Final = re.compile(r"(\d{1,12}(?:\.\d+)?) *([a-z]+) *", re.ASCII)
 _EPOCH: Final = re.compile(r"@(\d{1,11}(?:\.\d+)?)", re.ASCII)
 _NAMED_ZONE: Final = re.compile(
     r"(.+?) *(UTC|GMT)|(.+) +([A-Za-z_]+/[\w/+-]+)", re.ASCII | re.IGNORECASE
@@ -42,7 +30,7 @@ def typed_duration(text: str, field: str) -> float:
     Raises:
         InvalidArgument: the text is not a valid duration.
     """
-    seconds = 0.0 if text == "0" else _seconds(text)
+    seconds = 0.0 if text == "0" else seconds_in(text)
     if seconds is None:
         limit = "a duration such as 90m, 168h, 7d or 2w"
         raise InvalidArgument(field=field, value=text, limit=limit)
@@ -66,19 +54,12 @@ def typed_time(text: str, field: str, now: float) -> int:
     return round(seconds * 1000)
 
 
-def _seconds(text: str) -> float | None:
-    amounts = _AMOUNT.findall(text)
-    if not amounts or _AMOUNT.sub("", text) or any(unit not in _UNITS for _, unit in amounts):
-        return None
-    return sum(float(amount) * _UNITS[unit] for amount, unit in amounts)
-
-
 def _relative(text: str, now: float) -> float | None:
     if text == "now":
         return int(now)
     if epoch := _EPOCH.fullmatch(text):
         return float(epoch[1])
-    ago = _seconds(text.removesuffix("ago")) if text.endswith("ago") else None
+    ago = seconds_in(text.removesuffix("ago")) if text.endswith("ago") else None
     return None if ago is None else int(now - ago)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from zetcd.common.durations import parse_duration
+from zetcd.config.rules import parse_time
 
 #: The default token type. Its signing key is kept in the store.
 SIMPLE: Final = "simple"
@@ -51,7 +51,7 @@ def parse_auth_token(text: str) -> JwtOptions | None:
     if method not in SIGN_METHODS:
         raise _invalid(f'sign-method must be one of {", ".join(SIGN_METHODS)}, but got "{method}"')
     try:
-        ttl_seconds = parse_duration(options.get("ttl", _TTL))
+        ttl_seconds = parse_time(options.get("ttl", _TTL))
     except ValueError as error:
         raise _invalid(f"ttl: {error}") from None
     if not ttl_seconds:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.common.durations import parse_duration
+from zetcd.config.rules import parse_time
 
 REVISION: Final = "revision"
 _SECONDS_PER_HOUR: Final = 3600.0
@@ -24,4 +24,4 @@ def parse_retention(mode: str, text: str) -> float:
         return float(text) if mode == REVISION else float(text) * _SECONDS_PER_HOUR
     if mode == REVISION:
         raise ValueError(f"expected a number of revisions, but got {text!r}")
-    return parse_duration(text)
+    return parse_time(text)

@@ -13,9 +13,14 @@ from datetime import date, time
 from typing import Any, ClassVar, Final, Protocol, TypeVar, cast
 
 from zetcd.common.durations import UNIT_SECONDS, parse_duration
+from zetcd.common.units import bytes_in, seconds_in
 from zetcd.errors import Problem
 
 T = TypeVar("T")
+
+BYTES: Final = "bytes"
+#: The length, in seconds, of each unit in which a numeric setting may measure time.
+_TIME_UNITS: Final = {"milliseconds": 0.001, "seconds": 1.0, "years": 365 * 86_400.0}
 
 
 class Section(Protocol):
@@ -41,6 +46,8 @@ class Rule:
     is_duration: bool = False
     #: Whether this string setting may also be written as an integer.
     accepts_number: bool = False
+    #: The unit of a numeric setting whose name does not contain it. See `unit_of`.
+    unit: str = ""
 
     def limit(self) -> str:
         """Return a human-readable description of the allowed values."""
@@ -69,9 +76,10 @@ def setting(  # noqa: PLR0913 - one keyword per column of a rule
     choices: tuple[str, ...] = (),
     is_duration: bool = False,
     accepts_number: bool = False,
+    unit: str = "",
 ) -> T:
     """Declare a setting with a default value, a description and inclusive bounds."""
-    rule = Rule(why, low, high, choices, is_duration, accepts_number)
+    rule = Rule(why, low, high, choices, is_duration, accepts_number, unit)
     # Make the type checker infer the attribute's type from its default value.
     declared: Any = field(default=default, metadata={"rule": rule})
     return cast(T, declared)
@@ -82,7 +90,27 @@ def key_of(attribute: str) -> str:
     return attribute.replace("_", "-")
 
 
+def unit_of(declared: Field[Any]) -> str:
+    """Return the unit of a numeric size or time, which may also be written as a string with any unit, or else ""."""
+    named = (each for each in (BYTES, "seconds") if each in declared.name.split("_"))
+    return _rule(declared).unit or next(named, "")
+
+
 # --- durations --------------------------------------------------------------------------------
+
+
+def parse_time(text: str) -> float:
+    """Convert a setting's duration to seconds. It may be one of Go's, or use longer units such as ``7d``.
+
+    Raises:
+        ValueError: the text is not a valid duration.
+    """
+    try:
+        return parse_duration(text)
+    except ValueError:
+        if (seconds := seconds_in(text)) is None:
+            raise
+        return seconds
 
 
 def format_duration(seconds: float) -> str:
@@ -179,6 +207,8 @@ def _convert(value: object, declared: Field[Any]) -> object:
     assert default is not MISSING
     if _rule(declared).is_duration:
         return _convert_duration(value)
+    if isinstance(value, str) and (unit := unit_of(declared)):
+        return _convert_amount(value, unit, is_integer=isinstance(default, int))
     if isinstance(default, tuple):
         return _convert_list(value)
     if isinstance(default, bool):
@@ -209,10 +239,26 @@ def _expect(value: object, kind: type | tuple[type, ...], what: str) -> object:
 
 def _convert_duration(value: object) -> float:
     if isinstance(value, str):
-        return parse_duration(value)
+        return parse_time(value)
     if value == 0 and not isinstance(value, bool):
         return 0.0
     raise ValueError("must be a duration string that includes a unit")
+
+
+def _convert_amount(text: str, unit: str, *, is_integer: bool) -> float:
+    """Convert a size or a time that includes its own unit to a number of ``unit``."""
+    wanted = f"must be {'an integer' if is_integer else 'a'} number of {unit}"
+    if unit == BYTES:
+        if (size := bytes_in(text)) is None:
+            raise ValueError(f'{wanted}, or a size in KiB, MiB, GiB or TiB such as "64MiB"')
+        return size
+    try:
+        amount = round(parse_time(text) / _TIME_UNITS[unit], 9)
+    except ValueError:
+        raise ValueError(f'{wanted}, or a duration such as "500ms", "30s" or "7d"') from None
+    if is_integer and not amount.is_integer():
+        raise ValueError(f"{wanted}, but is {amount:g} {unit}")
+    return int(amount) if is_integer else amount
 
 
 def _convert_list(value: object) -> tuple[str, ...]:

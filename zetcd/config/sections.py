@@ -69,7 +69,7 @@ class RaftConfig:
     #: bootstrapping a new one. This allows a member that has lost its disk to rejoin its cluster. A longer wait is
     #: safer but delays the first startup. If the peers are on other hosts, the wait is extended by one second plus two
     #: election timeouts. Set to 0 to disable the wait.
-    founding_wait: float = setting(0.5, "s", low=0, high=3600)
+    founding_wait: float = setting(0.5, "s", low=0, high=3600, unit="seconds")
     #: Deadline for bootstrapping a new cluster, such as ``2027-01-31T00:00:00Z``. After this time, a member that has no
     #: log can only join an existing cluster, as if ``initial-cluster-state = "existing"`` were set. If empty, there is
     #: no deadline.
@@ -90,7 +90,7 @@ class WalConfig:
     #: Maximum total size, in bytes, of the entries returned to the raft actor by a single log read.
     read_bytes_max: int = setting(1 * MIB, "bytes", low=4 * KIB, high=64 * MIB)
     #: Artificial delay, in milliseconds, added to each fdatasync. Intended only for simulating slow disks in tests.
-    test_fdatasync_delay_ms: int = setting(0, "ms", low=0, high=60_000)
+    test_fdatasync_delay_ms: int = setting(0, "ms", low=0, high=60_000, unit="milliseconds")
     #: How long after startup the artificial fdatasync delay takes effect. This gives the member time to win an election
     #: first.
     test_fdatasync_delay_after: float = setting(

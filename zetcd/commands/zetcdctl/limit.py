@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
 import click
@@ -11,6 +10,7 @@ from zetcd.commands.zetcdctl.cli import Cli, command, raw_bytes
 from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
 from zetcd.commands.zetcdctl.groups import CtlGroup
 from zetcd.commands.zetcdctl.printer import AuthChanged
+from zetcd.common.units import bytes_in
 from zetcd.messages.limits import (
     Limit,
     LimitListRequest,
@@ -19,7 +19,6 @@ from zetcd.messages.limits import (
     LimitSetResponse,
 )
 
-_UNITS: Final = {"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40}
 _SIZES: Final = ("bytes", "write-rate", "response-bytes")
 
 
@@ -51,9 +50,8 @@ def _number(flag: str, text: str | None) -> int:
     """Parse a numeric flag, or return 0 if it is not set. Byte sizes may have a unit suffix."""
     if text is None:
         return 0
-    found = re.fullmatch(r"(\d{1,18})([KMGT]iB)?", text, re.ASCII)
-    number = int(found[1]) * _UNITS[found[2] or ""] if found else 0
-    if not number or (found and found[2] and flag not in _SIZES):
+    number = bytes_in(text) if flag in _SIZES or text.isdigit() else None
+    if not number:
         example = "a positive integer" + (
             (" with an optional unit (for example, 500000 or 64MiB)") if flag in _SIZES else ""
         )

@@ -1,0 +1,72 @@
+"""Tests for sizes and times that are written with a unit."""
+
+import re
+from dataclasses import fields
+from operator import attrgetter
+
+import pytest
+
+from tests.wording import mentions
+from tools import settings
+from zetcd.config import Config, ConfigError, parse_config
+from zetcd.config.auth_token import parse_auth_token
+from zetcd.config.auto_compaction import parse_retention
+from zetcd.config.rules import key_of, unit_of
+from zetcd.config.tree import SECTIONS
+
+
+@pytest.mark.parametrize(
+    ("key", "text", "number"),
+    [
+        ("quota-backend-bytes", "8GiB", 8 << 30),
+        ("max-request-bytes", "2.5 MiB", 5 << 19),
+        ("snapshot.send-bytes-per-second", "16MiB", 16 << 20),
+        ("election-timeout", "1.1s", 1100),
+        ("auth-token-ttl", "7d", 604_800),
+        ("self-signed-cert-validity", "730d", 2),
+        ("grpc-keepalive-interval", "1d", 86_400.0),
+        ("compaction-sleep-interval", "500us", 0.0005),
+        ("raft.founding-wait", "1m", 60.0),
+        ("supervisor.drain-seconds", "1500ms", 1.5),
+    ],
+)
+def test_a_unit_is_converted_and_written_back_without_loss(key, text, number):
+    config = parse_config(f'{key} = "{text}"')
+    found = attrgetter(key.replace("-", "_"))(config)
+    assert (found, type(found)) == (number, type(number))
+    assert parse_config(config.to_toml()) == config
+
+
+@pytest.mark.parametrize(
+    ("key", "text", "words"),
+    [
+        ("quota-backend-bytes", "8GB", ["bytes", "GiB"]),
+        ("quota-backend-bytes", "5s", ["bytes", "GiB"]),
+        ("quota-backend-bytes", "9" * 400 + "GiB", ["bytes", "GiB"]),
+        ("max-request-bytes", "1GiB", ["33554432"]),
+        ("heartbeat-interval", "1500us", ["integer", "1.5", "milliseconds"]),
+        ("heartbeat-interval", "1MiB", ["milliseconds", "500ms"]),
+        ("heartbeat-interval", "9" * 400 + "s", ["integer", "milliseconds"]),
+        ("supervisor.drain-seconds", "5", ["seconds", "30s"]),
+        ("snapshot-count", "1KiB", ["integer"]),
+    ],
+    ids=lambda each: str(each)[:24],
+)
+def test_a_wrong_unit_or_amount_is_rejected(key, text, words):
+    with pytest.raises(ConfigError) as raised:
+        parse_config(f'{key} = "{text}"')
+    assert mentions(str(raised.value), key, *words)
+
+
+def test_durations_inside_string_settings_take_days():
+    assert parse_retention("periodic", "7d") == 604_800
+    assert parse_auth_token("jwt,sign-method=HS256,priv-key=key,ttl=1d").ttl_seconds == 86_400
+
+
+def test_every_number_that_the_reference_gives_a_unit_takes_units():
+    rows = r"^\| `([\w-]+)` \| `[\d.]+`.*[ (]in (bytes|seconds|milliseconds|years)\b"
+    described = set(re.findall(rows, settings.text(), re.MULTILINE))
+    declared = (each for kind in (Config, *SECTIONS.values()) for each in fields(kind))
+    units = {(key_of(each.name), unit_of(each)) for each in declared if "rule" in each.metadata}
+    assert described
+    assert not described - units
