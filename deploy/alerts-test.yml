@@ -231,4 +231,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: node, cluster: c1}
             exp_annotations:
-              summary: "The backup of cluster c1 failed its last test restore, or has not passed one for three days."
+              summary: "The backup of cluster c1 failed its last test restore, or its next one is overdue."
+
+  - name: a proof that needs the recovery file is due later
+    interval: 1h
+    input_series:
+      - {series: 'zetcd_backup_proved_time_seconds{job="zetcd", cluster="c1"}', values: "0x100"}
+      - {series: 'zetcd_backup_proof_interval_seconds{job="zetcd", cluster="c1"}', values: "345600x100"}
+    alert_rule_test:
+      - {eval_time: 95h, alertname: ZetcdBackupNotProved}
+      - eval_time: 97h
+        alertname: ZetcdBackupNotProved
+        exp_alerts:
+          - exp_labels: {severity: warning, job: zetcd, cluster: c1}
+            exp_annotations:
+              summary: "The backup of cluster c1 failed its last test restore, or its next one is overdue."

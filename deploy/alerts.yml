@@ -165,7 +165,9 @@ groups:
           summary: "The archive of cluster {{ $labels.cluster }} has a new gap."
 
       - alert: ZetcdBackupNotProved
-        expr: time() - zetcd_backup_proved_time_seconds > 3 * 86400
+        expr: >-
+          time() - zetcd_backup_proved_time_seconds > 3 * 86400
+          unless time() - zetcd_backup_proved_time_seconds <= on (cluster) group_left max by (cluster) (zetcd_backup_proof_interval_seconds)
         labels: {severity: warning}
         annotations:
-          summary: "The backup of cluster {{ $labels.cluster }} failed its last test restore, or has not passed one for three days."
+          summary: "The backup of cluster {{ $labels.cluster }} failed its last test restore, or its next one is overdue."

@@ -5,6 +5,7 @@ The same scenario runs under systemd in tests/manual/test_setup.py.
 
 from __future__ import annotations
 
+import shlex
 import subprocess
 import sys
 from contextlib import suppress
@@ -22,7 +23,7 @@ from zetcd.errors import AuthFailed, ExitCode, PermissionDenied, ZetcdError
 from zetcd.setup.host import Host
 from zetcd.setup.recovery import make_recovery_file
 from zetcd.setup.secret import read_secret
-from zetcd.setup.units import archiver_arguments
+from zetcd.setup.units import archiver_script
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 ZETCD = (sys.executable, "-m", "zetcd")
@@ -85,9 +86,8 @@ class Site:
             return client.health().members
 
     def archive(self, name):
-        host = Host.of(self.directory / name)
-        arguments = archiver_arguments(host, read_secret(host.secret_file).archive)
-        subprocess.run([*ZETCD, *arguments, "--once"], check=True)
+        script = archiver_script(Host.of(self.directory / name)).removesuffix(")") + " --once)"
+        subprocess.run(["sh", "-c", script.replace("exec zetcd", shlex.join(ZETCD))], check=True)
 
 
 @pytest.fixture

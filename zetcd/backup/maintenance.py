@@ -54,12 +54,15 @@ class ArchiveMaintenance:
         scratch: Path | None,
         destination: str = "",
         every_seconds: float | None = None,
+        *,
+        why_unrestorable: Callable[[int], str] | None = None,
     ) -> None:
         """Set up the maintenance schedule.
 
         A trial restore runs every ``proof_seconds``, or never if the value is 0. Pruning is disabled if ``retention``
-        is None.
+        is None. For a cluster made by ``zetcd init``, ``why_unrestorable`` checks the archive of a cluster id.
         """
+        self._why_unrestorable = why_unrestorable
         self._proof_seconds = staggered(proof_seconds)
         self._retention = retention
         self._scratch = scratch
@@ -130,7 +133,8 @@ class ArchiveMaintenance:
     def _review(self, archiver: Archiver, now: float) -> None:
         self._review_at = now + _REVIEW_SECONDS
         try:
-            found = archiver.review()
+            found, check = archiver.review(), self._why_unrestorable
+            unrestorable = check(archiver.archive.cluster_id) if check else ""
         except LogReplaced:
             raise
         except (CorruptArchive, NothingToRestore, OSError) as error:
@@ -138,7 +142,9 @@ class ArchiveMaintenance:
             self._log.warning("cannot check the archive; will try again", error=str(error))
             return
         self._failures.pop(_LISTING, None)
-        self._summary = replace(found.summary, gaps=found.summary.gaps + archiver.losses)
+        self._summary = replace(
+            found.summary, gaps=found.summary.gaps + archiver.losses, unrestorable=unrestorable
+        )
         self._review_at += found.pieces * _REVIEW_SECONDS_PER_SEGMENT
         last = found.restorable[-1].last_time if found.restorable else ""
         if last and parse_time(last, "") / 1000 > time.time() + _CLOCK_SECONDS_MAX:
@@ -228,6 +234,8 @@ class ArchiveMaintenance:
             has_exited=False,
             destination=self._destination,
             every_seconds=self._every_seconds,
+            needs_recovery_file=bool(self._why_unrestorable and not self._proof_seconds),
+            retention=self._retention.flags if self._retention else "",
             failing=tuple(sorted(failing)),
             checkpoint_wanted=max(archiver.bases.wanted, self._proof_index),
             base_index=archiver.bases.newest_index,

@@ -67,6 +67,8 @@ class RunOptions(NamedTuple):
     scratch: Path | None = None
     #: The archive's canonical URL, from `opening.destination_of`.
     destination: str = ""
+    #: See `ArchiveMaintenance`.
+    why_unrestorable: Callable[[int], str] | None = None
 
     @property
     def base_seconds(self) -> float:
@@ -81,7 +83,12 @@ class RunOptions(NamedTuple):
     def maintenance(self, every_seconds: float | None) -> ArchiveMaintenance:
         """Create an `ArchiveMaintenance` that reports ``every_seconds`` to the member in its `Summary`."""
         return ArchiveMaintenance(
-            self.prove_every, self.retention, self.scratch, self.destination, every_seconds
+            self.prove_every,
+            self.retention,
+            self.scratch,
+            self.destination,
+            every_seconds,
+            why_unrestorable=self.why_unrestorable,
         )
 
 
@@ -147,7 +154,11 @@ def archive_once(
             archive=other,
         )
         return _archive_once(
-            config, store, keys, options._replace(destination=other), is_extra=True
+            config,
+            store,
+            keys,
+            options._replace(destination=other, why_unrestorable=None),
+            is_extra=True,
         )
     with reporting_exit(Path(config.wal_dir)):
         return _archive_once(config, store, keys, options, is_extra=False)

@@ -207,10 +207,17 @@ def renew_command(directory: Path | None) -> None:
 
 
 @click.command("rotate")
-@click.argument("step", type=click.Choice(["begin", "switch", "finish", "archive-credentials"]))
+@click.argument(
+    "step", type=click.Choice(["begin", "switch", "finish", "archive-credentials", "archive"])
+)
 @click.argument("secret_file", type=options.FILE, required=False)
+@click.option(
+    "--to", "url", metavar="URL", help="With the archive step, move the archive to this folder."
+)
 @DIR_OPTION
-def rotate_command(step: str, secret_file: Path | None, directory: Path | None) -> None:
+def rotate_command(
+    step: str, secret_file: Path | None, url: str | None, directory: Path | None
+) -> None:
     """Rotate the cluster's certificate authorities and keys.
 
     A rotation has three steps: begin, switch and finish. Run each step on every member, one member at a time, before
@@ -218,15 +225,18 @@ def rotate_command(step: str, secret_file: Path | None, directory: Path | None) 
     remaining members, pass the first member's join.secret as SECRET_FILE.
 
     The archive-credentials step is independent of the other steps. It reads new object store credentials from the
-    environment.
+    environment. The archive step is also independent. It moves the archive to --to or, without that option, points
+    the archiver back at the recorded archive.
     """
     if secret_file is not None and step != "begin":
         raise click.UsageError("SECRET_FILE can only be used with the begin step")
+    if url is not None and (step != "archive" or not url):
+        raise click.UsageError("--to requires a URL, and can only be used with the archive step")
     with on_host(directory) as host, host.locked():
         from zetcd.setup import rotate  # noqa: PLC0415
         from zetcd.setup.secret import Stage  # noqa: PLC0415
 
-        if step == "archive-credentials":
-            rotate.change_archive_credentials(host)
+        if step.startswith("archive"):
+            rotate.change_archive(host, url or "", needs_credentials=step != "archive")
         else:
             rotate.rotate(host, Stage[step.upper()], secret_file)

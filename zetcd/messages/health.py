@@ -41,6 +41,8 @@ class ArchiveCondition(Message, frozen=True):
     #: The name of the archive line (a lineage of archived data) that this member belongs to. It is set only while two
     #: lines both claim to be the current one (`zetcd.core.archive.lines`).
     disputed_line: str = ""
+    #: Why the recovery file of ``zetcd init`` cannot restore from the archive. It never includes paths or URLs.
+    unrestorable: str = ""
 
 
 class ArchiveRecord(Message, frozen=True):
@@ -93,6 +95,8 @@ class Service(Message, frozen=True):
     directory: str = ""
     #: Whether the members write their logs to files in ``directory``.
     has_log_files: bool = False
+    #: Whether ``zetcd init`` or ``zetcd join`` set the member up.
+    is_set_up: bool = False
 
 
 class Shortage(StrEnum):
@@ -179,6 +183,8 @@ class NodeCondition(Message, frozen=True, tag=253):
     #: The state of the other cluster in a standby pair. It comes either from this member's replicator or from a
     #: conflict that the other cluster reported.
     counterpart: Counterpart | None = None
+    #: When the newest of the member's own certificates becomes valid, as a Unix time in seconds.
+    certificates_begin: int = 0
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):

@@ -166,6 +166,8 @@ class CertificateFile(msgspec.Struct, frozen=True):
     digests: tuple[str, ...] = ()
     #: The chain for the member's own certificate, or None if this is a CA file.
     chain: Chain | None = None
+    #: When the member's own certificate becomes valid, as a Unix time in seconds, or 0 if this is a CA file.
+    begins: float = 0.0
 
     @property
     def use(self) -> str:

@@ -10,8 +10,10 @@ import os
 import socket
 import ssl
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final
+
+from msgspec.structs import replace
 
 from zetcd.client import Client, ClientOptions
 from zetcd.client.web import TlsOptions, parse_web_address
@@ -26,6 +28,8 @@ _CONNECT_SECONDS: Final = 5.0
 _CALL_SECONDS: Final = 10.0
 #: OpenSSL's error codes for a certificate that is not yet valid or has expired.
 _OUT_OF_TIME: Final = (9, 10)
+#: OpenSSL's error codes for a certificate that was issued for another host name or IP address.
+_OTHER_HOST: Final = (62, 64)
 
 
 @contextmanager
@@ -98,6 +102,17 @@ def _voters(secret: ClusterSecret) -> list[str]:
     )
 
 
+def with_current_endpoints(secret: ClusterSecret) -> ClusterSecret:
+    """Return the secret with the members that this machine's member knows, or unchanged if it does not respond."""
+    own, trusted = secret.endpoints[:1], client_authorities(secret.generations)
+    if why_unreachable(own[0], root_context(secret.presented, secret.generations)):
+        return secret
+    with suppress(ZetcdError), _root_client(own, secret.presented, trusted) as client:
+        urls = client_urls(client.member_list().members)
+        return replace(secret, endpoints=tuple(dict.fromkeys([*own, *urls])))
+    return secret
+
+
 def client_urls(members: Iterable[Member]) -> list[str]:
     """Return the URLs on which the given members serve the etcd API over TLS."""
     return [url for each in members for url in each.client_urls if url.startswith("https://")]
@@ -133,6 +148,11 @@ def why_unreachable(url: str, context: ssl.SSLContext) -> str:
     except ssl.SSLCertVerificationError as error:
         if error.verify_code in _OUT_OF_TIME:
             return f"{error.verify_message} according to this machine's clock. Check the clocks on both machines"
+        if error.verify_code in _OTHER_HOST:
+            return (
+                f"the member's certificate was not issued for {address.host}. If the member's address has changed, "
+                "update its config.toml and run zetcd renew there, then copy its join.secret again"
+            )
         return (
             f"the member's certificate does not match the join secret ({error.verify_message}). The secret "
             "either belongs to another cluster or predates a key rotation"

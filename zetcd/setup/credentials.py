@@ -6,6 +6,8 @@ Certificates issued by the administrator's own CA are never modified.
 
 from __future__ import annotations
 
+import re
+import socket
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
@@ -17,6 +19,7 @@ from zetcd.common.keys import authority
 from zetcd.common.keys.authority import Subject, certificate_pem, common_name_of
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.config import Config
+from zetcd.config.installation import URL_VARIABLE
 from zetcd.setup.host import Host, Readers
 from zetcd.setup.report import SetupError
 from zetcd.setup.secret import DAY_SECONDS, Authority, ClusterSecret
@@ -47,7 +50,7 @@ def write_credentials(host: Host, secret: ClusterSecret, config: Config, now: fl
 def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: float) -> None:
     """Issue each certificate that is missing, is due for renewal, or no longer matches the configuration."""
     clients, members = secret.presented.clients, secret.presented.members
-    served = _hosts(config.advertise_client_urls) | {"localhost", "127.0.0.1", "::1"}
+    served = _hosts(config.advertise_client_urls) | {"localhost", "127.0.0.1", "::1", *_own_names()}
     peer = Subject(config.name, sorted(_hosts(config.initial_advertise_peer_urls)))
     # The server certificate must not be valid for client authentication, because its private key is readable by the
     # user that runs the member.
@@ -65,7 +68,15 @@ def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: f
         fresh = authority.issue(issuer.pair(), subject, key, now, now + _VALID_SECONDS).certificate
         if present is None or _is_outdated(present, fresh, now):
             host.write(path, certificate_pem(fresh).decode(), readers)
-    profile = client_variables(config.advertise_client_urls[:1], host.directory, "root")
+    write_profile(host, secret, config)
+
+
+def write_profile(host: Host, secret: ClusterSecret, config: Config) -> None:
+    """Write ``root.env``. ``ETCDCTL_ENDPOINTS`` names only this member, which ``snapshot save`` requires."""
+    own = config.advertise_client_urls[:1]
+    profile = client_variables(own, host.directory, "root")
+    profile["ZETCD_ENDPOINTS"] = ",".join(dict.fromkeys([*own, *secret.endpoints]))
+    profile[URL_VARIABLE] = secret.archive.url
     profile[KEY_FILE_VARIABLE] = config.encryption_key_file
     host.write(host.directory / "root.env", environment_text(profile), Readers.ADMINISTRATOR)
 
@@ -98,6 +109,13 @@ def environment_text(variables: dict[str, str]) -> str:
     """Format variables as an environment file that both a shell and systemd can read."""
     escapes = {ord(each): f"\\{each}" for each in '\\"$`'}
     return "".join(f'{name}="{value.translate(escapes)}"\n' for name, value in variables.items())
+
+
+def _own_names() -> set[str]:
+    """Return the machine's host name, which other machines may resolve even if this one maps it to 127.0.1.1."""
+    name = socket.gethostname().lower()
+    is_valid = re.fullmatch(r"[a-z0-9-]+(\.[a-z0-9-]+)*", name)
+    return {name, name.partition(".")[0]} if is_valid else set()
 
 
 def _hosts(urls: Iterable[str]) -> set[str]:

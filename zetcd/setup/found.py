@@ -31,7 +31,7 @@ from zetcd.errors import ExitCode, NotArchived
 from zetcd.messages.auth import AuthState, Role, User
 from zetcd.offline.restore import founders_of, make_member
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.setup import admin, install, recovery
+from zetcd.setup import admin, archiving, install, recovery
 from zetcd.setup.checks import check_machine
 from zetcd.setup.host import Host
 from zetcd.setup.member_config import Place
@@ -67,6 +67,8 @@ def init(host: Host, place: Place, url: str) -> None:
         secret = new_secret(replace(access, recipient=recipient), time.time())
     elif secret.archive.url != access.url or secret.restores:
         raise _already_set_up(host, secret)
+    else:
+        secret = _with_credentials(host, secret, access)
     _found(host, secret, planned, lambda: _make_empty(planned.config))
     _conclude(host, planned.config, host.recovery_file)
 
@@ -87,10 +89,12 @@ def init_restored(host: Host, place: Place, order: Restore, progress: Progress) 
             f"To restore to a different point, stop all members, then move {host.directory} and the data "
             "directory aside on each machine."
         )
-        _found(host, secret, planned, lambda: None)
+        _found(host, _with_credentials(host, secret, access), planned, lambda: None)
     else:
         if secret is None:
             install.require_no_data(config)
+        if not order.url:
+            recovery.require_not_moved(recovery.opened(access), order.recovery_file)
         check_machine(config)
         secret, make_data = _plan_restore(config, access, order, progress)
         _prepare(host, access)
@@ -98,11 +102,19 @@ def init_restored(host: Host, place: Place, order: Restore, progress: Progress) 
     _conclude(host, config, order.recovery_file)
 
 
+def _with_credentials(host: Host, secret: ClusterSecret, given: ArchiveAccess) -> ClusterSecret:
+    """Return the secret for a repeated run. Exported credentials replace those that an earlier run stored."""
+    if not given.variables or given.url != secret.archive.url:
+        return secret
+    _prepare(host, given)
+    return replace(secret, archive=replace(secret.archive, variables=given.variables))
+
+
 def _already_set_up(host: Host, secret: ClusterSecret) -> SetupError:
     return SetupError(
         f"this machine already belongs to a cluster whose archive is at {secret.archive.url}. To reuse the "
         f"machine for a new or restored cluster, stop the machine's zetcd services, then move {host.directory} "
-        "and the data directory aside",
+        'and the data directory aside. See "Remove an installation" in: zetcd manual setup',
         ExitCode.DATA_DIR,
     )
 
@@ -139,17 +151,20 @@ def _found(
             "zetcd init --restore RECOVERY-FILE",
             ExitCode.DATA_DIR,
         )
+    if archiving.archived_index(config):
+        archiving.require_mounted(secret.archive)
     install.write_files(host, secret, planned)
     if not secret.cluster_id and host.will(f"initialize the data directory {config.data_dir}"):
-        install.discard_unfinished(config)
-        if not holds_log(config.wal_dir):
-            make_data()
-        host.give_to_member(Path(config.data_dir))
+        with host.filling(Path(config.data_dir)):
+            install.discard_unfinished(config)
+            if not holds_log(config.wal_dir):
+                make_data()
         endpoints = config.advertise_client_urls
         secret = replace(secret, cluster_id=config.cluster_id(), endpoints=endpoints)
         secret.save(host)
     recovery.deposit(host, secret)
-    install.start(host, secret.archive)
+    install.start(host)
+    archiving.confirm(host, secret, config)
 
 
 def _make_empty(config: Config) -> None:

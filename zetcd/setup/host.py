@@ -170,9 +170,45 @@ class Host:
             self.directory.chmod(0o750)
 
     def give_to_member(self, directory: Path) -> None:
-        """Transfer ownership of a directory and its contents from root to the system user."""
-        if self.is_system and not self.is_dry_run and directory.stat().st_uid == 0:
-            self.run("chown", "-R", f"{USER}:", str(directory.resolve()))
+        """Make the system user the owner of a directory, but not of its contents. A symbolic link is refused."""
+        if self.is_system and not self.is_dry_run:
+            user = pwd.getpwnam(USER)
+            descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+            try:
+                if os.fstat(descriptor).st_uid == 0:
+                    os.fchown(descriptor, user.pw_uid, user.pw_gid)
+            finally:
+                os.close(descriptor)
+
+    def open_state_directory(self) -> None:
+        """Let the system user enter /var/lib/zetcd. systemd would do so only after the archiver has started."""
+        if self.is_system and not self.is_dry_run:
+            self.data_dir.parent.mkdir(mode=0o700, exist_ok=True)
+            self.give_to_member(self.data_dir.parent.resolve())
+
+    @contextmanager
+    def filling(self, directory: Path) -> Iterator[None]:
+        """Let root create a data directory, and then give it to the system user.
+
+        Meanwhile, that user is locked out of the parent directory, so that it cannot redirect root with a link.
+        """
+        if not self.is_system or self.is_dry_run:
+            yield
+            return
+        parent = directory.parent.resolve()
+        is_members = parent.exists() and parent.stat().st_uid == pwd.getpwnam(USER).pw_uid
+        if is_members:
+            os.chown(parent, 0, 0)
+            parent.chmod(0o700)
+        try:
+            if directory.is_symlink() and directory.lstat().st_uid != 0:
+                text = f"{directory} is a symbolic link that root did not create; remove it"
+                raise SetupError(text, ExitCode.DATA_DIR)
+            yield
+            self.run("chown", "-R", "-P", f"{USER}:", str(directory.resolve()))
+        finally:
+            if is_members:
+                self.give_to_member(parent)
 
     def can_member_run(self, *command: str) -> bool:
         """Return whether a command succeeds when run as the system user. Always True with ``--dir`` or a dry run."""
@@ -188,10 +224,26 @@ class Host:
             return False
         return True
 
+    def unit_file(self, name: str) -> Path:
+        """Return the path of a systemd unit."""
+        return _UNITS / name
+
+    def output(self, *command: str) -> tuple[int, str]:
+        """Run a system command that changes nothing, and return its exit code and output."""
+        done = subprocess.run(  # noqa: S603 - no shell reads the arguments
+            command,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            check=False,
+            timeout=_COMMAND_SECONDS,
+        )
+        return done.returncode, done.stdout.strip()
+
     def install_units(self, units: Mapping[str, str]) -> None:
         """Write any missing unit files, and enable all of the units to start at boot."""
         for name, text in units.items():
-            self.create(_UNITS / name, text, Readers.EVERYBODY)
+            self.create(self.unit_file(name), text, Readers.EVERYBODY)
         self.run("systemctl", "daemon-reload")
         self.run("systemctl", "enable", *units)
 

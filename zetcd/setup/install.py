@@ -5,19 +5,20 @@ These steps plan the configuration, write the files and start the services.
 
 from __future__ import annotations
 
+import os
 import shlex
 import shutil
 import socket
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.errors import ExitCode
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
-from zetcd.setup import checks, member_config, units
-from zetcd.setup.credentials import environment_text, write_credentials
+from zetcd.setup import archiving, checks, member_config, units
+from zetcd.setup.credentials import write_credentials
 from zetcd.setup.host import USER, Host, Readers, program
 from zetcd.setup.member_config import Place
 from zetcd.setup.report import SetupError, say
@@ -25,7 +26,7 @@ from zetcd.setup.secret import ArchiveAccess, ClusterSecret, read_secret
 
 #: If a directory contains any of these files but no ``join.secret``, the member was installed manually.
 _OWN_FILES: Final = (
-    "config.toml", "disk.keys", "archive.env", "root.*", "members.*", "token.*", "peer*", "server.*", "ca.*",
+    "config.toml", "disk.keys", "archive*.env", "root.*", "members.*", "token.*", "peer*", "server.*", "ca.*",
 )  # fmt: skip
 #: Directories that the systemd units make inaccessible to the services.
 _HIDDEN: Final = ("/root", "/home", "/tmp", "/var/tmp")  # noqa: S108 - nothing is written there
@@ -52,8 +53,13 @@ def earlier_secret(host: Host) -> ClusterSecret | None:
     return None
 
 
-def plan(host: Host, given: Place, join: Sequence[str] = ()) -> Plan:
-    """Return the machine's existing configuration, or generate a new one if there is none."""
+def plan(
+    host: Host, given: Place, join: Sequence[str] = (), shared: Mapping[str, str] | None = None
+) -> Plan:
+    """Return the machine's existing configuration, or generate a new one if there is none.
+
+    ``shared`` contains the settings of an existing member, as `changed_settings` returns them.
+    """
     if host.config_file.exists():
         config = load_config(host.config_file)
         present = member_config.place_of(config)
@@ -71,6 +77,7 @@ def plan(host: Host, given: Place, join: Sequence[str] = ()) -> Plan:
     place = Place(name, address, given.port or member_config.CLIENT_PORT)
     listen = member_config.listen_address(checks.own_address(address))
     settings = member_config.settings_of(host, place, listen, join)
+    settings = member_config.with_shared(settings, shared or {})
     return Plan(config_from_table(settings), member_config.config_text(settings))
 
 
@@ -110,7 +117,10 @@ def prepare_user(host: Host, access: ArchiveAccess | None = None) -> None:
     if not host.is_system:
         return
     directory = access.directory if access else None
-    for path in filter(None, (Path(program()[0]), directory)):
+    variables = access.variables if access else {}
+    # These are files such as AWS_CA_BUNDLE, which the archiver reads.
+    files = [Path(each) for each in variables.values() if each.startswith("/")]
+    for path in filter(None, (Path(program()[0]), directory, *filter(os.path.exists, files))):
         if is_hidden(path):
             text = f"the zetcd services cannot access {path}; choose a location outside {', '.join(_HIDDEN)}"
             raise SetupError(text, ExitCode.CONFIG)
@@ -134,25 +144,26 @@ def write_files(host: Host, secret: ClusterSecret, planned: Plan) -> None:
     secret.save(host)
     host.create(host.config_file, planned.text, Readers.MEMBER)
     write_credentials(host, secret, planned.config, time.time())
-    variables = environment_text(secret.archive.variables)
-    host.create(host.directory / units.ARCHIVE_VARIABLES, variables, Readers.ADMINISTRATOR)
+    archiving.write_variables(host, secret.archive)
 
 
-def start(host: Host, access: ArchiveAccess) -> None:
+def start(host: Host) -> None:
     """Start the member, the archiver and the certificate renewal timer.
 
     With ``--dir``, print the commands for running them manually instead.
     """
     if host.is_system:
-        host.install_units(units.units_of(host, access))
+        host.open_state_directory()
+        archiving.install_unit(host)
+        host.install_units(units.units_of(host))
+        if not host.is_dry_run:
+            archiving.restart(host, load_config(host.config_file))
         host.run("systemctl", "start", "zetcd", "zetcd-archive", "zetcd-renew.timer")
         return
-    archiver = shlex.join(("zetcd", *units.archiver_arguments(host, access)))
-    if access.variables:
-        file = shlex.quote(str(host.directory / units.ARCHIVE_VARIABLES))
-        archiver = f"(set -a; . {file}; exec {archiver})"
+    archiving.write_retention(host, units.RETENTION)
+    archiver = units.archiver_script(host)
     say(
-        "\nStart the member and its archiver, and leave them running:\n"
+        "\nStart the member and its archiver, and leave them running. The verdict warns until there is a backup:\n"
         f"  zetcd supervise {shlex.quote(str(host.config_file))}\n  {archiver}\n"
         f"Renew the certificates once a day and before starting the member:\n  {host.command('renew')}\n"
         "To use zetcdctl, load the administrator's credentials into your shell:\n"

@@ -10,24 +10,29 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Final
 
 from msgspec.structs import replace
 
 from zetcd.client import Client
 from zetcd.config import Config
+from zetcd.config.shared import changed_settings
 from zetcd.errors import ExitCode
 from zetcd.health import overview
 from zetcd.health.replacement import matching, refusal_to_replace
 from zetcd.health.verdict import Verdict, from_json
 from zetcd.messages.browse import OverviewRequest, OverviewResponse
 from zetcd.messages.cluster import HealthRequest, HealthResponse, Member
-from zetcd.setup import admin, install, learner, reach, recovery
+from zetcd.setup import admin, archiving, install, learner, reach, recovery, units
 from zetcd.setup.checks import check_machine
 from zetcd.setup.host import Host
 from zetcd.setup.member_config import Place
 from zetcd.setup.report import SetupError, say
 from zetcd.setup.secret import ClusterSecret, read_secret
 from zetcd.supervision.identity import log_identity
+
+#: The settings that only the first member of a cluster needs.
+_OF_FOUNDER: Final = ("initial-cluster", "initial-cluster-token", "raft.founding-until")
 
 
 def join(host: Host, place: Place, secret_file: Path, replaced: str) -> None:
@@ -38,7 +43,11 @@ def join(host: Host, place: Place, secret_file: Path, replaced: str) -> None:
     secret = _secret_to_use(host, secret_file)
     with admin.connected(secret) as client:
         members = client.member_list().members
-        planned = install.plan(host, place, [url for each in members for url in each.peer_urls])
+        seen = overview.from_json(client.call(OverviewRequest(), OverviewResponse).overview)
+        # A member of 0.5.0 reports only its quota.
+        shared = seen.settings or {"quota-backend-bytes": str(client.status().db_size_quota or -1)}
+        peers = [url for each in members for url in each.peer_urls]
+        planned = install.plan(host, place, peers, shared)
         config = planned.config
         own = _resumed(host, config, members)
         if own is None:
@@ -46,9 +55,10 @@ def join(host: Host, place: Place, secret_file: Path, replaced: str) -> None:
         endpoints = [*config.advertise_client_urls, *admin.client_urls(members)]
         secret = replace(secret, endpoints=tuple(dict.fromkeys(endpoints)))
         install.write_files(host, secret, planned)
+        _take_over(host, config, seen)
         has_started = bool(install.data_files(config))
         if host.is_system or not has_started:
-            install.start(host, secret.archive)
+            install.start(host)
         if not (host.is_system or has_started):
             again = host.command("join", str(host.secret_file))
             say(
@@ -56,10 +66,28 @@ def join(host: Host, place: Place, secret_file: Path, replaced: str) -> None:
             )
         elif not own.is_learner or host.will(f"promote {config.name} once it has caught up"):
             _promote(client, replace(own, name=config.name))
+    archiving.confirm(host, secret, config)
     # With --dir, the given secret file may belong to another member on this machine.
     is_in_use = not host.is_system and secret_file.with_name(host.config_file.name).exists()
     if not (host.is_dry_run or is_in_use or secret_file.samefile(host.secret_file)):
         say(f"Delete {secret_file}. This machine now has its own copy in {host.directory}.")
+
+
+def _take_over(host: Host, config: Config, seen: overview.Overview) -> None:
+    """Adopt the archive's retention, and list the cluster's settings that this member does not have."""
+    archives = (each.archive for each in seen.details if each.archive is not None)
+    retention = next((each.retention for each in archives if each.retention is not None), None)
+    if retention is not None:
+        archiving.write_retention(host, units.retention_in(retention))
+    own = changed_settings(config)
+    lacking = [name for name in seen.settings if name not in own and name not in _OF_FOUNDER]
+    lacking += [] if seen.settings else ["all changes to config.toml except the quota"]
+    lacking += ["the archive's retention"] if retention is None else []
+    if lacking:
+        say(
+            f"Warning: these settings of an existing member were not carried over: {', '.join(lacking)}. "
+            f"Compare {host.directory} with that member's, and restart this member after any change."
+        )
 
 
 def _secret_to_use(host: Host, secret_file: Path) -> ClusterSecret:

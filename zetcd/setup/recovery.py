@@ -9,6 +9,8 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+import shlex
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -19,17 +21,21 @@ from msgspec.structs import replace
 from zetcd.backup.stores.age_keys import Identities, sealing_for
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.backup.stores.opening import destination_of, open_store
-from zetcd.errors import ArchiveMismatch, ExitCode
+from zetcd.config.installation import KEYS_FOLDER
+from zetcd.errors import ArchiveMismatch, ExitCode, InvalidArgument
+from zetcd.health.words import printable
 from zetcd.setup.host import Host, Readers
-from zetcd.setup.report import SetupError
+from zetcd.setup.report import SetupError, say
 from zetcd.setup.secret import FILE_BYTES_MAX, ArchiveAccess, ClusterSecret, parse_secret
 
-FOLDER: Final = "setup/"
+FOLDER: Final = KEYS_FOLDER
 _NAME: Final = re.compile(FOLDER + r"(\d+)-([0-9a-f]{16})-(\d+)-(\d)-([0-9a-f]{16})\.age")
 #: The suffix that marks an archived secret as abandoned. An administrator appends it to the file name after losing the
 #: only member that had a rotation's new keys.
 ABANDONED: Final = ".abandoned"
 _ENDPOINT: Final = ".endpoint"
+#: The suffix of the note that a moved archive leaves behind. The note contains the new URL.
+_MOVED: Final = ".moved"
 _ARCHIVE_LINE: Final = "# archive: "
 _METADATA: Final = "ZETCD_METADATA_CREDENTIALS"
 _PREFIXES: Final = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
@@ -60,12 +66,13 @@ def access_from_environment(url: str, recipient: str = "") -> ArchiveAccess:
     if not url or not url.isprintable():
         text = f"invalid --archive value {url!r}: expected a directory or a URL such as s3://bucket/prod"
         raise SetupError(text, ExitCode.USAGE)
-    variables = _variables_for(url)
+    variables = variables_for(url)
     opened(ArchiveAccess(url, recipient, variables))
     return ArchiveAccess(destination_of(url), recipient, variables)
 
 
-def _variables_for(url: str) -> dict[str, str]:
+def variables_for(url: str) -> dict[str, str]:
+    """Return the variables in this process's environment that configure the object store at ``url``."""
     prefix = _PREFIXES.get(url.partition("://")[0])
     return {
         name: value
@@ -79,7 +86,7 @@ def opened(access: ArchiveAccess) -> ObjectStore:
 
     The stored environment variables are used in place of the administrator's own.
     """
-    for name in _variables_for(access.url):
+    for name in variables_for(access.url):
         del os.environ[name]
     os.environ.update(access.variables)
     may_ask = access.variables.get(_METADATA, "").lower() in ("1", "true", "yes", "on")
@@ -99,6 +106,45 @@ def deposit(host: Host, secret: ClusterSecret) -> None:
     if name not in deposits(store) and host.will(f"store encrypted keys in {secret.archive.url}"):
         content = replace(secret, archive=replace(secret.archive, variables={})).text()
         store.put(str(name), [sealing_for([secret.archive.recipient])(content.encode())])
+    if directory := secret.archive.directory:
+        # The archiver lists the folder to check that the keys are there. Some network file systems have no owners.
+        with suppress(OSError):
+            host.give_to_member(directory / FOLDER)
+
+
+def move(host: Host, old: ArchiveAccess, secret: ClusterSecret) -> None:
+    """Store the cluster's keys in ``secret.archive``, and leave a note in the old archive if it is reachable."""
+    if not host.will(f"copy {FOLDER} from {old.url}"):
+        return
+    store, files = opened(secret.archive), {}
+    for each in store.listed(FOLDER):
+        # A copy of the old archive contains the old URL and possibly the old note.
+        if each.name.endswith(_MOVED) or each.name == str(Deposit.of(secret)):
+            store.delete(each.name)
+    deposit(host, secret)
+    try:
+        source = opened(old)
+        files = {e.name: source.read(e.name, FILE_BYTES_MAX) for e in source.listed(FOLDER)}
+        if files:
+            note = sealing_for([old.recipient])(secret.archive.url.encode())
+            source.put(f"{FOLDER}{time.time_ns():020d}{_MOVED}", [note])
+    except (OSError, InvalidArgument) as error:
+        say(f"Warning: cannot leave a note in the old archive, so do not restore from it: {error}")
+    store = opened(secret.archive)
+    for name, content in files.items():
+        if name.endswith((".age", ABANDONED, _ENDPOINT)):
+            store.put(name, [content])
+
+
+def require_not_moved(store: ObjectStore, recovery_file: Path) -> None:
+    """Raise `SetupError` if the cluster has moved to another archive, so that this one lacks its latest changes."""
+    if notes := _decrypted(store, _MOVED, recovery_file):
+        url = shlex.quote(printable(notes[max(notes)].decode(errors="replace")))
+        raise SetupError(
+            f"the archive has been moved to {url}. Add --archive {url}, or name the old archive with --archive "
+            "to restore the state from before the move",
+            ExitCode.DATA_DIR,
+        )
 
 
 def withdraw(store: ObjectStore, name: Deposit, recovery_file: Path) -> ClusterSecret:

@@ -7,6 +7,7 @@ who had stolen the old keys could read them.
 
 from __future__ import annotations
 
+import shlex
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -14,15 +15,23 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from zetcd.backup import catalog
 from zetcd.client import Client
 from zetcd.config import Config, load_config
 from zetcd.errors import ExitCode
 from zetcd.messages.cluster import Member
-from zetcd.setup import admin, recovery, units
-from zetcd.setup.credentials import environment_text, renew_certificates, write_credentials
-from zetcd.setup.host import Host, Readers
+from zetcd.setup import admin, archiving, install, recovery, units
+from zetcd.setup.credentials import renew_certificates, write_credentials, write_profile
+from zetcd.setup.host import Host
 from zetcd.setup.report import SetupError, say
-from zetcd.setup.secret import ClusterSecret, Stage, advanced, own_secret, read_secret
+from zetcd.setup.secret import (
+    ArchiveAccess,
+    ClusterSecret,
+    Stage,
+    advanced,
+    own_secret,
+    read_secret,
+)
 
 #: How long to wait for the most recently restarted member to be reported as healthy again.
 _SETTLE_SECONDS: Final = 15.0
@@ -46,18 +55,56 @@ def renew(host: Host) -> None:
     """
     secret, config = own_secret(host), load_config(host.config_file)
     renew_certificates(host, secret, config, time.time())
+    archiving.write_variables(host, secret.archive)
+    secret = admin.with_current_endpoints(secret)
+    secret.save(host)
+    write_profile(host, secret, config)
     say("The certificates are up to date.")
 
 
-def change_archive_credentials(host: Host) -> None:
-    """Verify the archive credentials in the current environment, then configure the archiver to use them."""
-    secret = own_secret(host)
-    access = recovery.access_from_environment(secret.archive.url, secret.archive.recipient)
+def change_archive(host: Host, url: str = "", *, needs_credentials: bool = False) -> None:
+    """Point the archiver at the archive at ``url`` (by default, the recorded one), and confirm that it works.
+
+    Credentials in the environment replace the stored ones.
+    """
+    secret, config = own_secret(host), load_config(host.config_file)
+    old = access = secret.archive
+    if url or needs_credentials or recovery.variables_for(old.url):
+        access = recovery.access_from_environment(url or old.url, old.recipient)
+    if url:
+        _require_no_other_cluster(access, secret)
+    else:
+        archiving.require_mounted(access)
+    install.prepare_user(host, access)
     recovery.opened(access).check(f"{recovery.FOLDER}write-check")
-    replace(secret, archive=access).save(host)
-    variables = environment_text(access.variables)
-    host.write(host.directory / units.ARCHIVE_VARIABLES, variables, Readers.ADMINISTRATOR)
-    _restart(host, "zetcd-archive")
+    secret = replace(secret, archive=access)
+    if access.url != old.url:
+        recovery.move(host, old, secret)
+    recovery.deposit(host, secret)
+    secret.save(host)
+    write_profile(host, secret, config)
+    archiving.write_variables(host, access)
+    if host.is_system:
+        archiving.install_unit(host)
+        archiving.restart(host, config)
+        archiving.confirm(host, secret, config)
+    else:
+        archiving.write_retention(host, units.RETENTION)
+        say(f"Restart the archiver now:\n  {units.archiver_script(host)}")
+    if url:
+        restore = f"zetcd init --restore recovery.secret --archive {shlex.quote(access.url)}"
+        say(
+            f"Run this command on every member, and keep this line with the recovery file:\n  {restore}"
+        )
+
+
+def _require_no_other_cluster(access: ArchiveAccess, secret: ClusterSecret) -> None:
+    store = recovery.opened(access)
+    found = {each.cluster_id for each in recovery.deposits(store)}
+    found |= {each.archive.cluster_id for each in catalog.archives_in(store)}
+    if found and secret.cluster_id not in found:
+        text = f"{access.url} already contains another cluster's archive; specify an empty folder"
+        raise SetupError(text, ExitCode.DATA_DIR)
 
 
 def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
@@ -67,6 +114,7 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
     """
     secret, config = own_secret(host), load_config(host.config_file)
     wanted = _adopted(secret, secret_file) if secret_file else at_stage(secret, stage, time.time())
+    archiving.require_mounted(wanted.archive)
     _require_one_rotation(wanted)
     if host.is_system and secret.stage is stage:
         # An interrupted run may have left the member stopped.
@@ -88,7 +136,10 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
         host.run("systemctl", "stop", "zetcd")
     write_credentials(host, wanted, config, time.time())
     # Restart to load the new disk key and to close any connections that were opened with the old keys.
-    _restart(host, "zetcd", "zetcd-archive")
+    if host.is_system:
+        host.run("systemctl", "restart", "zetcd", "zetcd-archive")
+    else:
+        say("Restart the member and the archiver now.")
     say(_NEXT[stage])
 
 
@@ -152,10 +203,3 @@ def _require_switched(secret: ClusterSecret, members: Sequence[Member]) -> None:
             raise SetupError(
                 f"{each.name} is not using the new keys yet. On that member, run: zetcd rotate switch"
             )
-
-
-def _restart(host: Host, *services: str) -> None:
-    if host.is_system:
-        host.run("systemctl", "restart", *services)
-    else:
-        say(f"Restart {'the member and ' * ('zetcd' in services)}the archiver now.")

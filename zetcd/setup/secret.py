@@ -13,6 +13,7 @@ import msgspec
 
 from zetcd.common.keys import authority
 from zetcd.common.keys.curve import KeyPair
+from zetcd.config import load_config
 from zetcd.errors import ExitCode
 from zetcd.setup.host import Host, Readers
 from zetcd.setup.report import SetupError, say
@@ -186,13 +187,19 @@ def read_secret(path: Path) -> ClusterSecret:
 
 
 def own_secret(host: Host) -> ClusterSecret:
-    """Load this machine's secret, which must exist, and warn if the recovery file is still on the machine."""
+    """Load this machine's secret, which must exist, and warn if the recovery file is still on the machine.
+
+    The member's own address is taken from ``config.toml``, because the administrator may have changed it there.
+    """
     if host.recovery_file.exists():
         say(
             f"Warning: {host.recovery_file} can be used to decrypt the archive. Move it to a location outside "
             "the cluster."
         )
     if host.secret_file.exists() and (secret := read_secret(host.secret_file)).cluster_id:
-        return secret
+        own = load_config(host.config_file).advertise_client_urls[:1]
+        return msgspec.structs.replace(
+            secret, endpoints=tuple(dict.fromkeys(own + secret.endpoints))
+        )
     text = f"{host.directory} is not fully set up: neither zetcd init nor zetcd join has completed"
     raise SetupError(text, ExitCode.CONFIG)

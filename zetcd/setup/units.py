@@ -4,14 +4,24 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from typing import Final
 
+from zetcd.config.installation import (
+    CREDENTIALS_NAME,
+    RECIPIENT_VARIABLE,
+    TARGET_NAME,
+    URL_VARIABLE,
+)
 from zetcd.setup.host import Host, program
-from zetcd.setup.secret import ArchiveAccess
 from zetcd.standby import variables
 
-#: The environment file that contains the object store credentials. systemd reads it as root.
-ARCHIVE_VARIABLES: Final = "archive.env"
+ARCHIVER: Final = "zetcd-archive.service"
+#: The environment file in which the administrator sets how long the archive keeps its backups.
+RETENTION_NAME: Final = "archive-retention.env"
+RETENTION_VARIABLE: Final = "ZETCD_ARCHIVE_RETENTION"
+RETENTION: Final = "--keep 7d --keep-daily 30"
+_ARCHIVER_FILES: Final = (CREDENTIALS_NAME, TARGET_NAME, RETENTION_NAME)
 
 MEMBER: Final = """\
 [Unit]
@@ -95,11 +105,12 @@ Description=Continuous backup of zetcd
 # At shutdown, stop after the member but before the network, so that the final changes are archived.
 Before=zetcd.service
 After=network.target
-{mounts}
+# Do not depend on the archive's mount, or the member would wait for it. The archiver waits for it by itself.
+
 [Service]
 User=zetcd
 Group=zetcd
-EnvironmentFile={variables}
+{files}
 ExecStart={command}
 
 Restart=on-failure
@@ -173,21 +184,36 @@ def standby_units(host: Host) -> dict[str, str]:
     return {"zetcd.service": member_unit(host), "zetcd-standby.service": replicator}
 
 
-def archiver_arguments(host: Host, access: ArchiveAccess) -> tuple[str, ...]:
-    """Return the archiver's command-line arguments. The only key they contain is the archive's public key."""
-    target = ("--to", access.url, "--recipient", access.recipient)
-    return ("backup", "run", str(host.config_file), *target, "--keep", "7d", "--keep-daily", "30")
+def archiver_unit(host: Host) -> str:
+    """Return the contents of ``zetcd-archive.service``.
+
+    systemd expands the variables, so the unit also runs release 0.5.0 after a roll-back.
+    """
+    command = exec_line("backup", "run", str(host.config_file))
+    return _ARCHIVER.format(
+        files="\n".join(f"EnvironmentFile={host.directory / each}" for each in _ARCHIVER_FILES),
+        command=f"{command} --to ${{{URL_VARIABLE}}} --recipient ${{{RECIPIENT_VARIABLE}}} ${RETENTION_VARIABLE}",
+    )
 
 
-def units_of(host: Host, access: ArchiveAccess) -> dict[str, str]:
-    """Return all systemd units for a machine that runs a member, keyed by file name."""
+def archiver_script(host: Host) -> str:
+    """Return the shell command that does the job of the archiver's unit."""
+    files = "".join(f". {shlex.quote(str(host.directory / each))}; " for each in _ARCHIVER_FILES)
+    command = shlex.join(("zetcd", "backup", "run", str(host.config_file)))
+    flags = f'--to "${URL_VARIABLE}" --recipient "${RECIPIENT_VARIABLE}" ${RETENTION_VARIABLE}'
+    return f"(set -a; {files}exec {command} {flags})"
+
+
+def retention_in(text: str) -> str:
+    """Return the retention flags in a unit, ignoring comments."""
+    lines = (each for each in text.splitlines() if not each.lstrip().startswith("#"))
+    return " ".join(re.findall(r"--keep(?:-daily|-weekly)?[ =][\w.]+", " ".join(lines)))
+
+
+def units_of(host: Host) -> dict[str, str]:
+    """Return the systemd units for the member and for the renewal of its certificates, keyed by file name."""
     return {
         "zetcd.service": member_unit(host),
-        "zetcd-archive.service": _ARCHIVER.format(
-            mounts=f"RequiresMountsFor={_word(access.url)}\n" if access.directory else "",
-            variables=host.directory / ARCHIVE_VARIABLES,
-            command=exec_line(*archiver_arguments(host, access)),
-        ),
         "zetcd-renew.service": _RENEWAL.format(
             command=exec_line("renew"), directory=host.directory
         ),

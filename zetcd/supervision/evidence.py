@@ -87,6 +87,7 @@ class ArchiverWatch:
             has_failed_proof=bool(summary.proof_time) and not summary.proved_revision,
             error=summary.error if is_behind or summary.has_exited else "",
             disputed_line=exact_name_of(summary.folder) if summary.is_disputed else "",
+            unrestorable=summary.unrestorable,
         )
 
 

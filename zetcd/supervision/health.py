@@ -67,7 +67,7 @@ class NodeHealth:
         self.repair = RepairCondition()
         self.archive_summary = LatestResult(partial(read_summary, Path(config.wal_dir)), None)
         self.archiver = ArchiverWatch(self.archive_summary)
-        self.archive = ClusterArchive(Path(config.wal_dir))
+        self.archive = ClusterArchive(Path(config.wal_dir), is_expected=self._service.is_set_up)
         self._recoverable = RecoverableWatch(config)
         self._authorities = AuthorityWatch(Path(config.data_dir))
         self.replicator = ReplicatorWatch()
@@ -121,6 +121,7 @@ class NodeHealth:
             archive_record=self.archive.record,
             unarchived_seconds=self.archive.unarchived_seconds,
             changed_authorities=self._authorities.changed(states.certificates, now),
+            certificates_begin=int(max((each.begins for each in states.certificates), default=0)),
         )
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition

@@ -23,8 +23,9 @@ _PROGRESS_SECONDS: Final = 10.0
 class ClusterArchive:
     """Tracks whether archiving is expected for the cluster, and how long it has been without an archiver."""
 
-    def __init__(self, wal_dir: Path) -> None:
-        """Start loading the member's saved state."""
+    def __init__(self, wal_dir: Path, *, is_expected: bool = False) -> None:
+        """Start loading the member's saved state. ``is_expected`` means that the member was set up to be archived."""
+        self._is_expected = is_expected
         self.memory = Remembered(wal_dir / MEMORY_NAME, MEMORY_DECODER)
         self.record = ArchiveRecord()
         self.unarchived_seconds = 0
@@ -55,6 +56,9 @@ class ClusterArchive:
             else OwnArchive(wal.archive.index, round(wal.archive.lag_seconds))
         )
         heard = [each.archive_record for each in others]
+        if self._is_expected:
+            # The first archiving period begins with the setup, even if no archiver ever starts.
+            heard.append(ArchiveRecord(changes=1))
         memory = advanced(before, own, heard, wall_seconds, is_ended=self._is_ended)
         self.record, self._is_ended = memory.cluster, False
         is_same_period = memory.cluster.changes == stored.cluster.changes
@@ -62,6 +66,8 @@ class ClusterArchive:
         self.memory.keep(memory, now, _PROGRESS_SECONDS if is_progress else 0.0)
         has_archiver = own is not None or any(each.archive is not None for each in others)
         self._count(now, is_missed=self.record.is_archived and not has_archiver)
+        if self._is_expected and self.record.is_archived and not self.record.index:
+            self.unarchived_seconds = max(1, self.unarchived_seconds)
 
     def _count(self, now: float, *, is_missed: bool) -> None:
         since = now if self._unarchived_since is None else self._unarchived_since

@@ -42,8 +42,10 @@ def archive_metrics(status: NodeStatus) -> tuple[Figure, ...]:
     if found is None:
         return ()
     proved = found.proof_time if found.proved_revision else 0
+    days = 90 if found.needs_recovery_file else 3
     return (
         sample("zetcd_backup_proved_time_seconds", proved, cluster),
+        sample("zetcd_backup_proof_interval_seconds", days * 86_400, cluster),
         sample("zetcd_backup_proved_revision", found.proved_revision, cluster),
         sample("zetcd_backup_window_start_time_seconds", found.window_start, cluster),
         sample("zetcd_backup_gaps", found.gaps, cluster),

@@ -11,6 +11,7 @@ import msgspec
 from zetcd.actors.actor import RAFT, SNAPSHOT, WAL, gateway_addresses
 from zetcd.actors.parts import Part, timed
 from zetcd.config import Config
+from zetcd.config.shared import changed_settings
 from zetcd.messages.base import Message
 from zetcd.messages.health import ClusterView
 from zetcd.messages.node import FiguresRequest, NodeFigures, OverviewQuery
@@ -52,7 +53,9 @@ class Monitoring:
         self._member = member
         self._send = send
         self.health = NodeHealth(config, notifies=notifies)
-        self._overview = NodeOverview(config.name, member.processes.reported_samples, member.status)
+        self._overview = NodeOverview(
+            config.name, member.processes.reported_samples, member.status, changed_settings(config)
+        )
         self._traffic = NodeTraffic(config.name, gateway_addresses(config))
 
     def as_part(self) -> Part:

@@ -49,11 +49,16 @@ class NodeOverview:
     """Holds the data that the supervisor needs to respond to overview requests."""
 
     def __init__(
-        self, name: str, samples: Callable[[], Iterable[Figure]], status: Callable[[], NodeStatus]
+        self,
+        name: str,
+        samples: Callable[[], Iterable[Figure]],
+        status: Callable[[], NodeStatus],
+        settings: dict[str, str] | None = None,
     ) -> None:
         """Start with empty charts. ``status`` is only called while member details are being requested."""
         self._samples = samples
         self._status = status
+        self._settings = settings or {}
         self._timeline = Timeline()
         self._events = Events(name, int(time.time()))
         self._view: ClusterView | None = None
@@ -96,6 +101,7 @@ class NodeOverview:
                 points=self._timeline.points(max(query.since, wall - 3_600)),
                 events=self._events.newest_first(),
                 moment=StoreMoment(*query.moment) if query.moment else None,
+                settings=self._settings,
             )
         return OverviewAnswer(query.request_id, msgspec.json.encode(overview).decode())
 
@@ -175,6 +181,7 @@ def _archive(status: NodeStatus) -> Archive | None:
         has_failed,
         found.failing,
         archive_id(found),
+        found.retention,
     )
 
 

@@ -143,7 +143,7 @@ def test_a_clock_that_was_ahead_is_reported_and_the_summary_is_written(tmp_path:
         following.turn(is_last=False)
     assert logs[-1]["event"] == "the archive's time is ahead of this clock"
     assert read_summary(history.paths.wal_dir) == Summary(
-        tomorrow, 0, 5, 1, every_seconds=10, folder=stored.name
+        tomorrow, 0, 5, 1, every_seconds=10, folder=stored.name, retention=""
     )
     (history.paths.wal_dir / "archived").unlink()
     assert read_summary(history.paths.wal_dir) is None

@@ -41,6 +41,8 @@ from zetcd.errors import InvalidArgument, NotArchived
 
 if TYPE_CHECKING:
     from zetcd.backup.repository import StoredArchive
+    from zetcd.backup.run import RunOptions
+    from zetcd.backup.stores.object_store import ObjectStore
     from zetcd.config import Config
 
 _PATH: Final = click.Path(path_type=Path, file_okay=False)
@@ -109,7 +111,6 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
     have to be running. Archiving continues until the command receives SIGTERM or SIGINT.
     """
     from zetcd.backup.run import RunOptions, archive_once, follow  # noqa: PLC0415
-    from zetcd.backup.stores.opening import destination_of  # noqa: PLC0415
     from zetcd.telemetry import log as telemetry  # noqa: PLC0415
 
     with refusing():
@@ -128,8 +129,8 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
         own = config.encryption_key_file
         key_file = given["disk_key_file"] or (Path(own) if own else None)
         source = Source(given["url"], "", given["identity"], key_file, given["may_ask_metadata"])
-        store, keys = source.store("--to"), source.keys(given["recipients"])
-        options = options._replace(destination=destination_of(source.url))
+        store, options = _destination(config, source, given["recipients"], options)
+        keys = source.keys(given["recipients"])
         level = "warn" if given["once"] else config.log_level
         telemetry.configure_process(
             level=level, log_format=config.log_format, node=config.name, actor="backup"
@@ -140,6 +141,29 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
         done = archive_once(config, store, keys, options)
         revision = f", revision {done.revision}" if done.revision else ""
         click.echo(f"Archived up to entry {done.entry}{revision}")
+
+
+def _destination(
+    config: Config, source: Source, recipients: tuple[str, ...], options: RunOptions
+) -> tuple[ObjectStore, RunOptions]:
+    """Open the archive. If ``init`` or ``join`` set the member up, also guard what the recovery file needs."""
+    from zetcd.backup.recoverable import mounted_archive, why_unrestorable  # noqa: PLC0415
+    from zetcd.backup.stores.opening import destination_of  # noqa: PLC0415
+    from zetcd.config.installation import archive_target, setup_directory  # noqa: PLC0415
+
+    directory = setup_directory(config)
+    store = mounted_archive(source.url, directory and archive_target(directory))
+    # Resolving the path of a dead mount would block, and the recorded URL is canonical already.
+    store, url = (
+        (store, source.url) if store else (source.store("--to"), destination_of(source.url))
+    )
+    if directory is None:
+        return store, options._replace(destination=url)
+
+    def check(cluster_id: int) -> str:
+        return why_unrestorable(store, (url, recipients), archive_target(directory), cluster_id)
+
+    return store, options._replace(destination=url, why_unrestorable=check)
 
 
 @click.command("end")

@@ -7,6 +7,7 @@ As with etcdctl, global flags may appear anywhere on the command line. Each flag
 from __future__ import annotations
 
 import os
+import socket
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -19,7 +20,7 @@ from zetcd.client import Client, ClientOptions
 from zetcd.client.curve import CurveOptions
 from zetcd.client.options import is_web, parse_endpoints
 from zetcd.client.ports import misdirected
-from zetcd.client.web import TlsOptions
+from zetcd.client.web import TlsOptions, parse_web_address
 from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
 from zetcd.commands.zetcdctl.member_profile import member_profile
 from zetcd.commands.zetcdctl.password import ask
@@ -271,8 +272,21 @@ class Cli:
     def client(self) -> Client:
         """The client for this invocation, created on first use."""
         if not self._clients:
-            self._clients.append(self.connected(self.options()))
+            self._clients.append(self.connected(self.options(self._other_members())))
         return self._clients[0]
+
+    def _other_members(self) -> list[str]:
+        """Return the other members' endpoints if the profile applies and the local member is stopped."""
+        own, *others = self.profile.get("members", "").split(",")
+        if not others or self.given.intersection(("endpoints", *_TLS)):
+            return []
+        address = parse_web_address(own)
+        try:
+            socket.create_connection((address.host, address.port), self.flags.dial_timeout).close()
+        except OSError:
+            sys.stderr.write(f"Note: {own} does not respond, so another member is used\n")
+            return others
+        return []
 
     def client_of(self, endpoint: str) -> Client:
         """Return a separate client for a single endpoint. The caller must close it."""

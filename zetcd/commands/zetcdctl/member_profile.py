@@ -15,7 +15,7 @@ PROFILE: Final = "/etc/zetcd/root.env"
 
 
 def member_profile(path: str = PROFILE) -> dict[str, str]:
-    """Return default values for the global flags, keyed by flag name.
+    """Return default values for the global flags, keyed by flag name, and all endpoints under ``members``.
 
     The result is empty if the current user cannot read the profile.
     """
@@ -23,6 +23,7 @@ def member_profile(path: str = PROFILE) -> dict[str, str]:
         with open(path, encoding="utf-8") as file:  # noqa: PTH123 - a quick get does not load pathlib
             variables = dict(line.strip().partition("=")[::2] for line in file)
         flags = ("endpoints", "cacert", "cert", "key")
-        return {each: variables[f"ETCDCTL_{each.upper()}"].strip('"') for each in flags}
+        members = {"members": variables.get("ZETCD_ENDPOINTS", "").strip('"')}
+        return members | {each: variables[f"ETCDCTL_{each.upper()}"].strip('"') for each in flags}
     except (OSError, ValueError, KeyError):
         return {}

@@ -35,6 +35,8 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
     cli.check()
     if len(arguments) != 1:
         raise bad_arguments("snapshot save expects one argument <filename>")
+    # A snapshot must come from the member that was asked for.
+    cli.profile.pop("members", None)
     if len(cli.endpoints) != 1:
         raise CtlError("snapshot must be requested to one selected node, not multiple")
     path = Path(arguments[0])

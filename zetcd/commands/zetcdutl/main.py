@@ -413,6 +413,7 @@ def force_new_cluster(
         f"{member} is now the only member of cluster {made.cluster_id:x}. "
         f"Removed: {', '.join(made.removed_names()) or 'nobody'}\n"
         "Start the member as usual, then add new members with: zetcdctl member add\n"
+        "If the cluster was set up with zetcd init, run this on each new machine instead: zetcd join join.secret\n"
     )
     _say(
         f"log entries up to index {made.recovered.index} were recovered from: {', '.join(made.recovered.sources)}"

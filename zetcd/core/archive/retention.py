@@ -35,6 +35,13 @@ class Retention(NamedTuple):
     #: Number of weekly base backups to keep among those older than the retention window.
     weekly: int = 0
 
+    @property
+    def flags(self) -> str:
+        """The flags of ``zetcd backup run`` that select this policy."""
+        days, rest = divmod(self.seconds, 86_400)
+        keep = f"{self.seconds:.0f}s" if rest else f"{days:.0f}d"
+        return f"--keep {keep} --keep-daily {self.daily} --keep-weekly {self.weekly}"
+
 
 def dispensable(contents: Contents, keep_from: Index) -> Contents:
     """Return the objects that are not needed to restore to ``keep_from`` or any later point.

@@ -50,6 +50,12 @@ class Summary(msgspec.Struct, frozen=True):
     error: str = ""
     #: Whether the archiver has exited because of ``error``.
     has_exited: bool = False
+    #: Why the recovery file of ``zetcd init`` cannot restore from the archive, or "" if no reason is known.
+    unrestorable: str = ""
+    #: Whether a proof needs a recovery file, which is kept away from the members.
+    needs_recovery_file: bool = False
+    #: The archiver's retention flags, or None if the summary was written by an earlier version.
+    retention: str | None = None
 
     @property
     def proof_text(self) -> str:

@@ -43,6 +43,8 @@ class Archive(msgspec.Struct, frozen=True):
     failing: tuple[str, ...]
     #: Id of the archive, shared by all members that write to it; empty if unknown.
     id: str = ""
+    #: The archiver's retention flags, or None if unknown.
+    retention: str | None = None
 
 
 class MemberDetails(msgspec.Struct, frozen=True, kw_only=True):
@@ -111,6 +113,8 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     #: The store's revision at the request's ``since`` time. None if the request does not specify a time, or if no times
     #: have been recorded yet.
     moment: StoreMoment | None = None
+    #: The responding member's changed settings. The value is in TOML, or empty if it is specific to the machine.
+    settings: dict[str, str] = {}
 
 
 _DECODER: Final = msgspec.json.Decoder(Overview)

@@ -18,6 +18,7 @@ from zetcd.messages.request_text import printable
 CAUSE_FACT: Final = "writes_fail"
 DETAIL_FACT: Final = "writes_fail_detail"
 BACKUP_DISPUTED: Final = "backup-disputed"
+_REPAIR: Final = "zetcd rotate archive"
 _END: Final = "zetcd backup end CONFIG_FILE"
 
 
@@ -120,8 +121,9 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
     if not roster.has_quorum or roster.is_stalled:
         # Archive lag is misleading while the cluster cannot commit, because it includes uncommitted entries.
         return
-    if not archives:
+    if not archives or not any(e.condition.archive_record.index for e in roster.reports.values()):
         yield from _lost_archiver(roster)
+    yield from _unrestorable(archives)
     current = [member for member, archive in archives.items() if archive == ArchiveCondition()]
     for member, archive in archives.items():
         if archive.behind_seconds or archive.silent_seconds or archive.error:
@@ -158,6 +160,20 @@ def _dispute(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding
     yield Finding(BACKUP_DISPUTED, Severity.CRITICAL, text, steps)
 
 
+def _unrestorable(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding]:
+    for member, archive in archives.items():
+        if archive.unrestorable:
+            text = (
+                f"The recovery file cannot restore from the archive that {label(member)} writes to, because "
+                f"{printable(archive.unrestorable)}."
+            )
+            step = Step(
+                "Run this on that machine. To keep a new place for the archive, add --to URL:",
+                _REPAIR,
+            )
+            yield Finding("backup-unrestorable", Severity.WARNING, text, (step,), (member.id,))
+
+
 def _lost_archiver(roster: Roster) -> Iterator[Finding]:
     conditions = (each.condition for each in roster.reports.values())
     longest = max(conditions, key=lambda each: each.unarchived_seconds)
@@ -170,10 +186,21 @@ def _lost_archiver(roster: Roster) -> Iterator[Finding]:
     )
     if record.index:
         text += f" The archive reached entry {record.index} at {timestamp(record.time)}."
+    start = Step(
+        'Start an archiver (zetcd backup run) alongside a member. See "Archive" in `zetcd manual backups`.'
+    )
+    if longest.service.is_set_up:
+        text = (
+            text
+            if record.index
+            else "This cluster has no backup, because no archiver has succeeded yet."
+        )
+    if longest.service.is_set_up and longest.service.unit:
+        start = Step(
+            "Run this on each member. It restarts the archiver and shows why it fails:", _REPAIR
+        )
     steps = (
-        Step(
-            'Start an archiver (zetcd backup run) alongside a member. See "Archive" in `zetcd manual backups`.'
-        ),
+        start,
         Step(
             "If you no longer want to archive the cluster, run this on any member's machine:", _END
         ),

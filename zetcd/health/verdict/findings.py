@@ -368,6 +368,14 @@ def _certificates(roster: Roster, now: float) -> Iterator[Finding]:
         report = roster.reports.get(member.id)
         if report is None or not report.condition.certificates:
             continue
+        if (begins := report.condition.certificates_begin) > now:
+            text = f"A certificate on {label(member)} is not valid until {timestamp(begins)}, so new connections fail."
+            step = Step("Correct the clock of the machine that issued it, and then renew it.")
+            if report.condition.service.is_set_up:
+                step = Step("Correct that machine's clock, and then run there:", "zetcd renew")
+            yield Finding(
+                "certificate-not-yet-valid", Severity.WARNING, text, (step,), (member.id,)
+            )
         use, expires = min(report.condition.certificates, key=lambda each: each[1])
         left = expires - now
         if left >= _CERTIFICATE_NOTE_SECONDS:

@@ -78,6 +78,9 @@ def certificate_files(security: TransportSecurity, listener: str) -> tuple[Certi
             min(dict(sorted((each.subject, each.expires_at) for each in found)).values()),
             tuple(sorted({each.sha256 for each in found[:_LISTED_MAX]})),
             None if setting == "trusted-ca-file" else _chain(found, trusted),
+            0.0
+            if setting == "trusted-ca-file"
+            else found[0].certificate.not_valid_before_utc.timestamp(),
         )
         for setting, found in files.items()
     )

@@ -170,8 +170,9 @@ class Preparation:
             if host.is_system:
                 host.run("systemctl", "stop", "zetcd")
             say("  download a snapshot from etcd")
-            self._clusters.seed(config)
-        host.give_to_member(Path(config.data_dir))
+        with host.filling(Path(config.data_dir)):
+            if not holds_log(config.wal_dir):
+                self._clusters.seed(config)
 
     def _start_member(self, config: Config) -> bool:
         """Ensure that the member is running on its configured ports.

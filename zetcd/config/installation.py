@@ -1,0 +1,48 @@
+"""Recognizes a member that ``zetcd init`` or ``zetcd join`` set up, and reads which archive it should write to.
+
+The member's user cannot read ``join.secret``, so the setup commands derive ``archive-target.env`` from it.
+"""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from zetcd.config.tree import Config
+
+#: The environment file that contains the object store credentials. Only root can read it.
+CREDENTIALS_NAME: Final = "archive.env"
+#: The environment file that contains the archive's URL and public key.
+TARGET_NAME: Final = "archive-target.env"
+URL_VARIABLE: Final = "ZETCD_ARCHIVE"
+RECIPIENT_VARIABLE: Final = "ZETCD_ARCHIVE_RECIPIENT"
+#: The folder in the archive that holds the cluster's encrypted keys.
+KEYS_FOLDER: Final = "setup/"
+
+
+class ArchiveTarget(NamedTuple):
+    """The archive that a restore will read, and the public key that matches the recovery file."""
+
+    url: str
+    recipient: str
+
+
+def setup_directory(config: Config) -> Path | None:
+    """Return the directory that ``init`` or ``join`` wrote, or None if the member was set up in another way."""
+    directory = Path(config.encryption_key_file).parent
+    try:
+        is_set_up = config.encryption_key_file and (directory / CREDENTIALS_NAME).exists()
+    except OSError:
+        return None
+    return directory if is_set_up else None
+
+
+def archive_target(directory: Path) -> ArchiveTarget | None:
+    """Return the archive's target, or None if no command of this release has recorded it yet."""
+    try:
+        lines = re.findall(r'^(\w+)="(.*)"$', (directory / TARGET_NAME).read_text(), re.MULTILINE)
+        values = {name: re.sub(r"\\(.)", r"\1", value) for name, value in lines}
+        return ArchiveTarget(values[URL_VARIABLE], values[RECIPIENT_VARIABLE])
+    except (OSError, ValueError, KeyError):
+        return None

@@ -1,0 +1,126 @@
+"""Configures this machine's archiver, and confirms that it works under its own user."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from zetcd.backup import catalog
+from zetcd.config import Config
+from zetcd.config.installation import (
+    CREDENTIALS_NAME,
+    RECIPIENT_VARIABLE,
+    TARGET_NAME,
+    URL_VARIABLE,
+)
+from zetcd.core.archive.hold import HOLD_NAME, NOTHING_ARCHIVED
+from zetcd.errors import ExitCode
+from zetcd.offline.owner import as_owner_of
+from zetcd.runtime.files.archive_hold import read_hold, read_summary, update_summary
+from zetcd.setup import admin, recovery, units
+from zetcd.setup.credentials import environment_text
+from zetcd.setup.host import Host, Readers
+from zetcd.setup.report import SetupError, say
+from zetcd.setup.secret import ArchiveAccess, ClusterSecret
+
+#: How long the archiver may keep reporting an error. It retries after 2, 4 and 8 seconds.
+_FAILING_SECONDS: Final = 20.0
+#: How long the first success may take. It includes the upload of a base backup.
+_SUCCESS_SECONDS: Final = 900.0
+_PROGRESS_SECONDS: Final = 15.0
+_POLL_SECONDS: Final = 0.5
+
+
+def write_variables(host: Host, access: ArchiveAccess) -> None:
+    """Write the files from which the archiver learns its credentials, URL and public key."""
+    target = {URL_VARIABLE: access.url, RECIPIENT_VARIABLE: access.recipient}
+    host.write(host.directory / TARGET_NAME, environment_text(target), Readers.MEMBER)
+    credentials = environment_text(access.variables)
+    host.write(host.directory / CREDENTIALS_NAME, credentials, Readers.ADMINISTRATOR)
+
+
+def write_retention(host: Host, retention: str) -> None:
+    """Create the file that contains the archiver's retention flags, unless it exists."""
+    path = host.directory / units.RETENTION_NAME
+    if not path.exists():
+        host.write(path, environment_text({units.RETENTION_VARIABLE: retention}), Readers.MEMBER)
+
+
+def install_unit(host: Host) -> None:
+    """Install the archiver's unit. A unit that names an archive itself is set aside, and its retention is kept."""
+    path = host.unit_file(units.ARCHIVER)
+    text = path.read_text(errors="replace") if path.exists() else ""
+    is_outdated = bool(text) and TARGET_NAME not in text
+    write_retention(host, units.retention_in(text) if is_outdated else units.RETENTION)
+    if is_outdated:
+        host.write(path.with_name(f"{path.name}.old"), text, Readers.EVERYBODY)
+        host.write(path, units.archiver_unit(host), Readers.EVERYBODY)
+    host.install_units({units.ARCHIVER: units.archiver_unit(host)})
+
+
+def archived_index(config: Config) -> int:
+    """Return the index of the last entry that this member's archiver has archived, or 0 if there is none."""
+    return (read_hold(f"{config.wal_dir}/{HOLD_NAME}") or NOTHING_ARCHIVED).archived
+
+
+def require_mounted(access: ArchiveAccess) -> None:
+    """Raise `SetupError` if an archive that has been used is empty, as a bare mount point is."""
+    store = recovery.opened(access)
+    if not (recovery.deposits(store) or catalog.archives_in(store)):
+        raise SetupError(
+            f"the archive at {access.url} is empty. Mount its disk or, if the archive is lost, start a new one "
+            "with: zetcd rotate archive --to URL",
+            ExitCode.DATA_DIR,
+        )
+
+
+def restart(host: Host, config: Config) -> None:
+    """Restart the archiver, and discard what its previous run reported."""
+    host.run("systemctl", "stop", units.ARCHIVER)
+    if not host.is_dry_run:
+        with suppress(FileNotFoundError), as_owner_of(Path(config.wal_dir, HOLD_NAME)):
+            update_summary(Path(config.wal_dir), destination="", error="", has_exited=False)
+    host.run("systemctl", "start", units.ARCHIVER)
+
+
+def confirm(host: Host, secret: ClusterSecret, config: Config) -> None:
+    """Wait until the archiver has archived everything that the cluster has committed so far.
+
+    Raises:
+        SetupError: the member does not serve, or the archiver has exited, keeps failing or takes too long.
+    """
+    if not host.is_system or not host.will("wait for the archiver's first success"):
+        return
+    with admin.connected(secret) as client:
+        committed = client.status().raft_index
+    began = said_at = well_at = time.monotonic()
+    while True:
+        summary, now = read_summary(Path(config.wal_dir)), time.monotonic()
+        is_running = not host.output("systemctl", "is-active", units.ARCHIVER)[0]
+        if is_running and not (summary and summary.error):
+            well_at = now
+            is_current = summary is not None and summary.destination == secret.archive.url
+            if is_current and archived_index(config) >= committed:
+                break
+        if not is_running or now > min(well_at + _FAILING_SECONDS, began + _SUCCESS_SECONDS):
+            raise _failure(host, secret.archive)
+        if now > said_at + _PROGRESS_SECONDS:
+            said_at = now
+            say(f"  the archive has reached entry {archived_index(config)} of {committed}")
+        time.sleep(_POLL_SECONDS)
+    if summary is not None and summary.unrestorable:
+        raise SetupError(
+            f"the recovery file cannot restore from {secret.archive.url}, because {summary.unrestorable}; "
+            f"check for overrides with: systemctl cat {units.ARCHIVER}"
+        )
+
+
+def _failure(host: Host, access: ArchiveAccess) -> SetupError:
+    _, log = host.output("journalctl", "-u", units.ARCHIVER, "-n", "6", "-o", "cat")
+    return SetupError(
+        f"the member is serving, but it has no backup, because its archiver has not succeeded at {access.url}. "
+        f"The archiver's log ends with:\n{log}\nRemove the cause, then run this command again. To change the "
+        "archive's credentials, export them and run: zetcd rotate archive-credentials"
+    )
