@@ -76,7 +76,7 @@ NEED_HELM = export PATH="$$PATH:$(CURDIR)/build/helm/bin"; type helm shellcheck 
 LONG_SUITES := test-overlapping test-properties test-races mutants search fuzz fuzz-pipes
 LONG_SUITES += sim sim:MILD=1 sim:UPGRADE=1 sim:MEETING=1 sim:REPAIR=1 sim:STALL=1 sim-operator
 LONG_SUITES += robustness damage disk-faults layouts lifecycle cutovers failovers
-LONG_SUITES += test-setup test-sources test-load test-frameworks test-s3 clients test-install
+LONG_SUITES += test-setup setup-sequences test-sources test-load test-frameworks test-s3 clients test-install
 LONG_SUITES += test-kubernetes
 # These long suites need cgroup v1, so the nightly workflow omits them on a runner that lacks it.
 CGROUP_V1_SUITES := test-kubernetes
@@ -371,7 +371,11 @@ failovers: $(VENV)/.dev-stamp ## run 30 planned and unplanned failovers between 
 
 .PHONY: test-setup
 test-setup: $(VENV)/.dev-stamp ## follow docs/setup.md on three systemd hosts in namespaces, as root; simulates two years, a host loss and a restore
-	@exec $(BIN)/python -m pytest -xv -m systemd tests/manual/test_setup.py $(PYTEST)
+	@exec $(BIN)/python -m pytest -xv -m systemd tests/manual/test_setup.py tests/manual/test_sequences.py $(PYTEST)
+
+.PHONY: setup-sequences
+setup-sequences: $(VENV)/.dev-stamp ## run random setup procedures under systemd, as root, then destroy all machines and restore (SEED=n replays one, COUNT=n runs n seeds)
+	@exec $(BIN)/python -m tests.manual.sequences $(call seeds,20)
 
 .PHONY: damage
 damage: $(VENV)/.dev-stamp ## corrupt members' files under load and check that the files are repaired (SEED=n replays one, COUNT=n runs n seeds)

@@ -17,6 +17,7 @@ from bench.peers.build import build_program
 from tests.integration.cluster import wait_until
 from tests.manual.blocks import DOCS, chapters
 from tests.manual.machines import HOME, deliver
+from tests.manual.procedures import ADDRESSES, SERVE_S3, bucket
 from tests.manual.systemd_machines import SystemdMachine, why_no_systemd
 from tests.manual.test_manual import MEMBERS, ROOT
 from tests.manual.test_roll_back import send_wheel
@@ -24,24 +25,8 @@ from tests.manual.test_roll_back import send_wheel
 pytestmark = [pytest.mark.integration, pytest.mark.systemd, pytest.mark.timeout(1200)]
 
 CHAPTERS = chapters((DOCS / "setup.md").read_text())
-ADDRESSES = {"vault": "10.0.0.9", "node1": "10.0.0.1", "node2": "10.0.0.2", "node3": "10.0.0.3"}
-SERVE_S3 = """
-cat >serve.py <<END
-from s3_server import S3Server
-class Server(S3Server):
-    def server_bind(self):
-        self.socket.bind(("10.0.0.9", 9000))
-Server().serve_forever()
-END
-setsid python3 serve.py >/dev/null 2>&1 &
-"""
 SHOP = "zetcdctl --endpoints https://node1:2379,https://node2:2379,https://node3:2379"
 SHOP += " --cacert shop/ca.crt --cert shop/client.crt --key shop/client.key --command-timeout 30s"
-
-
-def bucket(key: str) -> str:
-    variables = "AWS_ENDPOINT_URL=http://10.0.0.9:9000 AWS_REGION=test"
-    return f"export {variables} AWS_ACCESS_KEY_ID={key} AWS_SECRET_ACCESS_KEY=secret-{key}\n"
 
 
 class Site(dict):

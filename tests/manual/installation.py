@@ -1,0 +1,58 @@
+"""Builds an /opt/zetcd for simulated machines from the checkout, without a wheel or a package index.
+
+It contains this release and, if asked, the previous one. Each machine selects its release with a symbolic link.
+"""
+
+from __future__ import annotations
+
+import compileall
+import re
+import shutil
+import venv
+from contextlib import suppress
+from importlib import metadata
+from pathlib import Path
+
+from tests.compatibility import released
+from tests.compatibility.record import RELEASES
+from tests.manual.machines import Machine
+
+ROOT = Path(__file__).parents[2]
+CURRENT, PREVIOUS = "current", "0.5.0"
+_LINK = "/opt/zetcd-release"
+
+
+def build(directory: Path, *, with_previous: bool) -> None:
+    """Create the installation in ``directory``."""
+    venv.create(directory, symlinks=True)
+    (packages,) = directory.glob("lib/python3*/site-packages")
+    locked = re.findall(r"^([\w.-]+)==", (ROOT / "requirements.lock").read_text(), re.MULTILINE)
+    for name in (*locked, "obstore", "pyrage", "typing_extensions"):
+        # The lock file also lists packages for other versions of Python.
+        with suppress(metadata.PackageNotFoundError):
+            _copy_package(name, packages)
+    (packages / "zetcd.pth").write_text(f"{_LINK}\n")
+    shutil.copytree(ROOT / "zetcd", directory / CURRENT / "zetcd")
+    if with_previous:
+        released.unpack(directory / PREVIOUS, RELEASES[PREVIOUS])
+    for release in (CURRENT, PREVIOUS)[: 1 + with_previous]:
+        compileall.compile_dir(directory / release, quiet=1)
+    for each in metadata.distribution("zetcd").entry_points.select(group="console_scripts"):
+        script = directory / "bin" / each.name
+        call = f"import sys\nfrom {each.module} import {each.attr}\nsys.exit({each.attr}())\n"
+        script.write_text(f"#!/opt/zetcd/bin/python3\n{call}")
+        script.chmod(0o755)
+
+
+def _copy_package(name: str, packages: Path) -> None:
+    for each in metadata.files(name) or ():
+        if ".." not in each.parts and each.locate().exists():
+            (packages / each).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(each.locate(), packages / each)
+
+
+def select(machine: Machine, release: str) -> None:
+    """Make a machine run ``release`` from now on. Like pip, this changes no unit and no configuration."""
+    machine.run(
+        f"ln -sfn /opt/zetcd/{release} {_LINK}; ln -sf /opt/zetcd/bin/zetcd* /usr/local/bin/"
+    )

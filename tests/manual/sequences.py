@@ -1,0 +1,88 @@
+"""Runs seeded sequences of setup procedures. Each ends by destroying all machines and restoring the cluster.
+
+Run it with `make setup-sequences`. A seed selects the procedures, but not their timing.
+"""
+
+from __future__ import annotations
+
+import argparse
+import random
+import sys
+import time
+import traceback
+from collections.abc import Sequence
+from operator import methodcaller
+
+from tests.manual.installation import CURRENT, PREVIOUS
+from tests.manual.procedures import Deployment, deployed, installed
+from tests.manual.systemd_machines import why_no_systemd
+
+_KINDS = ("disk", "bucket")
+_PROCEDURES = 3
+
+
+def sequence_of(seed: int) -> tuple[int, list[methodcaller]]:
+    """Return the number of machines, which is three for every fourth seed, and the steps."""
+    rng, size = random.Random(seed), 1 if seed % 4 else 3
+    kind, node = lambda: rng.choice(_KINDS), lambda: f"node{rng.randint(1, size)}"
+    init = methodcaller("init", kind())
+    beginnings = [
+        [init],
+        [methodcaller("trial", kind(), rng.choice((CURRENT, PREVIOUS))), init],
+        [methodcaller("removed_trial", kind()), init],
+        [methodcaller("init", kind(), PREVIOUS), methodcaller("install", CURRENT)],
+    ]
+    procedures = [
+        methodcaller("grant"),
+        methodcaller("restart", node()),
+        methodcaller("crash", node()),
+        methodcaller("rotate_keys"),
+        methodcaller("rotate_credentials"),
+        methodcaller("move_archive", kind()),
+        methodcaller("move_archive", "disk", copies=True),
+        methodcaller("roll_back_and_upgrade"),
+        methodcaller("lose_mount", node()),
+        methodcaller("lose_everything", rejoins=True),
+    ]
+    if size > 1:
+        procedures += [methodcaller("replace", node()) for _ in range(3)]
+    return size, [*rng.choice(beginnings), *rng.sample(procedures, _PROCEDURES)]
+
+
+def play(site: Deployment, steps: Sequence[methodcaller]) -> None:
+    """Take the steps, with a write after each, and then restore."""
+    for step in steps:
+        print(f"  {str(step).removeprefix('operator.methodcaller')}", flush=True)
+        step(site)
+        if site.written:
+            site.write()
+    site.lose_everything()
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--count", type=int, default=20)
+    given = parser.parse_args()
+    if (reason := why_no_systemd()) is not None:
+        parser.error(reason)
+    failed = []
+    with installed() as installation:
+        for seed in range(given.seed, given.seed + given.count):
+            (size, steps), began = sequence_of(seed), time.monotonic()
+            print(f"seed {seed}, machines: {size}", flush=True)
+            try:
+                with deployed(installation, size) as site:
+                    play(site, steps)
+            except Exception:  # noqa: BLE001 - the remaining seeds still run
+                traceback.print_exc(file=sys.stdout)
+                failed.append(seed)
+            outcome = "FAILED" if seed in failed else "restored"
+            print(f"seed {seed}: {outcome} after {time.monotonic() - began:.0f} s", flush=True)
+    for seed in failed:
+        print(f"replay with: make setup-sequences SEED={seed}")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

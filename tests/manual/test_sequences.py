@@ -1,0 +1,100 @@
+"""Tests that a cluster made by init has a backup that restores, under a real systemd.
+
+CI runs the first test. `make test-setup` runs the others, and `make setup-sequences` runs seeded sequences.
+"""
+
+from __future__ import annotations
+
+from operator import methodcaller
+
+import pytest
+
+from tests.integration.cluster import wait_until
+from tests.manual import installation
+from tests.manual.installation import CURRENT, PREVIOUS
+from tests.manual.procedures import bucket, deployed, installed
+from tests.manual.sequences import play
+from tests.manual.systemd_machines import why_no_systemd
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(1200)]
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _systemd():
+    if (reason := why_no_systemd()) is not None:
+        pytest.skip(reason)
+
+
+@pytest.fixture(scope="module")
+def both_releases():
+    with installed() as directory:
+        yield directory
+
+
+def test_a_short_sequence_ends_with_a_restore():
+    with installed(with_previous=False) as directory, deployed(directory, 1) as site:
+        play(site, [methodcaller("init", "disk"), methodcaller("move_archive", "bucket")])
+
+
+@pytest.mark.systemd
+def test_init_fails_while_only_root_can_reach_the_archive_and_can_be_run_again(both_releases):
+    with deployed(both_releases, 1) as site:
+        machine, init = site.boot("node1"), "zetcd init --archive s3://backups/zetcd"
+        machine.run(
+            "for d in /root /srv; do install -m 600 /etc/ssl/certs/ca-certificates.crt $d/ca.pem; done"
+        )
+        code, said = machine.type(f"{bucket('one')}AWS_CA_BUNDLE=/root/ca.pem {init}")
+        assert (code, "cannot access /root/ca.pem" in said) == (3, True), said
+        code, said = machine.type(f"{bucket('one')}AWS_CA_BUNDLE=/srv/ca.pem {init}")
+        assert (code, "/srv/ca.pem" in said) == (1, True), said
+        machine.run("zetcdctl put still serves")
+        assert "backup-missing" in site.findings()
+        machine.run(bucket("one") + init)
+        wait_until(lambda: "backup-missing" not in site.findings(), "the warning ends")
+
+
+@pytest.mark.systemd
+def test_an_upgraded_installation_learns_that_it_cannot_restore_and_is_repaired(both_releases):
+    with deployed(both_releases, 1) as site:
+        site.trial("disk", PREVIOUS)
+        installation.select(site.first, PREVIOUS)
+        site.first.run("sed -i 's/--keep 7d/--keep 9d/' /etc/systemd/system/zetcd-archive.service")
+        site.init("disk", PREVIOUS)
+        site.write()
+        site.install(CURRENT)
+        wait_until(lambda: "backup-unrestorable" in site.findings(), "the verdict warns", 180)
+        site.first.run("zetcd rotate archive; grep 9d /etc/zetcd/archive-retention.env")
+        site.lose_everything()
+
+
+@pytest.mark.systemd
+def test_the_member_starts_without_the_archives_disk(both_releases):
+    with deployed(both_releases, 1) as site:
+        site.init("disk")
+        assert "mnt-disk" not in site.first.run("systemctl show -p After zetcd zetcd-archive")
+        site.lose_mount("node1")
+        site.lose_everything()
+
+
+@pytest.mark.systemd
+def test_join_takes_the_archives_retention_and_root_reaches_the_other_members(both_releases):
+    with deployed(both_releases, 1) as site:
+        site.init("disk")
+        site.first.run("sed -i s/7d/40d/ /etc/zetcd/archive-retention.env; zetcd rotate archive")
+        for name in ("node2", "node3"):
+            site.join(name)
+            site.machines[name].run("grep 40d /etc/zetcd/archive-retention.env")
+        site.first.run("zetcd renew; systemctl stop zetcd; zetcdctl --command-timeout 30s put a b")
+        assert site.first.type("zetcdctl snapshot save copy.db")[0] != 0
+
+
+@pytest.mark.systemd
+def test_root_follows_no_link_that_the_members_user_made(both_releases):
+    with deployed(both_releases, 1) as site:
+        site.trial("disk", CURRENT)
+        site.first.run(
+            "mkdir /srv/roots; setpriv --reuid zetcd ln -s /srv/roots /var/lib/zetcd/data"
+        )
+        code, said = site.first.type(f"zetcd init --archive {site.new_folder('disk')}")
+        assert (code, "symbolic link" in said) == (7, True), said
+        assert site.first.run("find /srv/roots -printf %u") == "root"
