@@ -77,9 +77,9 @@ LONG_SUITES := test-overlapping test-properties test-races mutants search fuzz f
 LONG_SUITES += sim sim:MILD=1 sim:UPGRADE=1 sim:MEETING=1 sim:REPAIR=1 sim:STALL=1 sim-operator
 LONG_SUITES += robustness damage disk-faults layouts lifecycle cutovers failovers
 LONG_SUITES += test-setup setup-sequences test-sources test-load test-frameworks test-s3 clients test-install
-LONG_SUITES += test-kubernetes
+LONG_SUITES += test-compose test-kubernetes
 # These long suites need cgroup v1, so the nightly workflow omits them on a runner that lacks it.
-CGROUP_V1_SUITES := test-kubernetes
+CGROUP_V1_SUITES := test-compose test-kubernetes
 # Unlike SEED, which replays one seed, FIRST_SEED moves a suite's whole range of seeds.
 FIRST_SEED ?=
 first_seed = $(or $(SEED),$(FIRST_SEED))
@@ -448,6 +448,10 @@ charts: $(VENV)/.dev-stamp ## check the Helm charts, shell scripts and the CI wo
 	@$(NEED_HELM)
 	actionlint .github/workflows/*.yml
 	exec $(BIN)/python -m pytest -m charts tests/charts $(PYTEST)
+
+.PHONY: test-compose
+test-compose: $(VENV)/.dev-stamp ## run Compose services and Patroni on the built image with containerd, as root
+	@exec $(BIN)/python -m pytest -v -m compose tests/compose $(PYTEST)
 
 .PHONY: test-kubernetes
 test-kubernetes: $(VENV)/.dev-stamp ## run the scenarios on a real Kubernetes cluster in local Linux namespaces, as root (MATCH=chart)

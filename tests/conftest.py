@@ -24,6 +24,7 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "dev"))
 _ONLY_IF_ASKED = {
     "built": "clients",
     "charts": "charts",
+    "compose": "compose",
     "cutovers": "cutovers",
     "frameworks": "frameworks",
     "kubernetes": "kubernetes",

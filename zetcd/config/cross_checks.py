@@ -18,7 +18,6 @@ from zetcd.config.standby_checks import check_standby
 from zetcd.config.tree import SECTIONS, Config
 from zetcd.config.urls import (
     CLIENT_SCHEMES,
-    FILE_SCHEMES,
     PEER_SCHEMES,
     HostPort,
     check_listen_host,
@@ -155,7 +154,7 @@ def _check_urls(config: Config) -> Iterator[Problem]:
 
 def _url_problem(url: str, schemes: tuple[str, ...], *, is_listening: bool) -> str:
     try:
-        if names_file(url) and FILE_SCHEMES[0] in schemes:
+        if names_file(url) and url.partition("://")[0] in schemes:
             socket_path(url)
             return ""
         address = parse_url(url, schemes)

@@ -19,8 +19,8 @@ _ANY_HOSTS: Final = ("0.0.0.0", "::", "*")  # noqa: S104 - recognised, not liste
 PEER_SCHEMES: Final = ("tcp", "http", "https")
 #: Allowed schemes for etcd API client URLs.
 CLIENT_SCHEMES: Final = ("http", "https", "unix", "unixs")
-#: Schemes that refer to a socket file rather than a network address.
-FILE_SCHEMES: Final = ("unix", "unixs")
+#: Schemes that refer to a socket file rather than a network address. Users cannot configure ``ipc``.
+FILE_SCHEMES: Final = ("unix", "unixs", "ipc")
 #: The schemes that use TLS.
 TLS_SCHEMES: Final = ("https", "unixs")
 

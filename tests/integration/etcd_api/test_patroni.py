@@ -1,19 +1,15 @@
 """Checks that Debian's Patroni keeps PostgreSQL primary while the member that it uses stalls or is repaired."""
 
 import contextlib
-import json
 import os
 import shutil
-import subprocess
-import tempfile
-from pathlib import Path
 
 import pytest
 
 from tests.integration.cluster import Cluster, assert_refuses_reads, wait_until
+from tests.integration.etcd_api.patroni import INITDB, LEADS, running_patroni
 from tests.integration.stores import store_home
 from tests.integration.test_failure_policy import stopped
-from tests.ports import free_ports
 from zetcd.client import Client
 
 pytestmark = [
@@ -23,52 +19,11 @@ pytestmark = [
     pytest.mark.timeout(600),
 ]
 
-_INITDB = max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
-_LEADS = "the leader with the lock"
 _PATIENT = "[supervisor]\nsilent-seconds-max = 600.0\n"
 
 
-def settings(cluster, home):
-    api, database = (
-        {"listen": f"127.0.0.1:{port}", "connect_address": f"127.0.0.1:{port}"}
-        for port in free_ports(2)
-    )
-    return {
-        "scope": "test",
-        "name": "db1",
-        "restapi": api,
-        "watchdog": {"mode": "off"},
-        "etcd3": {"hosts": [f"127.0.0.1:{each.client_port}" for each in cluster.nodes]},
-        "bootstrap": {"dcs": {"loop_wait": 5}, "initdb": ["no-sync"]},
-        "postgresql": database
-        | {
-            "bin_dir": str(_INITDB.parent),
-            "data_dir": f"{home}/data",
-            "parameters": {"unix_socket_directories": home},
-            "authentication": {each: {"username": each} for each in ("superuser", "replication")},
-        },
-    }
-
-
-@contextlib.contextmanager
-def running_patroni(cluster, log):
-    """Run Patroni as an unprivileged user, because PostgreSQL refuses to run as root."""
-    with tempfile.TemporaryDirectory() as home, log.open("w") as output:
-        shutil.chown(home, "nobody")
-        Path(home, "patroni.yml").write_text(json.dumps(settings(cluster, home)))
-        options = {
-            "cwd": home,
-            "user": "nobody",
-            "env": {"HOME": home},
-            "stdout": output,
-            "stderr": output,
-        }
-        with subprocess.Popen([shutil.which("patroni"), "patroni.yml"], **options) as patroni:
-            try:
-                wait_until(lambda: _LEADS in log.read_text(), "PostgreSQL is primary", 120)
-                yield
-            finally:
-                patroni.terminate()
+def hosts_of(cluster):
+    return [f"127.0.0.1:{each.client_port}" for each in cluster.nodes]
 
 
 @contextlib.contextmanager
@@ -91,20 +46,23 @@ def repair(_cluster, node):
 
 
 @pytest.mark.skipif(
-    not (shutil.which("patroni") and _INITDB) or os.geteuid(),
+    not (shutil.which("patroni") and INITDB) or os.geteuid(),
     reason="needs root, and the packages patroni, python3-etcd and postgresql",
 )
 @pytest.mark.parametrize("fault", [stall, repair])
 def test_postgresql_stays_primary(tmp_path, fault):
     log = tmp_path / "patroni.log"
-    with Cluster(tmp_path, extra=_PATIENT) as cluster, running_patroni(cluster, log):
+    with (
+        Cluster(tmp_path, extra=_PATIENT) as cluster,
+        running_patroni(hosts_of(cluster), log, {"loop_wait": 5}),
+    ):
         url = log.read_text().rpartition("Selected new etcd server ")[2].split()[0]
         node = next(each for each in cluster.nodes if url.endswith(f":{each.client_port}"))
         if cluster.leader() is node:
             cluster.move_leader(cluster.followers()[0])
         with fault(cluster, node):
             # Eight cycles of five seconds outlast Patroni's lease.
-            goal = log.read_text().count(_LEADS) + 8
-            wait_until(lambda: log.read_text().count(_LEADS) >= goal, "Patroni keeps its lock", 120)
+            goal = log.read_text().count(LEADS) + 8
+            wait_until(lambda: log.read_text().count(LEADS) >= goal, "Patroni keeps its lock", 120)
         assert "demot" not in log.read_text().lower()
         assert fault is stall or "Connection aborted" in log.read_text()

@@ -29,6 +29,7 @@ class Member:
         arguments: Sequence[str],
         environment: Mapping[str, str] | None = None,
         prefix: Sequence[str] = (),
+        program: Sequence[str] = ("zetcd", "etcd"),
     ) -> None:
         """Start the process without a terminal and with a minimal environment."""
         directory.mkdir(parents=True, exist_ok=True)
@@ -36,7 +37,7 @@ class Member:
         self._log_path = directory / "log"
         with self._log_path.open("ab") as log:
             self.process = subprocess.Popen(
-                [*prefix, sys.executable, "-m", "zetcd", "etcd", *arguments],
+                [*prefix, sys.executable, "-m", *program, *arguments],
                 cwd=directory,
                 env={"PATH": "/usr/bin:/bin", "PYTHONPATH": str(ROOT), **(environment or {})},
                 stdin=subprocess.DEVNULL,

@@ -3,6 +3,7 @@
 tools/     Kubernetes, helm and CoreDNS, from conda-forge
 machine/   Debian with a container runtime, used as every machine's root file system
 base/      a minimal Debian system that substitutes for the debian:12-slim image
+compose/   docker-compose, from conda-forge, for tests/compose
 """
 
 import fcntl
@@ -13,11 +14,14 @@ from contextlib import contextmanager
 
 from tests.kubernetes.rig.programs import run
 
-_TOOLS = (
-    *(f"kubernetes-{part}=1.34" for part in ("server", "node", "client")),
-    "kubernetes-helm",
-    "coredns",
-)
+_TOOLS = {
+    "tools": (
+        *(f"kubernetes-{part}=1.34" for part in ("server", "node", "client")),
+        "kubernetes-helm",
+        "coredns",
+    ),
+    "compose": ("docker-compose",),
+}
 _ROOTS = {
     "base": "python3",
     "machine": "python3,containerd,runc,containernetworking-plugins,iptables,iproute2,catatonit,"
@@ -34,29 +38,30 @@ def locked(file, *, is_shared=False):
         yield
 
 
-def download(directory):
-    """Download any missing components."""
+def download(directory, components=("tools", "base", "machine")):
+    """Download those of ``components`` that are missing."""
     with locked(directory / "downloads.lock"), ThreadPoolExecutor() as pool:
+        # Every machine mounts this directory.
+        (directory / "tools").mkdir(exist_ok=True)
         if not (directory / "debootstrap").exists():
             run("apt-get", "download", "debootstrap", cwd=directory)
             (package,) = directory.glob("debootstrap_*.deb")
             run("dpkg", "--extract", package, directory / "debootstrap")
             package.unlink()
-        steps = {"tools": _install_tools, "base": _bootstrap, "machine": _bootstrap}
-        list(pool.map(lambda name: _once(steps[name], directory / name), steps))
+        list(pool.map(_once, (directory / name for name in components)))
 
 
-def _once(step, target):
+def _once(target):
     done = target.with_suffix(".done")
     if not done.exists():
         print(f"rig: downloading {target}", flush=True)
         shutil.rmtree(target, ignore_errors=True)
-        step(target)
+        (_bootstrap if target.name in _ROOTS else _install_tools)(target)
         done.touch()
 
 
 def _install_tools(target):
-    run("micromamba", "create", "-y", "-q", "-p", target, "-c", "conda-forge", *_TOOLS)
+    run("micromamba", "create", "-y", "-q", "-p", target, "-c", "conda-forge", *_TOOLS[target.name])
 
 
 def _bootstrap(target):

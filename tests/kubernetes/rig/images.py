@@ -22,7 +22,7 @@ KUBEADM_TAG = f"{API_VERSION}-zetcd.{__version__}"
 ETCD_TAG = f"{API_VERSION}-0"
 PAUSE = f"{REGISTRY}/pause:1"
 _BASE = f"{REGISTRY}/debian:12"
-_SOURCES = ("deploy/Containerfile", "*.toml", "*.lock", "*.py", "zetcd/**/*.*")
+_SOURCES = ("deploy/Containerfile", "deploy/image/*", "*.toml", "*.lock", "*.py", "zetcd/**/*.*")
 _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 #: Number of zetcd image archives to retain.
 _ARCHIVES_KEPT = 8

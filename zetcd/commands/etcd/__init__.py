@@ -9,7 +9,8 @@ How it works
     overrides everything else, and setting both a flag and its environment variable is a fatal error. `checks` rejects
     the same values as etcd, with the same messages. `translation` converts the settings to a zetcd configuration, which
     is then validated as usual. `running` runs the member in the foreground under the same supervisor as
-    `zetcd supervise`, and writes logs in etcd's format.
+    `zetcd supervise`, and writes logs in etcd's format. In the image that replaces etcd's, the command `etcd` is
+    `container`, which adds the rules of `volumes`, `bitnami` and `root_password`.
 
 Worked example
     zetcd etcd --name a --listen-client-urls http://127.0.0.1:2379 \

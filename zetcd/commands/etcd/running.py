@@ -7,7 +7,8 @@ import platform
 import signal
 import sys
 import textwrap
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NoReturn
 
@@ -72,6 +73,15 @@ _SHORT: Final = {
 
 def run_as_etcd(arguments: Sequence[str], environment: Mapping[str, str]) -> NoReturn:
     """Emulate the etcd command with the given arguments and environment, and then exit the process."""
+    settings, rest = read_arguments(arguments)
+    with exit_if_invalid():
+        settings = with_all_sources(settings, rest, environment)
+        config = configure(settings, environment)
+    run_member(config, settings, environment)
+
+
+def read_arguments(arguments: Sequence[str]) -> tuple[Settings, tuple[str, ...]]:
+    """Return the flags and the positional arguments, or exit if they do not ask to run a member."""
     require_asserts()
     if arguments and arguments[0] in _SUBCOMMANDS:
         _print_error(f"zetcd etcd {arguments[0]} is not implemented; {_SUBCOMMANDS[arguments[0]]}")
@@ -89,34 +99,15 @@ def run_as_etcd(arguments: Sequence[str], environment: Mapping[str, str]) -> NoR
         _print_versions()
         sys.exit(ExitCode.OK)
     telemetry.configure_process(logger="zap")
-    config, is_forced = _configure(settings, rest, environment)
-    _run(config, environment, is_forced=is_forced)
+    return settings, rest
 
 
-def _configure(
-    settings: Settings, rest: Sequence[str], environment: Mapping[str, str]
-) -> tuple[Config, bool]:
-    """Return the configuration and whether ``--force-new-cluster`` is set.
-
-    If the flags are invalid, exit with the same status as etcd.
-    """
+@contextmanager
+def exit_if_invalid() -> Iterator[None]:
+    """Log an error in the settings, and exit with the same status as etcd."""
     log = telemetry.get_logger()
     try:
-        settings = _with_all_sources(settings, rest, environment)
-        check(settings)
-        name = str(settings.value("name"))
-        data_dir = str(settings.value("data-dir") or f"{name}.etcd")
-        if not settings.is_set("data-dir"):
-            data_dir = _default_data_dir(name)
-        has_data = holds_log(str(settings.value("wal-dir") or f"{data_dir}/wal"))
-        translation = translate(settings, has_data=has_data)
-        table = translation.table | {"data-dir": data_dir}
-        if not has_data:
-            check_initial_cluster(settings)
-        # The encryption settings come from the environment, because etcd has no flags for them.
-        table["encryption-key-file"] = environment.get(KEY_FILE_VARIABLE, "")
-        table["encryption-required"] = is_required(environment)
-        config = config_from_table(table)
+        yield
     except Shadowed as error:
         log.critical(str(error), **{"environment-variable": error.variable})
         sys.exit(_FAILED)
@@ -126,13 +117,32 @@ def _configure(
     except OSError as error:
         log.warning("failed to verify flags", error=os_error_text(error, "open"))
         sys.exit(_FAILED)
+
+
+def configure(settings: Settings, environment: Mapping[str, str]) -> Config:
+    """Check the settings, log warnings about them, and return the member's configuration."""
+    log = telemetry.get_logger()
+    check(settings)
+    name = str(settings.value("name"))
+    data_dir = str(settings.value("data-dir") or f"{name}.etcd")
+    if not settings.is_set("data-dir"):
+        data_dir = _default_data_dir(name)
+    has_data = holds_log(str(settings.value("wal-dir") or f"{data_dir}/wal"))
+    translation = translate(settings, has_data=has_data)
+    table = translation.table | {"data-dir": data_dir}
+    if not has_data:
+        check_initial_cluster(settings)
+    # The encryption settings come from the environment, because etcd has no flags for them.
+    table["encryption-key-file"] = environment.get(KEY_FILE_VARIABLE, "")
+    table["encryption-required"] = is_required(environment)
+    config = config_from_table(table)
     for warning in translation.warnings:
         log.warning(warning)
     if not settings.is_set("data-dir"):
         log.warning("'data-dir' was empty; using default", **{"data-dir": config.data_dir})
     if settings.value("bootstrap-defrag-threshold-megabytes"):
         log.info("Skipping defragmentation")
-    return config, bool(settings.value("force-new-cluster"))
+    return config
 
 
 def _default_data_dir(name: str) -> str:
@@ -145,7 +155,7 @@ def _default_data_dir(name: str) -> str:
     return own if holds_log(f"{own}/wal") and not Path(f"{name}.etcd").exists() else f"{name}.etcd"
 
 
-def _with_all_sources(
+def with_all_sources(
     settings: Settings, rest: Sequence[str], environment: Mapping[str, str]
 ) -> Settings:
     """Load the settings from the configuration file, if any, or otherwise from flags and the environment."""
@@ -175,12 +185,13 @@ def _with_all_sources(
     return settings
 
 
-def _run(config: Config, environment: Mapping[str, str], *, is_forced: bool) -> NoReturn:
+def run_member(config: Config, settings: Settings, environment: Mapping[str, str]) -> NoReturn:
+    """Run the member, and then exit the process with the same status as etcd."""
     # Import these lazily, so that help and usage errors are printed quickly.
     from zetcd.commands.etcd.new_cluster import force_new_cluster, forget  # noqa: PLC0415
     from zetcd.commands.supervise import run_node  # noqa: PLC0415
 
-    prepare = force_new_cluster if is_forced else forget
+    prepare = force_new_cluster if settings.value("force-new-cluster") else forget
     ending = run_node(
         config,
         notify_socket=environment.get("NOTIFY_SOCKET", ""),

@@ -21,8 +21,9 @@ from zetcd.client.curve import CurveOptions
 from zetcd.client.options import is_web, parse_endpoints
 from zetcd.client.ports import misdirected
 from zetcd.client.web import TlsOptions, parse_web_address
+from zetcd.commands.zetcdctl.etcd_defaults import ETCD_ENDPOINT, is_for_etcd_api, is_native_key
 from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
-from zetcd.commands.zetcdctl.member_profile import member_profile
+from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_profile
 from zetcd.commands.zetcdctl.password import ask
 from zetcd.commands.zetcdctl.printer import Origin, Printable, renderer_of
 from zetcd.common.go_text import parse_duration, parse_int, quote, text_bytes
@@ -210,10 +211,17 @@ class Cli:
     def endpoints(self) -> tuple[str, ...]:
         """The endpoints as full URLs. Endpoints without a scheme use TLS if any flag enables it."""
         flags = self._connection_flags()
+        given = tuple(each.strip() for each in flags.endpoints.split(",") if each.strip())
+        is_etcdctl = is_named_etcdctl() and not any(map(is_native_key, (flags.cacert, flags.key)))
+        if is_etcdctl and flags is self.flags and "endpoints" not in self.given:
+            given = (ETCD_ENDPOINT,)
         if any(getattr(flags, name) for name in _TLS) or not flags.insecure_transport:
-            given = [each.strip() for each in flags.endpoints.split(",") if each.strip()]
-            return parse_endpoints(each if "://" in each else f"https://{each}" for each in given)
-        return parse_endpoints(flags.endpoints)
+            scheme = "https"
+        elif is_etcdctl and is_for_etcd_api(given):
+            scheme = "http"
+        else:
+            return parse_endpoints(flags.endpoints)
+        return parse_endpoints(each if "://" in each else f"{scheme}://{each}" for each in given)
 
     @property
     def is_web(self) -> bool:

@@ -1,9 +1,11 @@
-"""Default connection settings for root on machines that were set up by ``zetcd init``.
+"""Default connection settings that depend on how zetcdctl is run.
 
-The defaults are the local member's endpoint and certificate.
+For root on a machine that was set up by ``zetcd init``, the defaults are the local member's endpoint and certificate.
 """
 
 from __future__ import annotations
+
+import sys
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -12,6 +14,11 @@ if TYPE_CHECKING:
 
 #: Only root can read this file.
 PROFILE: Final = "/etc/zetcd/root.env"
+
+
+def is_named_etcdctl() -> bool:
+    """Return whether the program was started under etcd's name, and so defaults to the etcd API."""
+    return sys.argv[0].rpartition("/")[2] == "etcdctl"
 
 
 def member_profile(path: str = PROFILE) -> dict[str, str]:

@@ -15,6 +15,7 @@ from zetcd.config.loading import holds_log
 from zetcd.core.etcd_snapshot.bolt import BoltReader
 from zetcd.core.etcd_snapshot.buckets import DIGEST_BYTES, SECTOR_BYTES
 from zetcd.errors import CorruptSnapshot
+from zetcd.runtime.files.etcd_files import has_store_of_etcd
 
 _CHUNK_BYTES: Final = 4 * 1024 * 1024
 _EXPORT: Final = "to create a snapshot file from a stopped member, run: zetcdutl export --data-dir DIRECTORY FILE"
@@ -76,7 +77,7 @@ def store_in(directory: Path) -> Path:
         UnreadableFile: the directory belongs to zetcd rather than etcd.
     """
     file = directory / "member" / "snap" / "db"
-    if file.exists():
+    if has_store_of_etcd(directory):
         return file
     if holds_log(str(directory / "wal")) and (directory / "member").is_dir():
         raise UnreadableFile(
@@ -84,6 +85,8 @@ def store_in(directory: Path) -> Path:
         )
     if any(directory.glob("*/log/*.zlog*")):
         raise UnreadableFile(f"{directory} is an archive, not an etcd data directory; {_RESTORE}")
+    if file.exists():
+        raise UnreadableFile(f"{file} is blank, because etcd has never served from {directory}")
     return file
 
 

@@ -34,6 +34,7 @@ from zetcd.offline.lone_member import BUMP_REVISION, BUMP_REVISION_MAX, make_lon
 from zetcd.offline.new_history import dismiss
 from zetcd.offline.restore import restore, restore_standby
 from zetcd.offline.stopped import defragment, export
+from zetcd.runtime.files.etcd_files import note_import
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
@@ -250,11 +251,19 @@ def import_command(
     Run this command once for each member of the new cluster. SOURCE can be an etcd data directory, the member/snap/db
     file in that directory, or a snapshot file.
     """
-    file = store_in(source) if source.is_dir() else source
+    directory = source.parents[2] if source.match("member/snap/db") else source
+    file = store_in(directory) if directory.is_dir() else source
     if etcd_wal_dir is not None and not has_log(etcd_wal_dir):
         raise InvalidArgument(f"--etcd-wal-dir {etcd_wal_dir} does not contain any etcd WAL files")
     _check_etcd_log(file, etcd_wal_dir or log_beside(file), is_refused=not skip_wal_check)
     _restore(file, member, verifies=True, needs_digest=False, origin=HistoryOrigin.IMPORTED)
+    if isinstance(destination := member["data_dir"], Path):
+        note_import(destination)
+    if directory.is_dir():
+        _say(
+            f"etcd's files in {directory} are stale as soon as zetcd accepts a write, and etcd would serve them "
+            "without a warning. To return to etcd with all writes, run zetcdutl export and restore that file with etcd"
+        )
 
 
 def _check_etcd_log(file: Path, directory: Path | None, *, is_refused: bool) -> None:

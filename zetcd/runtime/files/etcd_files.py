@@ -1,25 +1,28 @@
-"""Detects etcd's files in a data directory, and explains how to import them.
+"""Keeps zetcd from starting empty on etcd's data, and etcd from starting empty on zetcd's data.
 
-A member that ignored etcd's files would appear healthy but have no data, and controllers would behave as if every key
-had been deleted.
+A member that ignored the other program's files would appear healthy but have no data, and controllers would behave as
+if every key had been deleted.
 """
 
 from __future__ import annotations
 
 import os
 import shlex
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
 from zetcd.config import Config
 from zetcd.config.loading import holds_log
 from zetcd.config.membership_id import member_id_of
 from zetcd.config.urls import parse_initial_cluster
+from zetcd.core.etcd_snapshot import buckets
 from zetcd.core.etcd_snapshot.bolt import BoltReader
-from zetcd.core.etcd_snapshot.etcd_log import FILE_NAME
+from zetcd.core.etcd_snapshot.etcd_log import FILE_NAME, consistent_index
 from zetcd.core.etcd_snapshot.members import EtcdMember, initial_cluster_of, name_in, voters_of
 from zetcd.errors import CorruptSnapshot, DataDirMismatch
+from zetcd.runtime.files.durable import OSFileSystem
 
 #: The path of etcd's store within its data directory.
 _STORE: Final = Path("member/snap/db")
@@ -27,7 +30,58 @@ _STORE: Final = Path("member/snap/db")
 _LOG: Final = Path("member/wal")
 #: The destination of the suggested import command. It is a subdirectory because the data directory may be the
 #: container's only volume.
-_IMPORTED: Final = "zetcd"
+IMPORTED: Final = "zetcd"
+#: An empty file in etcd's log directory. etcd concludes from the suffix that a log exists, finds no file that matches
+#: its pattern of names, and exits.
+_MARKER: Final = "zetcd.wal"
+#: The file in `IMPORTED` that records the last log index that etcd's store had applied at the time of the import.
+_IMPORTED_INDEX: Final = "etcd-index"
+
+_Found = TypeVar("_Found")
+
+
+def keep_etcd_out(data_dir: Path, wal_dir: Path) -> None:
+    """Make etcd refuse ``data_dir``, unless etcd's own log is there.
+
+    The marker file is not synced. If a power loss removes it, the next start creates it again.
+    """
+    directory = data_dir / _LOG
+    if (directory / _MARKER).exists() or _has_log(directory):
+        return
+    # If this directory is missing, etcd startup scripts assume that the member has no data, and they remove the member
+    # from the cluster.
+    OSFileSystem().make_directory(str(directory))
+    # If our log is in this directory, its segments have the same effect as the marker file.
+    if directory.resolve() != wal_dir.resolve():
+        (directory / _MARKER).touch(0o600)
+
+
+def has_store_of_etcd(data_dir: Path) -> bool:
+    """Return whether ``data_dir`` contains etcd's store, other than the blank one that a refused etcd leaves."""
+    is_blank = _from_store(data_dir, lambda reader: set(reader.names()) <= {buckets.META})
+    return (data_dir / _STORE).exists() and not is_blank
+
+
+def has_data_of_etcd(data_dir: Path) -> bool:
+    """Return whether ``data_dir`` contains etcd's store or its log."""
+    return has_store_of_etcd(data_dir) or _has_log(data_dir / _LOG)
+
+
+def note_import(destination: Path) -> None:
+    """If ``destination`` is the `IMPORTED` subdirectory of an etcd data directory, record etcd's progress in it."""
+    index = _from_store(destination.absolute().parent, consistent_index)
+    if index is not None and destination.name == IMPORTED:
+        with (destination / _IMPORTED_INDEX).open("w") as file:
+            print(index, file=file, flush=True)
+            os.fsync(file.fileno())
+        OSFileSystem().sync_directory(str(destination))
+
+
+def is_superseded(data_dir: Path) -> bool:
+    """Return whether etcd is known not to have run in ``data_dir`` since the import into its subdirectory."""
+    record = data_dir / IMPORTED / _IMPORTED_INDEX
+    index = _from_store(data_dir, consistent_index)
+    return record.exists() and record.read_bytes() == f"{index}\n".encode()
 
 
 def refuse_data_of_etcd(config: Config) -> None:
@@ -39,8 +93,8 @@ def refuse_data_of_etcd(config: Config) -> None:
     data_dir, wal_dir = Path(config.data_dir), Path(config.wal_dir)
     if holds_log(config.wal_dir):
         return
-    if (data_dir / _STORE).exists() or _has_log(data_dir / _LOG):
-        raise DataDirMismatch(f"data-dir {data_dir} contains etcd data. {_advice(config)}")
+    if has_data_of_etcd(data_dir):
+        raise DataDirMismatch(f"data-dir {data_dir} contains etcd data. {import_advice(config)}")
     if _has_log(wal_dir):
         raise DataDirMismatch(
             f"wal-dir {wal_dir} contains an etcd log, but data-dir {data_dir} does not contain the matching "
@@ -55,13 +109,13 @@ def _has_log(directory: Path) -> bool:
     )
 
 
-def _advice(config: Config) -> str:
+def import_advice(config: Config) -> str:
     """Return instructions for importing every etcd member into a single new cluster.
 
     The member list is read from etcd's store because the ``initial-…`` settings are unreliable. etcd ignores those
     settings after its first startup, and kubeadm lists only the members that existed when this member joined.
     """
-    voters = _voters(Path(config.data_dir) / _STORE)
+    voters = _from_store(Path(config.data_dir), voters_of) or ()
     urls = sorted(config.initial_advertise_peer_urls)
     own = next((each for each in voters if sorted(each.peer_urls) == urls), None)
     if own is not None and len(voters) > 1:
@@ -75,17 +129,18 @@ def _advice(config: Config) -> str:
     return _command(config, config.name, config.initial_cluster, config.initial_cluster_token)
 
 
-def _voters(store: Path) -> tuple[EtcdMember, ...]:
-    """Return the voters in etcd's store.
+def _from_store(data_dir: Path, query: Callable[[BoltReader], _Found]) -> _Found | None:
+    """Run a query on etcd's store.
 
-    If the store is unreadable, return an empty tuple and leave it to the import to report the error.
+    If the store is missing or unreadable, return None and leave it to the import to report the error.
     """
+    store = data_dir / _STORE
     try:
         with store.open("rb") as file:
             read = partial(os.pread, file.fileno())
-            return voters_of(BoltReader(read, store.stat().st_size))
+            return query(BoltReader(read, store.stat().st_size))
     except (OSError, CorruptSnapshot):
-        return ()
+        return None
 
 
 def _token(config: Config, voters: tuple[EtcdMember, ...]) -> str:
@@ -97,11 +152,13 @@ def _token(config: Config, voters: tuple[EtcdMember, ...]) -> str:
 
 def _command(config: Config, name: str, initial_cluster: str, token: str) -> str:
     data_dir = Path(config.data_dir)
-    words = ["zetcdutl", "import", str(data_dir), "--data-dir", str(data_dir / _IMPORTED)]
+    words = ["zetcdutl", "import", str(data_dir), "--data-dir", str(data_dir / IMPORTED)]
     words += ["--name", name, "--initial-cluster", initial_cluster]
     words += ["--initial-cluster-token", token]
     words += ["--initial-advertise-peer-urls", ",".join(config.initial_advertise_peer_urls)]
+    if _has_log(Path(config.wal_dir)):
+        words += ["--etcd-wal-dir", config.wal_dir]
     text = shlex.join(words)
     if len(parse_initial_cluster(initial_cluster)) > 1:
         text += "   (choose one member's directory, and run this on every member using a copy of that directory)"
-    return f"To import the data, run: {text}   and then start with data-dir {data_dir / _IMPORTED}"
+    return f"To import the data, run: {text}   and then start with data-dir {data_dir / IMPORTED}"

@@ -36,6 +36,7 @@ import structlog
 from zetcd.config.loading import holds_log
 from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.etcd_files import has_store_of_etcd, keep_etcd_out
 from zetcd.runtime.files.history_file import HISTORY_NAME
 
 
@@ -130,11 +131,10 @@ def _has_lost_a_stamp(parts: Parts, log: Stamp | None, member: Stamp | None) -> 
     """Return whether a stamp file is missing even though its marker file matches the other directory's stamp."""
     if log is None and member is not None:
         return _named(parts.wal_dir, member).exists()
-    is_etcds = (parts.member_dir / "snap" / "db").exists()
     return (
         log is not None
         and member is None
-        and not is_etcds
+        and not has_store_of_etcd(parts.data_dir)
         and _named(parts.member_dir, log).exists()
     )
 
@@ -208,7 +208,7 @@ def _problem_with_log(parts: Parts, log: Stamp | None, member: Stamp | None) -> 
 
 def _missing_member(parts: Parts, log: Stamp | None) -> str:
     still = f"the log in {parts.wal_dir} belongs to {log or 'a member that has run'}"
-    if (parts.member_dir / "snap" / "db").exists():
+    if has_store_of_etcd(parts.data_dir):
         source = shlex.quote(str(parts.data_dir))
         return (
             f"{parts.member_dir} contains etcd data, but {still}. To use the etcd data, import it into a new "
@@ -306,9 +306,7 @@ def _advance(parts: Parts, log: Stamp) -> None:
         named.touch(0o600)
         for each in earlier - {named}:
             each.unlink()
-    # If this directory is missing, etcd startup scripts assume that the member has no data, and they remove the member
-    # from the cluster.
-    OSFileSystem().make_directory(str(parts.member_dir / "wal"))
+    keep_etcd_out(parts.data_dir, parts.wal_dir)
 
 
 def _encoded(stamp: Stamp) -> bytes:

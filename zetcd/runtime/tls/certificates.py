@@ -55,7 +55,10 @@ def _with_client_certificates(config: Config) -> Config:
     check_files(config, security, "client-transport-security")
     warn_of_weak_keys(security)
     is_needed = security.client_cert_auth or bool(security.trusted_ca_file)
-    if is_needed and config.gateway.native_processes and not config.native_client_keys_file:
+    has_port = config.gateway.native_processes and not names_file(
+        config.listen_native_client_urls[0]
+    )
+    if is_needed and has_port and not config.native_client_keys_file:
         log.warning(
             "clients of the native protocol need no certificate: unless authentication is on, anyone who reaches its "
             "port can read and write everything; native-client-keys-file lists who may connect, and "

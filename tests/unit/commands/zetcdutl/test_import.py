@@ -45,7 +45,7 @@ def test_the_advice_recovers_every_write(capsys) -> None:
     assert run(["import", "recovered", "--data-dir", "new"]) == 0
     out, err = capsys.readouterr()
     assert f"revision {1 + KILLED_WRITES}\n" in out
-    assert not err
+    assert err.count("Note:") == err.count("are stale") == 1
 
 
 @pytest.mark.usefixtures("etcd")
@@ -83,7 +83,7 @@ def test_the_printed_commands_make_one_cluster_from_kubeadms_flags(etcd: Path, c
     made = re.findall(r"member (\w+) of cluster (\w+), revision 2", out)
     assert len({member for member, _ in made}) == 3
     assert len({cluster for _, cluster in made}) == 1
-    assert not err
+    assert err.count("Note:") == err.count("are stale") == 3
 
 
 def test_no_command_is_printed_for_a_joiner_that_etcd_does_not_list(etcd: Path) -> None:

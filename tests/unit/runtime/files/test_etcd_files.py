@@ -5,14 +5,18 @@ The error must include the command that imports the data.
 
 from __future__ import annotations
 
+import os
 import shlex
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from zetcd.commands.zetcdutl.files import UnreadableFile, store_in
 from zetcd.config import Config, config_from_table
+from zetcd.core.etcd_snapshot.bolt import BoltWriter
 from zetcd.errors import DataDirMismatch
-from zetcd.runtime.files.etcd_files import refuse_data_of_etcd
+from zetcd.runtime.files.etcd_files import keep_etcd_out, refuse_data_of_etcd
 
 LOG = "0000000000000000-0000000000000000.wal"
 
@@ -64,3 +68,26 @@ def test_a_member_of_ours_starts_whatever_is_beside(tmp_path: Path) -> None:
     (tmp_path / "wal").mkdir()
     (tmp_path / "wal" / "00000001-0000000000000001.wal").touch()
     refuse_data_of_etcd(config_of(tmp_path))
+
+
+@pytest.mark.parametrize("buckets", [[], [b"meta"]])
+def test_the_blank_store_of_a_refused_etcd_is_not_data(tmp_path: Path, buckets) -> None:
+    (tmp_path / "member/snap").mkdir(parents=True)
+    with (tmp_path / "member/snap/db").open("wb") as file:
+        writer = BoltWriter(partial(os.pwrite, file.fileno()))
+        for name in buckets:
+            writer.begin_bucket(name)
+            writer.end_bucket()
+        writer.finish()
+    keep_etcd_out(tmp_path, tmp_path / "wal")
+    assert (tmp_path / "member/wal/zetcd.wal").read_bytes() == b""
+    refuse_data_of_etcd(config_of(tmp_path))
+    with pytest.raises(UnreadableFile, match="blank"):
+        store_in(tmp_path)
+
+
+def test_the_marker_is_not_put_among_the_files_of_a_log(tmp_path: Path) -> None:
+    keep_etcd_out(tmp_path, tmp_path / "member/wal")
+    (tmp_path / "member/wal" / LOG).touch()
+    keep_etcd_out(tmp_path, tmp_path / "wal")
+    assert [each.name for each in (tmp_path / "member/wal").iterdir()] == [LOG]

@@ -1,0 +1,52 @@
+# Three members, with their stores in memory. `make image` builds the image. See docs/compose.md.
+x-member: &member
+  image: ${ZETCD_IMAGE:-localhost/etcd:3.6.14-zetcd.0.6.0}
+  # Twice the default quota. Only the space that the store uses takes memory.
+  shm_size: 4g
+  # A stop saves the store to disk, so that the next start does not have to rebuild it.
+  stop_grace_period: 1m
+  restart: unless-stopped
+  healthcheck:
+    test: [CMD, etcdctl, endpoint, health]
+    interval: 10s
+    start_period: 1m
+
+x-cluster: &cluster
+  ETCD_DATA_DIR: /var/lib/etcd
+  ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
+  ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
+  ETCD_INITIAL_CLUSTER: etcd1=http://etcd1:2380,etcd2=http://etcd2:2380,etcd3=http://etcd3:2380
+
+services:
+  etcd1:
+    <<: *member
+    environment:
+      <<: *cluster
+      ETCD_NAME: etcd1
+      ETCD_ADVERTISE_CLIENT_URLS: http://etcd1:2379
+      ETCD_INITIAL_ADVERTISE_PEER_URLS: http://etcd1:2380
+    ports: ["127.0.0.1:12379:2379"]
+    volumes: ["data1:/var/lib/etcd"]
+  etcd2:
+    <<: *member
+    environment:
+      <<: *cluster
+      ETCD_NAME: etcd2
+      ETCD_ADVERTISE_CLIENT_URLS: http://etcd2:2379
+      ETCD_INITIAL_ADVERTISE_PEER_URLS: http://etcd2:2380
+    ports: ["127.0.0.1:22379:2379"]
+    volumes: ["data2:/var/lib/etcd"]
+  etcd3:
+    <<: *member
+    environment:
+      <<: *cluster
+      ETCD_NAME: etcd3
+      ETCD_ADVERTISE_CLIENT_URLS: http://etcd3:2379
+      ETCD_INITIAL_ADVERTISE_PEER_URLS: http://etcd3:2380
+    ports: ["127.0.0.1:32379:2379"]
+    volumes: ["data3:/var/lib/etcd"]
+
+volumes:
+  data1:
+  data2:
+  data3:

@@ -1,0 +1,73 @@
+"""Runs the image's command ``etcd`` as a local process, and real etcd on the directories of zetcd."""
+
+import signal
+import socket
+import subprocess
+from contextlib import ExitStack
+from urllib.parse import urlsplit
+
+import pytest
+
+from bench.peers.build import BuildUnavailable, build_program
+from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from tests.integration.launcher.members import READY, Member, cluster_arguments
+from zetcd.client import Client
+from zetcd.commands.zetcdutl.main import run
+from zetcd.errors import UserEmpty
+from zetcd.runtime.files.stamps import Parts, stamp_new
+
+pytestmark = pytest.mark.integration
+
+_IMAGE = ("zetcd.commands.etcd.container",)
+_PASSWORD = {"ETCD_ROOT_PASSWORD": "open sesame"}
+
+
+def test_no_client_port_opens_before_the_password_is_set(tmp_path):
+    arguments, urls = cluster_arguments(size=2, extra=("--data-dir", "data"))
+
+    def start(number):
+        # With a stamp, the directory counts as used, so this machine's mounts do not matter.
+        data = tmp_path / f"{number}/data"
+        (data / "wal").mkdir(parents=True)
+        stamp_new(Parts(data, data / "wal"), "first started")
+        return Member(tmp_path / str(number), arguments[number], _PASSWORD, program=_IMAGE)
+
+    with ExitStack() as stack:
+        first = stack.enter_context(start(0))
+        first.wait_for("authentication is not enabled yet")
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection(("127.0.0.1", urlsplit(urls[0]).port)).close()
+        members = [first, stack.enter_context(start(1))]
+        for member, url in zip(members, urls, strict=True):
+            member.wait_for(READY)
+            said = member.messages()
+            assert said.index("authentication is enabled") < said.index(READY)
+            with Client(url) as client, pytest.raises(UserEmpty):
+                client.get("a", serializable=True)
+            assert "sesame" not in str([member.lines(), member.processes()[0].environ()])
+        with Client(urls, user="root", password="open sesame") as client:
+            assert client.auth_status().is_enabled
+
+
+@pytest.mark.parametrize("flags", [(), ("--wal-dir", "disk")])
+def test_etcd_refuses_the_data_of_zetcd(tmp_path, flags, capsys):
+    try:
+        etcd = build_program("etcd")
+    except BuildUnavailable as error:
+        pytest.skip(str(error))
+    (arguments,), (url,) = cluster_arguments(size=1, extra=("--data-dir", "data", *flags))
+    with Member(tmp_path, arguments) as member, Client(url) as client:
+        member.wait_for(READY)
+        client.put("a", "1")
+        member.end(signal.SIGKILL)
+    refused = subprocess.run(
+        [etcd, *arguments], cwd=tmp_path, capture_output=True, timeout=PATIENCE_SECONDS, check=False
+    )
+    assert refused.returncode
+    assert (tmp_path / "data/member/snap/db").exists()
+    assert run(["import", f"{tmp_path}/data", "--data-dir", f"{tmp_path}/new"])
+    assert not (tmp_path / "new").exists(), capsys.readouterr()
+    with Member(tmp_path, arguments) as member, Client(url) as client:
+        wait_until(lambda: member.messages().count(READY) == 2, "the member serves again")
+        assert client.get("a").kvs[0].value == b"1"
+        member.end(signal.SIGTERM)

@@ -1,0 +1,141 @@
+"""Tests that a container's member never starts empty beside data, or outside the user's volume."""
+
+import re
+import shlex
+import shutil
+from pathlib import Path
+
+import pytest
+from structlog.testing import capture_logs
+
+from tests.unit.commands.zetcdutl.etcd_directories import unpack
+from zetcd.commands.etcd.command_line import read_command_line
+from zetcd.commands.etcd.running import configure
+from zetcd.commands.etcd.settings import LauncherError
+from zetcd.commands.etcd.volumes import mounts_of, place_data, refuse_etcd_volume
+from zetcd.commands.zetcdutl.main import run
+
+
+@pytest.fixture(autouse=True)
+def root(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    return tmp_path
+
+
+def configured(*volumes, flags="", is_bitnami=False):
+    """Return the configuration of a container whose root is the working directory."""
+    root = Path.cwd()
+    for each in volumes:
+        (root / each).mkdir(parents=True, exist_ok=True)
+    settings, _ = read_command_line(flags.split())
+    place_data(settings, {root / each: True for each in volumes}, is_bitnami=is_bitnami, root=root)
+    return configure(settings, {})
+
+
+def placed(*volumes, **options):
+    return str(Path(configured(*volumes, **options).data_dir).relative_to(Path.cwd()))
+
+
+def write(file):
+    Path(file).parent.mkdir(parents=True, exist_ok=True)
+    Path(file).touch()
+
+
+def test_only_the_writable_mounts_of_the_user_count():
+    mountinfo = b"""1 0 0:1 / / rw,relatime - overlay overlay rw
+2 1 0:2 / /dev/shm rw - tmpfs shm rw
+3 1 8:1 /v/a /my\\040data rw,relatime master:1 - ext4 /dev/sda1 rw
+4 1 8:1 /v/b /certs ro,relatime - ext4 /dev/sda1 rw
+5 1 0:3 / /scratch rw - tmpfs tmpfs rw
+6 1 8:1 /v/c /run/secrets rw - ext4 /dev/sda1 rw
+"""
+    assert mounts_of(mountinfo) == {Path("/my data"): True, Path("/scratch"): False}
+
+
+@pytest.mark.parametrize("is_bitnami", [False, True])
+@pytest.mark.parametrize(
+    ("volume", "flags", "expected"),
+    [
+        ("etcd", "--data-dir etcd", "etcd"),
+        ("bitnami", "", "bitnami/etcd/data"),
+        ("bitnami/etcd", "", "bitnami/etcd/data"),
+        ("bitnami/etcd/data", "", "bitnami/etcd/data"),
+        ("var/lib/etcd", "--name a", "var/lib/etcd/a.etcd"),
+        ("var/lib/etcd", "--data-dir relative", "var/lib/etcd/relative"),
+        ("default.etcd", "", "default.etcd"),
+    ],
+)
+def test_a_new_member_uses_the_volume(volume, flags, expected, is_bitnami):
+    assert placed(volume, flags=flags, is_bitnami=is_bitnami) == expected
+
+
+@pytest.mark.parametrize("file", ["member/snap/db", "member/stamp"])
+def test_existing_data_outranks_an_empty_volume(file):
+    write(f"var/lib/etcd/default.etcd/{file}")
+    assert placed("bitnami/etcd", "var/lib/etcd", is_bitnami=True) == "var/lib/etcd/default.etcd"
+    write(f"bitnami/etcd/data/{file}")
+    with pytest.raises(LauncherError, match="both"):
+        placed("bitnami/etcd", "var/lib/etcd")
+
+
+@pytest.mark.parametrize(
+    ("volume", "flags", "data"),
+    [
+        ("etcd", "", "etcd"),
+        ("etcd", "--data-dir other", "etcd/a/b"),
+        ("etcd", "--data-dir etcd", "etcd/data"),
+        ("var/lib/etcd", "", "var/lib/etcd"),
+        ("var/lib/etcd", "--data-dir var/lib/etcd", "var/lib/etcd/default.etcd"),
+        ("bitnami/etcd", "", "bitnami/etcd"),
+        ("bitnami/etcd", "--data-dir bitnami/etcd/other", "bitnami/etcd/data"),
+    ],
+)
+def test_data_in_another_directory_is_named(root, volume, flags, data):
+    write(f"{data}/member/snap/db")
+    with pytest.raises(LauncherError, match=re.escape(f"--data-dir to {root / data}") + "$"):
+        placed(volume, flags=flags)
+
+
+def test_members_can_share_a_volume():
+    write("shared/a/member/stamp")
+    assert placed("shared", flags="--data-dir shared/b") == "shared/b"
+
+
+def test_an_empty_volume_is_not_ignored(root):
+    write("etcd/.gitkeep")
+    with pytest.raises(LauncherError, match=re.escape(f"--data-dir to {root}/etcd,")):
+        placed("etcd")
+
+
+def test_a_member_without_a_data_volume_warns():
+    write("certs/ca.crt")
+    with capture_logs() as said:
+        assert placed("certs") == "default.etcd"
+    assert "not on a volume" in said[0]["event"]
+
+
+@pytest.fixture
+def imported(root, capsys):
+    """Import a volume of etcd with the command that the refusal prints."""
+    unpack(root / "recorded")
+    shutil.copytree(root / "recorded/recovered", "bitnami/etcd/data")
+    with pytest.raises(LauncherError) as caught:
+        refuse_etcd_volume(configured("bitnami/etcd"))
+    assert run(shlex.split(str(caught.value).split("zetcdutl ")[1].split("   ")[0])) == 0
+    assert "stale" in capsys.readouterr().err
+    return root / "bitnami/etcd/data"
+
+
+def test_the_unchanged_service_uses_the_import(imported):
+    config = configured("bitnami/etcd", flags="--wal-dir /log-of-etcd")
+    assert (config.data_dir, config.wal_dir) == (f"{imported}/zetcd", f"{imported}/zetcd/wal")
+    assert not (imported / "member/wal/zetcd.wal").exists()
+    shutil.rmtree(imported / "member")
+    assert placed("bitnami/etcd") == "bitnami/etcd/data/zetcd"
+    assert (imported / "member/wal/zetcd.wal").exists()
+
+
+def test_an_import_is_not_used_after_etcd_has_run_again(root, imported):
+    shutil.copy(root / "recorded/killed/member/snap/db", imported / "member/snap/db")
+    with pytest.raises(LauncherError, match="since the import"):
+        placed("bitnami/etcd")

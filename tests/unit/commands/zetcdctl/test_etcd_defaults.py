@@ -1,0 +1,58 @@
+"""Tests that the etcd API is the default only under the name etcdctl, and never for native options or ports."""
+
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import pytest
+
+from tests.unit.client.scripted_server import ScriptedServer
+from zetcd.commands.zetcdctl.cli import Cli, Flags
+
+
+@pytest.fixture(autouse=True)
+def _named_etcdctl(tmp_path, monkeypatch):
+    monkeypatch.setattr(sys, "argv", ["/usr/local/bin/etcdctl"])
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "ca.crt").write_text("-----BEGIN CERTIFICATE-----\n")
+    (tmp_path / "members.pub").write_text("k" * 40)
+
+
+def endpoints(profile=None, **flags):
+    return ",".join(Cli(Flags(**flags), set(flags), profile=profile or {}).endpoints)
+
+
+@pytest.mark.parametrize(
+    ("flags", "expected"),
+    [
+        ({}, "http://127.0.0.1:2379"),
+        ({"cacert": "ca.crt"}, "https://127.0.0.1:2379"),
+        ({"endpoints": "localhost:2379,[::1]:22379"}, "http://localhost:2379,http://[::1]:22379"),
+        ({"endpoints": "tcp://localhost:2379"}, "tcp://localhost:2379"),
+        ({"cacert": "members.pub"}, "tcp://127.0.0.1:2382"),
+    ],
+)
+def test_defaults_of_etcdctl(flags, expected):
+    assert endpoints(**flags) == expected
+
+
+def test_other_ports_are_probed():
+    with ScriptedServer() as native:
+        assert endpoints(endpoints=native.endpoint.removeprefix("tcp://")) == native.endpoint
+    with HTTPServer(("127.0.0.1", 0), BaseHTTPRequestHandler) as web:
+        threading.Thread(target=web.serve_forever, daemon=True).start()
+        address = f"127.0.0.1:{web.server_port}"
+        found = endpoints(endpoints=address)
+        web.shutdown()
+    assert found == f"http://{address}"
+
+
+def test_the_profile_of_a_member_outranks_the_name():
+    profile = {"endpoints": "https://node1:2379", "cacert": "ca.crt", "cert": "c", "key": "k"}
+    assert endpoints(profile) == "https://node1:2379"
+
+
+def test_zetcdctl_keeps_the_native_protocol(monkeypatch):
+    monkeypatch.setattr(sys, "argv", ["zetcdctl"])
+    assert endpoints() == "tcp://127.0.0.1:2382"
+    assert endpoints(endpoints="localhost:2379") == "tcp://localhost:2379"

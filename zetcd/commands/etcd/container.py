@@ -1,0 +1,44 @@
+"""The command ``etcd`` of the image that replaces etcd's own image and Bitnami's. See docs/compose.md."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NoReturn
+
+from zetcd.commands.lean_start import import_structlog_without_rich
+from zetcd.runtime.processes.core_files import forbid_core_files
+
+
+def main(arguments: Sequence[str]) -> NoReturn:
+    """Run a member, and then exit the process."""
+    # The kernel discards any signal for which a container's first process has no handler.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    forbid_core_files()
+    import_structlog_without_rich()
+    from zetcd.commands.etcd import bitnami, running, volumes  # noqa: PLC0415 - after the line above
+
+    settings, rest = running.read_arguments(arguments)
+    with running.exit_if_invalid():
+        found = bitnami.read_variables(os.environ)
+        settings = running.with_all_sources(settings, rest, found.environment)
+        if found.is_bitnami:
+            bitnami.add_defaults(settings)
+        mounts = volumes.mounts_of(Path("/proc/self/mountinfo").read_bytes())
+        volumes.place_data(settings, mounts, is_bitnami=found.is_bitnami)
+        config = running.configure(settings, found.environment)
+        volumes.refuse_etcd_volume(config)
+    if found.password:
+        from zetcd.commands.etcd.root_password import require_password  # noqa: PLC0415 - loads the client
+
+        require_password(config, settings, found.password)
+        # The client has started threads, so the member needs a new process. That process does not get the password.
+        os.execve(sys.executable, sys.orig_argv, bitnami.without_password(os.environ))  # noqa: S606
+    running.run_member(config, settings, found.environment)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])

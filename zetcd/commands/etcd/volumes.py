@@ -1,0 +1,171 @@
+"""Chooses a container's data directory, so that a member never starts empty beside data or outside its volume.
+
+The images that this one replaces have different default directories, so the choice depends on where the data and the
+volumes are. If the choice is not clear, the member does not start.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable, Mapping
+from glob import glob
+from pathlib import Path
+from typing import Final
+
+import structlog
+
+from zetcd.commands.etcd.settings import LauncherError, Settings
+from zetcd.config import Config
+from zetcd.config.loading import holds_log
+from zetcd.runtime.files.etcd_files import (
+    IMPORTED,
+    has_data_of_etcd,
+    import_advice,
+    is_superseded,
+    keep_etcd_out,
+)
+
+#: The data directory of Bitnami's image, and the working directory of etcd's image, relative to the root.
+_OF_BITNAMI: Final = "bitnami/etcd/data"
+_OF_ETCD: Final = "var/lib/etcd"
+#: The directories in which container runtimes mount their own file systems.
+_SYSTEM: Final = ("/proc", "/sys", "/dev", "/run")
+#: Where a volume that was mounted at another path may have its data directory.
+_NESTED: Final = ("data", "etcd/data", "*.etcd")
+
+#: Maps the path of each writable mount to whether its contents outlast the container.
+Mounts = Mapping[Path, bool]
+
+
+def mounts_of(mountinfo: bytes) -> Mounts:
+    """Return the writable mounts that the user has added, given the contents of /proc/self/mountinfo."""
+    mounts = {}
+    for line in mountinfo.splitlines():
+        fields, kind = line.split(), line.partition(b" - ")[2].split()[0]
+        name = re.sub(rb"\\([0-7]{3})", lambda found: bytes([int(found[1], 8)]), fields[4])
+        path = Path(os.fsdecode(name))
+        is_system = path == path.parent or any(map(path.is_relative_to, _SYSTEM))
+        if not is_system and b"rw" in fields[5].split(b","):
+            mounts[path] = kind != b"tmpfs"
+    return mounts
+
+
+def place_data(
+    settings: Settings, mounts: Mounts, *, is_bitnami: bool, root: Path = Path("/")
+) -> None:
+    """Set ``data-dir`` to the directory that has the member's data or, for a new member, to one on its volume.
+
+    Raises:
+        LauncherError: the member would ignore existing data or the user's volume.
+    """
+    choices = _choices(settings, root, is_bitnami=is_bitnami)
+    chosen = _with_data(choices) or _new_directory(choices, mounts, root)
+    settings.given["data-dir"] = str(chosen)
+    imported = chosen / IMPORTED
+    if (imported / "member").is_dir() and not holds_log(str(chosen / "wal")):
+        _check_import(chosen)
+        settings.given["data-dir"] = str(imported)
+        if holds_log(str(imported / "wal")) and settings.given.pop("wal-dir", ""):
+            structlog.get_logger().warning(f"--wal-dir is ignored: the log is in {imported}/wal")
+
+
+def _choices(settings: Settings, root: Path, *, is_bitnami: bool) -> list[Path]:
+    """Return the directories that the settings may mean, in order of preference."""
+    given, name = str(settings.value("data-dir")), settings.value("name")
+    choices = [
+        Path(given or f"{name}.etcd").absolute(),
+        root / _OF_ETCD / (given or f"{name}.etcd"),
+    ]
+    if not given:
+        choices.append(Path(f"{name}.zetcd").absolute())
+        choices.insert(0 if is_bitnami else 2, root / _OF_BITNAMI)
+    return list(dict.fromkeys(choices))
+
+
+def _has_data(directory: Path) -> bool:
+    stamps = (directory / "member/stamp", directory / IMPORTED / "member/stamp")
+    return (
+        holds_log(str(directory / "wal"))
+        or any(each.exists() for each in stamps)
+        or has_data_of_etcd(directory)
+    )
+
+
+def _with_data(choices: Iterable[Path]) -> Path | None:
+    found = list(filter(_has_data, choices))
+    if len(found) > 1:
+        raise LauncherError(
+            f"both {found[0]} and {found[1]} contain a member's data; set ETCD_DATA_DIR or --data-dir to one of them"
+        )
+    return next(iter(found), None)
+
+
+def _new_directory(choices: list[Path], mounts: Mounts, root: Path) -> Path:
+    mounted = [each for each in choices if any(map(each.resolve().is_relative_to, mounts))]
+    chosen = (mounted or choices)[0]
+    volumes = [path for path, is_lasting in mounts.items() if is_lasting and path.is_dir()]
+    # Members may share a volume, so a directory on a volume is not compared with its siblings.
+    others = _members_in([chosen], _NESTED)
+    others += _members_in([root], (_OF_BITNAMI, "bitnami/etcd", _OF_ETCD))
+    others += [] if mounted else _members_in(volumes, ("", "*", "*/*"))
+    if others:
+        raise LauncherError(
+            f"data-dir {chosen} is empty, but {others[0]} contains a member's data; set ETCD_DATA_DIR or "
+            f"--data-dir to {others[0]}"
+        )
+    if mounted:
+        return chosen
+    if unused := next(filter(_is_unused, volumes), None):
+        raise LauncherError(
+            f"data-dir {chosen} is not on a volume, so the data would be lost with the container, and the volume "
+            f"at {unused} is empty; set ETCD_DATA_DIR or --data-dir to {unused}, or mount a volume or a tmpfs "
+            f"at {chosen}"
+        )
+    structlog.get_logger().warning(
+        "the data directory is not on a volume, so the data will be lost with the container",
+        mend=f"mount a volume at {chosen}",
+    )
+    return chosen
+
+
+def _members_in(directories: Iterable[Path], patterns: Iterable[str]) -> list[Path]:
+    """Return the readable subdirectories that match one of the patterns and contain a member's data."""
+    found = (
+        (directory / name).parent
+        for directory in directories
+        for pattern in patterns
+        for name in sorted(glob(str(Path(pattern, "member")), root_dir=directory))  # noqa: PTH207 - skips unreadable directories
+    )
+    return list(filter(_has_data, found))
+
+
+def _is_unused(volume: Path) -> bool:
+    """Return whether a volume is empty, unlike one that provides certificates or other files."""
+    return set(glob("*", root_dir=volume)) <= {"lost+found"}  # noqa: PTH207 - skips hidden files
+
+
+def _check_import(directory: Path) -> None:
+    """Check that the import in a subdirectory of etcd's data directory is the latest data."""
+    if not has_data_of_etcd(directory):
+        keep_etcd_out(directory, directory / IMPORTED / "wal")
+    elif not is_superseded(directory):
+        raise LauncherError(
+            f"etcd may have run in {directory} since the import into {directory / IMPORTED}, so each may have "
+            f"writes that the other lacks. To keep zetcd's data, move {directory / 'member'} aside. To keep "
+            f"etcd's data, move {directory / IMPORTED} aside and import again"
+        )
+
+
+def refuse_etcd_volume(config: Config) -> None:
+    """Refuse to start on etcd's data, with advice for a container.
+
+    Raises:
+        LauncherError: the data directory contains etcd's data and no import of it.
+    """
+    if not holds_log(config.wal_dir) and has_data_of_etcd(Path(config.data_dir)):
+        advice = import_advice(config).partition("   and then start")[0]
+        raise LauncherError(
+            f"data-dir {config.data_dir} contains etcd data. {advice}   in a container with this image and volume "
+            "(docker compose run --rm SERVICE zetcdutl import ...), and then start this service unchanged"
+        )

@@ -1,0 +1,36 @@
+"""Decides whether a command that is run under the name ``etcdctl`` means the etcd API or the native protocol."""
+
+from __future__ import annotations
+
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+from zetcd.client.options import parse_endpoint
+from zetcd.client.ports import Service, address_of, service_at
+
+ETCD_ENDPOINT: Final = "127.0.0.1:2379"
+#: The ending of etcd's client port and of its customary variations, such as 22379.
+_ETCD_PORT: Final = "2379"
+
+
+@cache
+def is_for_etcd_api(endpoints: tuple[str, ...]) -> bool:
+    """Return whether those of ``endpoints`` that have no scheme belong to the etcd API.
+
+    A port that is not recognizably etcd's is probed, because it may be a native port.
+    """
+    bare = [address_of(parse_endpoint(each)) for each in endpoints if "://" not in each]
+    if any(str(port).endswith(_ETCD_PORT) for _, port in bare):
+        return True
+    services = (service_at(host, port) for host, port in bare)
+    return next((each for each in services if each is not Service.UNKNOWN), None) is Service.ETCD
+
+
+def is_native_key(path: str) -> bool:
+    """Return whether ``path`` is a key file for the native protocol, as opposed to a PEM file for TLS."""
+    try:
+        # Do not consume a pipe, which can be read only once.
+        return Path(path).is_file() and b"-----BEGIN" not in Path(path).read_bytes()
+    except OSError:
+        return False
