@@ -81,6 +81,7 @@ OVERLAPPING = {
         f"{_MEMORY}::test_a_small_store_leaves_room_for_lists_and_a_backlog[512"
     ),
     f"{_MEMORY}::test_a_store_is_in_memory_after_a_snapshot": "tests/unit/actors/apply/test_store_moves.py",
+    "tests/manual/test_own_authority.py": "tests/manual/test_manual.py",
     "tests/manual/test_roll_back.py": f"{_UPGRADE}[0.5.0]",
     f"{_UPGRADE}[0.4.0]": f"{_UPGRADE}[0.5.0]",
     f"{_UPGRADE}[0.2.0]": f"{_UPGRADE}[0.1.0]",

@@ -1,9 +1,9 @@
 """Extracts the commands from the manual, in the order in which an administrator would run them.
 
 A command block is tagged ``sh``, optionally followed by a word that specifies where it runs. By default, it runs on the
-first machine. ``every`` runs it on all members in parallel, and ``each`` on one member at a time. ``everywhere`` also
-includes the machine that joins later, and ``checkout`` runs it in a clone of the repository. Any other word is the name
-of a machine.
+first machine. ``every`` runs it on all members in parallel, and ``each`` on one member at a time. ``others`` leaves out
+the first member, ``everywhere`` includes the machine that joins later, and ``checkout`` runs it in a clone of the
+repository. Any other word is the name of a machine.
 """
 
 from __future__ import annotations
@@ -14,20 +14,23 @@ from textwrap import dedent
 from typing import NamedTuple
 
 DOCS = Path(__file__).parents[2] / "docs"
-#: The pages and chapters, in execution order. ``None`` stands for all of a page's chapters that are not listed here.
-ORDER = (
-    ("operations.md", "Install"),
-    ("own-authority.md", "TLS"),
-    ("own-authority.md", "Start"),
-    ("security.md", None),
-    ("backups.md", None),
-    ("backups.md", "Restore everything"),
+#: The pages and chapters that run on the cluster created by ``zetcd init``, in execution order. ``None`` stands for all
+#: of a page's chapters that are not listed here or in `TYPED_ELSEWHERE`.
+RUNBOOKS = (
     ("monitoring.md", None),
     ("snapshots.md", None),
+    ("backups.md", None),
+    ("backups.md", "Restore everything"),
     ("operations.md", None),
     ("upgrade.md", None),
     ("troubleshooting.md", None),
 )
+#: Chapters of those pages that need a different situation, mapped to the file in tests/manual that runs them.
+TYPED_ELSEWHERE = {
+    ("operations.md", "Install"): "site.py",
+    ("upgrade.md", "Roll back"): "test_roll_back.py",
+    ("upgrade.md", "Roll back to 0.3.0"): "on_call.sh",
+}
 _BLOCK = re.compile(r"^ *```sh *(?P<where>\S*)\n(?P<script>.*?)^ *```$", re.MULTILINE | re.DOTALL)
 _CHAPTER = re.compile(r"^##+ (?P<title>.+)$", re.MULTILINE)
 
@@ -49,21 +52,19 @@ def chapters(text: str) -> dict[str, list[Block]]:
     return {title: blocks for title, blocks in found.items() if blocks}
 
 
-def operators_chapters() -> dict[str, list[Block]]:
-    """Return the blocks to run on the manual's example machines, by chapter and in execution order."""
-    found: dict[str, list[Block]] = {}
-    for page, named in ORDER:
-        on_page = chapters((DOCS / page).read_text())
-        for title in [named] if named else other_chapters(page):
-            assert title not in found, f"{page}: another page has the chapter {title!r} too"
-            found[title] = on_page[title]
+def page_chapters(page: str) -> dict[str, list[Block]]:
+    """Return the command blocks under each heading of a page in the manual."""
+    return chapters((DOCS / page).read_text())
+
+
+def runbook_chapters() -> dict[tuple[str, str], list[Block]]:
+    """Return the blocks of the `RUNBOOKS`, by page and chapter and in execution order."""
+    found, listed = {}, {*RUNBOOKS, *TYPED_ELSEWHERE}
+    for page, named in RUNBOOKS:
+        on_page = page_chapters(page)
+        titles = [named] if named else [each for each in on_page if (page, each) not in listed]
+        found |= {(page, title): on_page[title] for title in titles}
     return found
-
-
-def other_chapters(page: str) -> dict[str, list[Block]]:
-    """Return the chapters of ``page`` that are not listed in `ORDER`."""
-    on_page = chapters((DOCS / page).read_text())
-    return {title: blocks for title, blocks in on_page.items() if (page, title) not in ORDER}
 
 
 def standby_chapters() -> dict[str, list[Block]]:

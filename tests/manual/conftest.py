@@ -12,14 +12,14 @@ import pytest
 
 from tests.bounded import run_bounded
 from tests.manual.machines import Machine, machines, why_not
+from tests.manual.site import Site, booted_site
+from tests.manual.systemd_machines import why_no_systemd
 
 ROOT = Path(__file__).parents[2]
 
 
-@pytest.fixture(scope="session")
-def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Download zetcd's dependencies into a directory, because the machines cannot reach the package index."""
-    directory = tmp_path_factory.mktemp("packages")
+def download_packages(directory: Path) -> Path:
+    """Download zetcd's dependencies into ``directory``, because the machines cannot reach the package index."""
     pip = [
         str(ROOT / ".venv/bin/python"),
         "-m",
@@ -40,9 +40,24 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
+@pytest.fixture(scope="session")
+def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return the directory that contains zetcd's dependencies."""
+    return download_packages(tmp_path_factory.mktemp("packages"))
+
+
+@pytest.fixture(scope="module")
+def site(packages: Path) -> Iterator[Site]:
+    """Yield empty machines that run systemd. Each test file gets a fresh set."""
+    if (reason := why_no_systemd()) is not None:
+        pytest.skip(reason)
+    with booted_site(packages) as booted:
+        yield booted
+
+
 @pytest.fixture(scope="module")
 def cluster(packages: Path) -> Iterator[dict[str, Machine]]:
-    """Yield the manual's example machines. Each test file gets a fresh set."""
+    """Yield machines for a manually configured cluster. Each test file gets a fresh set."""
     if (reason := why_not()) is not None:
         pytest.skip(reason)
     # Avoid pytest's temporary directory, because its paths are long and it is not deleted when a test fails.

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Commands that messages, the console and the text of pages name, and that no block of the manual has.
-# An ordinary user of the group zetcd types them on node1 of the manual's cluster. Each must succeed.
+# Root types them on node1 of the cluster that zetcd init creates. Each must succeed.
 # tests/tidy/test_commands.py says which are missing.
 
 says() { local output; output=$(cat); grep -- "$1" <<<"$output" || { echo "no '$1' in: $output"; return 1; }; }
@@ -13,6 +13,11 @@ zetcdctl version
 zetcdctl options
 zetcdctl help member add
 
+zetcdctl role add greeters
+zetcdctl role grant-permission greeters readwrite greeting --prefix
+zetcdctl user add alice:change-me
+zetcdctl user grant-role alice greeters
+
 # A busy machine may have a slow disk, which is a warning.
 zetcdctl status --wait 10s --check || [ $? = 20 ]
 zetcdctl overview | says node3
@@ -20,14 +25,14 @@ zetcdctl endpoint status --cluster -w table | says node3
 zetcdctl endpoint hashkv --cluster | says node3
 zetcdctl member update node2 --peer-urls=https://node2:2380
 zetcdctl move-leader node2
-zetcdctl defrag --command-timeout=10m
+zetcdctl --endpoints https://node1:2379 defrag --command-timeout=10m
 zetcdctl --endpoints https://node1:2379 snapshot save saved.db
 zetcdutl hashkv saved.db
 
 lease=$(zetcdctl lease grant 600 | cut -d' ' -f2)
 revision=$(zetcdctl put /orders/1 book --lease "$lease" -w fields | sed -n 's/^"Revision" : //p')
 zetcdctl lease timetolive --keys "$lease" | says /orders/1
-(cd /etc/zetcd && zetcdctl --endpoints tcp://node2:2382 --cacert members.pub --cert alice.pub --key alice.key put --ttl 600 /orders/2 pen)
+(cd /etc/zetcd && zetcdctl --endpoints tcp://node2:2382 --cacert members.pub --user "ann:$(cat ~/ann/password)" put --ttl 600 /orders/2 pen)
 zetcdctl children /orders/ | says /orders/2
 zetcdctl get '' --prefix --consistency=s | says greeting
 zetcdctl lease revoke "$lease"

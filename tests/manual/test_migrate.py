@@ -8,10 +8,9 @@ import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
 from tests.integration.standby.scene import PASSING
-from tests.manual.blocks import Block, standby_chapters
+from tests.manual.blocks import Block, page_chapters, standby_chapters
 from tests.manual.machines import HOME, Machine
-from tests.manual.test_manual import CHAPTERS, MEMBERS, ROOT, type_block
-from tests.manual.test_roll_back import send_wheel
+from tests.manual.terminal import MEMBERS, ROOT, send_wheel, type_block
 
 pytestmark = [pytest.mark.integration, pytest.mark.cutovers, pytest.mark.timeout(2400)]
 
@@ -69,7 +68,7 @@ def have_an_etcd(cluster: dict[str, Machine], directory: Path) -> None:
         machine.copy(ROOT / "deploy", f"{HOME}/deploy")
         for name, path in programs.items():
             machine.copy(Path(path), f"/usr/local/bin/{name}")
-    type_block(cluster, CHAPTERS["Install"][1])
+    type_block(cluster, *page_chapters("own-authority.md")["Install"])
     first.run(f"mkdir made; cd made; ../deploy/make-certificates client {' '.join(cluster)}")
     first.run(f"cd made; ../deploy/make-certificates --peer {' '.join(cluster)}")
     for name, machine in cluster.items():

@@ -19,8 +19,7 @@ from tests.manual.blocks import DOCS, chapters
 from tests.manual.machines import HOME, deliver
 from tests.manual.procedures import ADDRESSES, SERVE_S3, bucket
 from tests.manual.systemd_machines import SystemdMachine, why_no_systemd
-from tests.manual.test_manual import MEMBERS, ROOT
-from tests.manual.test_roll_back import send_wheel
+from tests.manual.terminal import MEMBERS, ROOT, send_wheel
 
 pytestmark = [pytest.mark.integration, pytest.mark.systemd, pytest.mark.timeout(1200)]
 

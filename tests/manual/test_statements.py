@@ -9,13 +9,13 @@ import click
 import pytest
 
 from tests.bounded import run_bounded
-from tests.manual.blocks import DOCS, ORDER, operators_chapters
+from tests.manual.blocks import DOCS, RUNBOOKS, chapters
 from zetcd import __version__
 from zetcd.commands.zetcdctl.main import root
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
-OPERATORS_PAGES = sorted({DOCS / page for page, _ in ORDER})
+OPERATORS_PAGES = sorted({DOCS / page for page, _ in RUNBOOKS} | {DOCS / "own-authority.md"})
 
 
 def test_the_readme_begins_with_clone_run_and_test() -> None:
@@ -33,8 +33,8 @@ def test_the_readme_names_this_version() -> None:
 def test_pip_installs_into_virtual_environments_only(page: Path) -> None:
     """Debian does not allow pip to install packages outside a virtual environment."""
     text = page.read_text()
-    # The administration pages assume the installation from operations.md.
-    before = (DOCS / "operations.md").read_text() if page in OPERATORS_PAGES else ""
+    # The administration pages assume the installation from setup.md.
+    before = (DOCS / "setup.md").read_text() if page in OPERATORS_PAGES else ""
     environments = re.findall(r"python3 -m venv (\S+)", before + text)
     pips = set(re.findall(r"(\S*pip3?) install", text))
     assert pips <= {f"{each}/bin/pip" for each in environments}
@@ -48,7 +48,8 @@ def test_make_run_takes_other_ports() -> None:
 
 
 def test_no_procedure_picks_output_apart() -> None:
-    scripts = [block.script for blocks in operators_chapters().values() for block in blocks]
+    found = [blocks for page in OPERATORS_PAGES for blocks in chapters(page.read_text()).values()]
+    scripts = [block.script for blocks in found for block in blocks]
     assert [each for each in scripts if re.search(r"\|\s*(grep|cut|sed|awk)\b", each)] == []
 
 

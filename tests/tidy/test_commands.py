@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from tests.manual.blocks import DOCS, chapters, operators_chapters, standby_chapters
+from tests.manual.blocks import DOCS, chapters, page_chapters, runbook_chapters, standby_chapters
 from tests.manual.commands import commands_in, texts_of
 
 ROOT = Path(__file__).parents[2]
@@ -27,11 +27,12 @@ ELSEWHERE = {
 def typed():
     """Return the commands used in the manual's code blocks, in its systemd units, and in tests/manual."""
     setup = chapters((DOCS / "setup.md").read_text())
-    pages = [*setup.values(), *operators_chapters().values(), *standby_chapters().values()]
+    pages = [*setup.values(), *runbook_chapters().values(), *standby_chapters().values()]
+    pages += page_chapters("own-authority.md").values()
     texts = [block.script for blocks in pages for block in blocks]
     scripts = [*ROOT.glob("tests/manual/on_call*.sh"), ROOT / "deploy/zetcd-backup"]
     texts += [each.read_text() for each in (*scripts, *ROOT.glob("deploy/*.service"))]
-    texts += texts_of(ROOT / "tests/manual/test_manual.py")
+    texts += texts_of(ROOT / "tests/manual/runbooks.py")
     return commands_in(re.sub(r"(?m)(^| )#.*", "", "\n".join(texts)))
 
 
