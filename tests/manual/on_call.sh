@@ -32,7 +32,7 @@ zetcdutl hashkv saved.db
 lease=$(zetcdctl lease grant 600 | cut -d' ' -f2)
 revision=$(zetcdctl put /orders/1 book --lease "$lease" -w fields | sed -n 's/^"Revision" : //p')
 zetcdctl lease timetolive --keys "$lease" | says /orders/1
-(cd /etc/zetcd && zetcdctl --endpoints tcp://node2:2382 --cacert members.pub --user "ann:$(cat ~/ann/password)" put --ttl 600 /orders/2 pen)
+(cd ann && ETCDCTL_PASSWORD=$(cat password) zetcdctl --endpoints tcp://node2:2382 --cacert members.pub --user ann put --ttl 600 /orders/2 pen)
 zetcdctl children /orders/ | says /orders/2
 zetcdctl get '' --prefix --consistency=s | says greeting
 zetcdctl lease revoke "$lease"
