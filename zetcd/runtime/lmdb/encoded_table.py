@@ -33,6 +33,7 @@ from zetcd.runtime.lmdb.value_format import (
     CHECKSUM_BYTES,
     PARTS_MAX,
     SHARED_BYTES_MAX,
+    SHARED_BYTES_MIN,
     is_intact,
     parts_of,
     with_checksum,
@@ -51,8 +52,9 @@ _LEGIBLE_KEYS: Final = frozenset({IDENTITY_KEY, ENCRYPTION_KEY, FORMER_KEYS_KEY}
 #: The suffixes that are appended to a record's key to form the keys of its continuation rows.
 _PART_SUFFIXES: Final = tuple([bytes([number + 1]) for number in range(PARTS_MAX)])
 _RECORD_KEY_BYTES: Final = 16
-#: The size of the largest record that can still share a page with other records after encryption.
-_SMALL_BYTES_MAX: Final = SHARED_BYTES_MAX - OVERHEAD_BYTES - CHECKSUM_BYTES
+#: The size of the largest record that is stored uncompressed. It can still share a 4 KiB page after encryption. The
+#: limit is the same for larger pages, so that the same data takes a similar share of the quota on every member.
+_SMALL_BYTES_MAX: Final = SHARED_BYTES_MIN - OVERHEAD_BYTES - CHECKSUM_BYTES
 #: Cache these enum members, because every transaction uses them and enum lookups are slow.
 _META: Final = Table.META
 _REV: Final = Table.REV

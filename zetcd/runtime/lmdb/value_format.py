@@ -29,6 +29,8 @@ _PAGE_HEADER_BYTES: Final = 16
 #: The size of the largest value that can share a page. LMDB uses overflow pages unless two values and their keys fit on
 #: a single page.
 SHARED_BYTES_MAX: Final = (_PAGE_BYTES - _PAGE_HEADER_BYTES) // 2 - 28
+#: The value of `SHARED_BYTES_MAX` on a machine with the smallest pages.
+SHARED_BYTES_MIN: Final = (4096 - _PAGE_HEADER_BYTES) // 2 - 28
 #: The size of a continuation part, chosen so that four parts fill a page.
 _PART_BYTES: Final = (_PAGE_BYTES - _PAGE_HEADER_BYTES) // 4 - 28
 #: A value is not split if it uses more than this many bytes of its last page, because splitting would save too little

@@ -3,7 +3,12 @@
 from __future__ import annotations
 
 import mmap
+import os
+import shutil
+import subprocess
+import sys
 from contextlib import closing
+from pathlib import Path
 from random import Random
 
 import lmdb
@@ -195,3 +200,44 @@ def test_incompressible_values_take_no_more_of_the_quota_than_in_etcd(backend, s
 def test_the_scrubber_does_not_see_the_rows_of_the_format(backend):
     filled(backend).ask(PutRequest(b"large", Random(1).randbytes(5_000)))
     assert found_in(backend) == []
+
+
+LARGE_PAGES = """
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <unistd.h>
+long sysconf(int name) {
+    return name == _SC_PAGESIZE ? PAGE : ((long (*)(int))dlsym(RTLD_NEXT, "sysconf"))(name);
+}
+"""
+
+
+def print_usage(directory):
+    """Print the page size, and the space that values of 4 to 7 KB use if they compress like pods."""
+    rng = Random(1)
+    with closing(with_checksums(Path(directory))) as backend:
+        with SmallStore(backend).writer() as writer:
+            for number in range(2_000):
+                size = rng.randrange(4_000, 7_000)
+                writer.execute_put(PutRequest(b"%d" % number, rng.randbytes(size // 4).ljust(size)))
+                writer.end()
+        with backend.read() as transaction:
+            assert len(list(transaction.table(Table.REV).scan(b"", None))) == 2_000
+        sys.stdout.write(f"{mmap.PAGESIZE} {backend.size().used_bytes}")
+
+
+@pytest.mark.skipif(not shutil.which("cc"), reason="imitating large pages needs a C compiler")
+@pytest.mark.parametrize("page", [16_384, 65_536])
+def test_values_are_compressed_whatever_the_page_size(tmp_path, page):
+    library = tmp_path / "pages.so"
+    compiler = ["cc", "-shared", "-fPIC", f"-DPAGE={page}", "-o", library, "-xc", "-"]
+    subprocess.run(compiler, input=LARGE_PAGES, text=True, check=True)
+    program = f"import {__name__} as test; test.print_usage({str(tmp_path)!r})"
+    environment = os.environ | {"LD_PRELOAD": str(library)}
+    output = subprocess.check_output(
+        [sys.executable, "-c", program], env=environment, cwd=Path(__file__).parents[4]
+    )
+    page_bytes, used_bytes = map(int, output.split())
+    assert page_bytes == page
+    # With pages of 4 KiB, a value takes about 1,900 bytes. Uncompressed, it would take over 5,500.
+    assert used_bytes < 2_000 * 2_200
