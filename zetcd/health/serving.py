@@ -271,6 +271,11 @@ class ServingState:
         return "" if obstacle is None else self.explain(self.obstacle(Need.READING) or obstacle)
 
     @property
+    def has_store(self) -> bool:
+        """Whether a store is open."""
+        return self.store_index != _NO_STORE
+
+    @property
     def is_damaged(self) -> bool:
         """Whether this member is under repair or has diverged, in which case requests do not wait for it."""
         return bool(self.repaired_part or self.info.contradiction)

@@ -54,6 +54,9 @@ def _read(member: Probed, need: Need) -> _Reading:
     """Check that a key can be read. Fail immediately if the member is currently unable to serve requests."""
     if reason := (yield from _obstacle(member, need)):
         return reason
+    if need is Need.STATUS and not member.standing.has_store:
+        # Loading a checkpoint can take minutes. The supervisor stops the member if the load makes no progress.
+        return ""
     # A slow log entry stalls all members at once. If health probes waited for that entry, every member would be
     # restarted.
     serializable = need is not Need.QUORUM_NOW or member.is_apply_busy

@@ -52,6 +52,7 @@ class Member:
     is_learner: bool = False
     is_recovering: bool = False
     is_apply_busy: bool = False
+    store_index: int | None = 0
     on: tuple[AlarmType, ...] = ()
     replies: EtcdReplies = field(default_factory=lambda: EtcdReplies(Outbox(Transport([]))))
     reads: list[Pending] = field(default_factory=list)
@@ -60,7 +61,7 @@ class Member:
     @property
     def standing(self) -> ServingState:
         standing = ServingState()
-        standing.note_store(0)
+        standing.note_store(self.store_index)
         leader = int(self.has_leader)
         standing.note_raft(
             LeaderInfo(1, leader, Role.FOLLOWER, self.is_learner, self.missing, self.is_recovering)
@@ -122,6 +123,12 @@ class Probe(Browser):
                 self.member.replies.fail(pending, error)
         self.listen()
         return self.answer()
+
+
+def test_a_member_that_is_loading_its_store_is_alive_and_not_ready() -> None:
+    probe = Probe(Member(store_index=None))
+    paths = ("/livez", "/health?serializable=true", "/readyz", "/health")
+    assert [probe.ask(path, NoLeader())[0] for path in paths] == [200, 200, 503, 503]
 
 
 def test_version() -> None:
