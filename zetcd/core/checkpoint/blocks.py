@@ -19,7 +19,6 @@ import zstandard
 
 from zetcd.common.keys.encryption import EncryptionKeys, key_of
 from zetcd.common.scalars import Index
-from zetcd.core.mvcc.compression import is_compressed
 from zetcd.errors import CorruptCheckpoint, DamagedCiphertext
 
 _FIELDS: Final = struct.Struct(">II")
@@ -27,8 +26,11 @@ _HEAD: Final = struct.Struct(">8sI")
 _PLACE: Final = struct.Struct(">10sQQ")
 #: The zstd compression level. Level 3 takes 50% longer and reduces the size by only a few percent.
 _LEVEL: Final = 1
-#: The level for a block that consists of compressed records. It is four times as fast, and the block is 2% larger.
+#: The level for data that hardly compresses, such as records that are already compressed. It is four times as fast, and
+#: such a block is 2% larger.
 _FAST_LEVEL: Final = -20
+#: After a block has shrunk by less than a tenth, this many blocks use `_FAST_LEVEL`.
+_FAST_BLOCKS: Final = 7
 
 #: A table number and a batch of key-value pairs from that table.
 Block = tuple[int, list[tuple[bytes, bytes]]]
@@ -46,17 +48,24 @@ class BlockWriter:
         self._count = 0
         self._compressor = zstandard.ZstdCompressor(level=_LEVEL)
         self._fast_compressor = zstandard.ZstdCompressor(level=_FAST_LEVEL)
+        self._fast_count = 0
 
     def encode(self, block: Block) -> bytes:
         """Encode the next block and return the bytes to append to the file."""
-        packed = msgspec.msgpack.encode(block)
-        compressed_bytes = sum([len(value) for _, value in block[1] if is_compressed(value)])
-        is_dense = 10 * compressed_bytes > 9 * len(packed)
-        compressed = (self._fast_compressor if is_dense else self._compressor).compress(packed)
+        compressed = self._compress(msgspec.msgpack.encode(block))
         body = self._keys.encrypt(compressed, _place(self._index, self._count))
         self._count += 1
         fields = _FIELDS.pack(len(body), google_crc32c.value(body))
         return _HEAD.pack(fields, google_crc32c.value(fields)) + body
+
+    def _compress(self, packed: bytes) -> bytes:
+        if self._fast_count:
+            self._fast_count -= 1
+            return self._fast_compressor.compress(packed)
+        compressed = self._compressor.compress(packed)
+        if 10 * len(compressed) > 9 * len(packed):
+            self._fast_count = _FAST_BLOCKS
+        return compressed
 
 
 def decode_blocks(chunks: Iterable[bytes], index: Index, keys: EncryptionKeys) -> Iterator[Block]:
