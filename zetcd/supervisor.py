@@ -71,6 +71,7 @@ from zetcd.supervision.shutdown_plan import ShutdownPlan
 from zetcd.supervision.store_watch import StoreWatch
 from zetcd.telemetry import etcd_lines
 from zetcd.telemetry import log as telemetry
+from zetcd.telemetry.progress import StartProgress
 
 _Inbox = (
     Hello
@@ -163,6 +164,8 @@ class Supervisor:
         self._control = ControlServer(context, Path(config.runtime_dir), self._asked)
         self._entry_mark = EntryMark(config.memory_dir or config.runtime_dir)
         self._entry_mark.clear()
+        self._start_progress = StartProgress(config.memory_dir or config.runtime_dir, clock.now)
+        self._start_progress.end()
         self._repairs = Repairs(config)
         self._store_watch = StoreWatch(config)
         self._repairing = Repairing(None)
@@ -518,6 +521,9 @@ class Supervisor:
         return self.status()
 
     def status(self) -> NodeStatus:
+        if (apply := self._processes.get(APPLY)) is not None and apply.state is None:
+            self._start_progress.read()
+            apply.facts = self._start_progress.facts()
         now, config, leader = self._clock.now(), self._config, self._leader.leader
         return NodeStatus(
             name=config.name,

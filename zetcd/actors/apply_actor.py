@@ -90,6 +90,7 @@ from zetcd.runtime.mailbox import Address
 from zetcd.runtime.sockets.inlet import Pollable, Waiter
 from zetcd.telemetry import log as telemetry
 from zetcd.telemetry.metrics import sample
+from zetcd.telemetry.progress import ProgressLog
 
 _Inbox = (
     Hello
@@ -252,6 +253,8 @@ class ApplyActor(Actor):
         backend.observe_commits(self._metrics.commit_seconds.observe)
         self._size = backend.size()
         self._next_size = 0.0
+        self._replay = ProgressLog(self.clock.now)
+        self._opened_index = applier.state.consistent_index
         self.parts = self._list_parts()
 
     def _list_parts(self) -> Parts:
@@ -542,6 +545,11 @@ class ApplyActor(Actor):
             self._size = self._backend.size()
             pause = _SIZE_PAUSE * (self.clock.worked() - began)
             self._next_size = now + min(pause, _SIZE_SECONDS_MAX)
+        applied, first = self._applier.state.consistent_index, self._opened_index
+        if self.is_ready or applied >= self._committed:
+            self._replay.end()
+        else:
+            self._replay.note("replaying the log", applied - first, self._committed - first)
         super().report(now)
 
     def metrics(self) -> tuple[Figure, ...]:
@@ -574,6 +582,7 @@ class ApplyActor(Actor):
         return facts_of(
             self.state(),
             *self.parts.facts(),
+            *self._replay.facts(),
             ("compact_revision", str(state.compact_revision)),
             ("db_bytes", str(size.file_bytes)),
             ("leases", str(len(self._applier.lessor.leases))),

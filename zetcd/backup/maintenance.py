@@ -27,6 +27,7 @@ from zetcd.core.archive.times import parse_time
 from zetcd.core.checkpoint.checkpoint_format import CheckpointName
 from zetcd.errors import CorruptArchive, NothingToRestore
 from zetcd.runtime.files.archive_hold import read_summary, write_summary
+from zetcd.runtime.processes.process import trim_heap
 
 #: The interval between full archive listings. Large archives are listed less often.
 _REVIEW_SECONDS: Final = 60.0
@@ -132,6 +133,8 @@ class ArchiveMaintenance:
 
     def _review(self, archiver: Archiver, now: float) -> None:
         self._review_at = now + _REVIEW_SECONDS
+        # The C library retains the buffers that uploads and merges have freed, so the process would slowly grow.
+        trim_heap()
         try:
             found, check = archiver.review(), self._why_unrestorable
             unrestorable = check(archiver.archive.cluster_id) if check else ""

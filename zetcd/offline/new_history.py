@@ -33,9 +33,10 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import HISTORY_NAME, read_history_file, write_history_state
 from zetcd.runtime.files.log_storage import LogStorage
 from zetcd.runtime.files.runtime_directory import DataDirectory
+from zetcd.telemetry.progress import Progress, no_progress
 
 
-def content_digest(transaction: ReadTransaction) -> bytes:
+def content_digest(transaction: ReadTransaction, progress: Progress = no_progress) -> bytes:
     """Return a SHA-256 digest of a store's revision, live keys, leases and users.
 
     Compaction progress and remaining TTLs are excluded from the digest because they vary between members of the same
@@ -50,7 +51,10 @@ def content_digest(transaction: ReadTransaction) -> bytes:
         digest.update(b"standby")
     index, bound = transaction.table(Table.INDEX), entry_bound(revision)
     changes = transaction.table(Table.REV).scan(pack_key(0, 0), pack_key(revision + 1, 0))
-    for record_key, record in changes:
+    total = index.count()
+    for done, (record_key, record) in enumerate(changes):
+        if not done % 1_000:
+            progress("hashing the keys", done, total)
         if not unpack_header(record)[3] & TOMBSTONE:
             newest = index.seek_value(index_key(key_of(record)), bound)
             if newest is not None and record_key_of(newest) == record_key:

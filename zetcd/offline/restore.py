@@ -6,8 +6,10 @@ even if the directory is a symbolic link or a mount point.
 
 from __future__ import annotations
 
+import os
 import shutil
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
@@ -32,15 +34,17 @@ from zetcd.messages.raft import (
 )
 from zetcd.messages.storage import StorageAppend
 from zetcd.offline.new_history import content_digest, restored_history
-from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.given_directories import take_directory
 from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_storage import open_log
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
 from zetcd.runtime.files.stamps import Parts, stamp_new
+from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
+from zetcd.telemetry.progress import Progress, no_progress
 
 #: Entries that exist in the root directory of a file system even when it is empty.
 _OF_THE_DISK: Final = ("lost+found",)
@@ -51,6 +55,7 @@ def restore(
     reader: BoltReader,
     options: ImportOptions,
     origin: HistoryOrigin = HistoryOrigin.RESTORED,
+    progress: Progress = no_progress,
 ) -> StoreState:
     """Populate a member's directories from a snapshot file and return the state of the restored store.
 
@@ -61,12 +66,14 @@ def restore(
     """
 
     def fill(tables: Path) -> LmdbBackend:
-        return _imported(config, tables, reader, options)
+        return _imported(config, tables, reader, options, progress=progress)
 
-    return make_member(config, fill, origin)
+    return make_member(config, fill, origin, progress=progress, keeps_store=True)
 
 
-def restore_standby(config: Config, reader: BoltReader) -> StoreState:
+def restore_standby(
+    config: Config, reader: BoltReader, progress: Progress = no_progress
+) -> StoreState:
     """Restore a snapshot for a standby member that will replicate from the snapshot's source cluster.
 
     This function can also raise the same exceptions as `restore`.
@@ -85,9 +92,9 @@ def restore_standby(config: Config, reader: BoltReader) -> StoreState:
         )
 
     def fill(tables: Path) -> LmdbBackend:
-        return _imported(config, tables, reader, ImportOptions(), source)
+        return _imported(config, tables, reader, ImportOptions(), source, progress=progress)
 
-    return make_member(config, fill)
+    return make_member(config, fill, progress=progress, keeps_store=True)
 
 
 def make_member(
@@ -95,6 +102,9 @@ def make_member(
     fill: Callable[[Path], LmdbBackend],
     origin: HistoryOrigin = HistoryOrigin.RESTORED,
     parent: int = 0,
+    *,
+    progress: Progress = no_progress,
+    keeps_store: bool = False,
 ) -> StoreState:
     """Create the data files for a member of a new cluster and return the state of its store.
 
@@ -104,6 +114,9 @@ def make_member(
             the new cluster's initial members.
         origin: how the new cluster history originated.
         parent: the id of the history that the data came from, or 0 if unknown.
+        progress: receives the progress of each step.
+        keeps_store: whether the member starts from this store, instead of loading the checkpoint. The store must have
+            checksums, and must use only the current encryption key.
 
     Raises:
         DataDirMismatch: one of the member's directories is unusable or not empty.
@@ -120,7 +133,12 @@ def make_member(
     try:
         unfinished.touch()
         files.sync_directory(str(data_dir))
-        state = _make(config, data_dir, fill, origin, parent)
+        tables = data_dir / "tables"
+        state = _make(config, tables, fill, (origin, parent), progress)
+        if keeps_store:
+            _keep(tables, Path(config.disk_store_dir()))
+        else:
+            shutil.rmtree(tables)
         how = f"{origin.name.lower()} at revision {state.current_revision},"
         stamp_new(Parts(data_dir, wal_dir), how)
         unfinished.unlink()
@@ -151,24 +169,30 @@ def _clear(directory: Path, *, is_made: bool) -> None:
 
 def _make(
     config: Config,
-    work: Path,
+    tables: Path,
     fill: Callable[[Path], LmdbBackend],
-    origin: HistoryOrigin,
-    parent: int,
+    lineage: tuple[HistoryOrigin, int],
+    progress: Progress,
 ) -> StoreState:
-    tables = work / "tables"
+    origin, parent = lineage
     tables.mkdir(mode=0o700)
-    backend = fill(tables)
-    try:
+    with closing(fill(tables)) as backend:
         with backend.read() as transaction:
             state = load_state(transaction)
-            history = restored_history(origin, content_digest(transaction), parent)
-        snapshot = _checkpoint(config, work, backend)
-    finally:
-        backend.close()
+            history = restored_history(origin, content_digest(transaction, progress), parent)
+        snapshot = _checkpoint(config, tables.parent, backend, progress)
     _log(config, snapshot, state.current_revision, history)
-    shutil.rmtree(tables)
     return state
+
+
+def _keep(tables: Path, store_dir: Path) -> None:
+    """Leave the store as a clean shutdown would have left it."""
+    with (tables / TABLES_NAME).open("rb") as file:
+        os.fdatasync(file.fileno())
+    (tables / "lock.mdb").unlink()
+    lmdb_trust.mark_new(tables)
+    tables.rename(store_dir)
+    OSFileSystem().sync_directory(str(store_dir.parent))
 
 
 def founders_of(config: Config) -> tuple[Member, ...]:
@@ -191,6 +215,8 @@ def _imported(
     reader: BoltReader,
     options: ImportOptions,
     source: tuple[int, ...] = (),
+    *,
+    progress: Progress,
 ) -> LmdbBackend:
     """Import a snapshot file into a new store.
 
@@ -208,7 +234,7 @@ def _imported(
                 save_encryption_keys(transaction, (keys.current,))
         importing = Import(reader, backend, options)
         while (state := importing.step()) is None:
-            pass
+            progress("importing the records", importing.done_bytes, reader.data_bytes)
         state.consistent_index = restored_index(founders)
         state.applied_term = FOUNDING_TERM
         with backend.write() as transaction:
@@ -227,9 +253,12 @@ def _map_bytes(config: Config, reader: BoltReader) -> int:
     return max(config.map_bytes(), 4 * reader.data_bytes)
 
 
-def _checkpoint(config: Config, work: Path, backend: LmdbBackend) -> SnapshotMetadata:
+def _checkpoint(
+    config: Config, work: Path, backend: LmdbBackend, progress: Progress
+) -> SnapshotMetadata:
     """Create the member's initial checkpoint."""
     files = CheckpointFiles(OSFileSystem(), str(work / "member" / "snap"), config.cluster_id())
+    files.progress = progress
     (work / "member").mkdir(mode=0o700)
     return files.make(LmdbSource(backend, map_bytes=config.map_bytes())).snapshot
 

@@ -11,6 +11,7 @@ cases, the leader sends the missing entries, and those that have already been ap
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -37,6 +38,7 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import store_maker
 from zetcd.runtime.lmdb.placement import MemoryPlacement, placement_of
 from zetcd.runtime.lmdb.places import home_of
+from zetcd.telemetry.progress import StartProgress
 
 
 class OpenTables(Backend, Protocol):
@@ -188,6 +190,8 @@ def _restore(
     directory: Path,
     make_store: StoreMaker,
 ) -> None:
+    progress = StartProgress(config.memory_dir or config.runtime_dir, time.monotonic)
+    files.progress = progress.note
     try:
         _refuse_foreign(config, files, name)
         files.restore(name, str(directory), read_keys(config.encryption_key_file), make_store)
@@ -196,6 +200,8 @@ def _restore(
         # the whole file's checksum.
         files.verify(name)
         raise
+    finally:
+        progress.end()
 
 
 def _refuse_foreign(config: Config, files: CheckpointFiles, name: CheckpointName) -> None:

@@ -40,6 +40,7 @@ from zetcd.runtime.peers.routes import Channel, inbound_path
 from zetcd.runtime.peers.snapshot_lanes import names_member
 from zetcd.runtime.peers.snapshot_socket import SnapshotFetcher, SnapshotListener
 from zetcd.runtime.peers.times import PeerTimes
+from zetcd.telemetry.progress import ProgressLog
 
 #: The minimum number of chunks sent per second, however low the rate limit is. The receiver treats a long gap between
 #: chunks as a failure.
@@ -157,6 +158,7 @@ class SnapshotTransfer:
         #: The expected digest of the received file; empty until verification starts.
         self._verifying = b""
         self._began = 0.0
+        self._progress = ProgressLog(clock.now)
         self._sent_bytes = 0
         self._fetched_bytes = 0
         self._fetched_count = 0
@@ -252,6 +254,7 @@ class SnapshotTransfer:
             self._files.require_room(receiver.length_total - received.offset)
             incoming.append(received)
             self._fetched_bytes += len(received.body)
+            self._progress.note("receiving a snapshot", incoming.held.length, receiver.length_total)
         for request in ready.requests:
             self._fetcher.send(request)
         if ready.complete:
@@ -291,6 +294,7 @@ class SnapshotTransfer:
         self._stop_fetch()
 
     def _stop_fetch(self) -> None:
+        self._progress.end()
         self._fetcher.close()
         if self._incoming is not None:
             self._incoming.close()
@@ -411,6 +415,7 @@ class SnapshotTransfer:
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return the sorted transfer statistics for `zetcd status`."""
         return (
+            *self._progress.facts(),
             ("snapshots_failed", str(self.failed_count)),
             ("snapshots_fetched", str(self._fetched_count)),
             ("snapshots_fetched_bytes", str(self._fetched_bytes)),

@@ -16,6 +16,7 @@ from zetcd.core.etcd_snapshot.bolt import BoltReader
 from zetcd.core.etcd_snapshot.buckets import DIGEST_BYTES, SECTOR_BYTES
 from zetcd.errors import CorruptSnapshot
 from zetcd.runtime.files.etcd_files import has_store_of_etcd
+from zetcd.telemetry.progress import Progress, no_progress
 
 _CHUNK_BYTES: Final = 4 * 1024 * 1024
 _EXPORT: Final = "to create a snapshot file from a stopped member, run: zetcdutl export --data-dir DIRECTORY FILE"
@@ -35,7 +36,12 @@ class UnreadableFile(Exception):
 
 @contextmanager
 def opened(
-    path: Path, *, verifies: bool, needs_digest: bool = False, is_looked_up: bool = False
+    path: Path,
+    *,
+    verifies: bool,
+    needs_digest: bool = False,
+    is_looked_up: bool = False,
+    progress: Progress = no_progress,
 ) -> Iterator[BoltReader]:
     """Open a snapshot file for reading.
 
@@ -45,6 +51,7 @@ def opened(
         needs_digest: Whether to reject a file that has no digest.
         is_looked_up: Whether to stat the file before opening it, as some etcdutl commands do. If true, a missing file
             is reported as a ``stat`` error rather than an ``open`` error.
+        progress: Receives the progress of the verification.
 
     Raises:
         CorruptSnapshot: the file has been truncated or modified.
@@ -64,7 +71,7 @@ def opened(
             )
         data_bytes = size - DIGEST_BYTES if has_digest else size
         if verifies and has_digest:
-            _verify(descriptor, path, data_bytes)
+            _verify(descriptor, path, data_bytes, progress)
         yield BoltReader(lambda count, offset: os.pread(descriptor, count, offset), data_bytes)
     finally:
         os.close(descriptor)
@@ -121,7 +128,7 @@ def _refuse_in_use(descriptor: int, path: Path) -> None:
         return
 
 
-def _verify(descriptor: int, path: Path, data_bytes: int) -> None:
+def _verify(descriptor: int, path: Path, data_bytes: int, progress: Progress) -> None:
     digest = hashlib.sha256()
     offset = 0
     while offset < data_bytes:
@@ -130,6 +137,7 @@ def _verify(descriptor: int, path: Path, data_bytes: int) -> None:
             raise CorruptSnapshot(f"{path} was truncated while it was being read")
         digest.update(chunk)
         offset += len(chunk)
+        progress("verifying the snapshot", offset, data_bytes)
     expected = os.pread(descriptor, DIGEST_BYTES, data_bytes)
     if digest.digest() != expected:
         raise CorruptSnapshot(f"{path}: expected sha256 {expected.hex()}, got {digest.hexdigest()}")

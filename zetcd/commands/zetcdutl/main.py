@@ -306,17 +306,23 @@ def _restore(
         )
     config = member_of(member)
     options = ImportOptions(bump_revision=bump, mark_compacted=bump > 0)
-    with opened(file, verifies=verifies, needs_digest=needs_digest) as reader:
+    note = ""
+    with (
+        ProgressBars() as bars,
+        opened(file, verifies=verifies, needs_digest=needs_digest, progress=bars.note) as reader,
+    ):
         if is_standby:
-            state = restore_standby(config, reader)
-            _say(
+            state = restore_standby(config, reader, bars.note)
+            note = (
                 "the member was restored as a standby, and will replicate its source cluster as long as the "
                 "replicator (zetcd standby run) is running"
             )
         else:
-            state = restore(config, reader, options, origin=origin)
-            if not needs_digest and (warning := missing_members(reader, config)):
-                _say(warning)
+            state = restore(config, reader, options, origin, bars.note)
+            if not needs_digest:
+                note = missing_members(reader, config)
+    if note:
+        _say(note)
     sys.stdout.write(
         f"Restored {file} into {config.data_dir}: member {config.member_id():x} of cluster "
         f"{config.cluster_id():x}, revision {state.current_revision}\n{how_to_start(config)}"

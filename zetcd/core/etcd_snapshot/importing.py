@@ -82,6 +82,8 @@ class Import:
         self._backend = backend
         self._options = options
         self._last = BucketRevision(0, 0)
+        #: The total size of the records that have been imported.
+        self.done_bytes = 0
         self._steps = self._run()
 
     def step(self) -> StoreState | None:
@@ -110,6 +112,7 @@ class Import:
                 for key, value in islice(records, STEP_RECORDS):
                     self._add(transaction, decode_revision(key), decode_key_value(value))
                     count += 1
+                    self.done_bytes += len(value)
             is_last = count < STEP_RECORDS
             yield None
         yield self._state()

@@ -66,8 +66,14 @@ class HistoryReader:
         self._stop = pack_key(state.current_revision + 1, 0)
         #: The number of records before ``_counted_stop`` that have not been read yet.
         self._unseen = 0
+        self._count = 0
         #: The key up to which records were counted, or b"" until the first step has counted them.
         self._counted_stop = b""
+
+    @property
+    def progress(self) -> tuple[int, int]:
+        """The number of records that have been read, and their total number."""
+        return self._count - self._unseen, self._count
 
     def step(self, transaction: ReadTransaction, bytes_max: int) -> list[tuple[bytes, bytes]]:
         """Return the next batch of (key, record) pairs, about ``bytes_max`` bytes in total.
@@ -86,7 +92,7 @@ class HistoryReader:
             rev = rev.left_compressed()
         if not self._counted_stop:
             self._counted_stop = pack_key(now.current_revision + 1, 0)
-            self._unseen = rev.count()
+            self._unseen = self._count = rev.count()
             entries = transaction.table(Table.INDEX).count()
             if entries != self._unseen:
                 raise rev.damaged(

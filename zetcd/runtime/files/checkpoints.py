@@ -49,6 +49,7 @@ from zetcd.runtime.files.checkpoint_tables import (
 from zetcd.runtime.files.disk_errors import no_room
 from zetcd.runtime.files.durable import File, FileSystem, ReadableFile, ReadFailed
 from zetcd.runtime.lmdb.checkpoint import store_maker
+from zetcd.telemetry.progress import Progress, no_progress
 
 #: The default number of bytes to read, hash or copy per step. A step of this size takes half a millisecond. The data
 #: written in each step delays the log's next fdatasync (see `python -m bench tails`).
@@ -203,13 +204,14 @@ class Verification:
             raise CorruptCheckpoint(f"{self._info.name}: the contents do not match the checksum")
         return chunk
 
-    def tables(self) -> Iterator[bytes]:
+    def tables(self, progress: Progress = no_progress) -> Iterator[bytes]:
         """Yield the table data in slices.
 
         The digest is not checked until after the last slice. This raises the same exceptions as `step`.
         """
         left = self._info.trailer.tables_bytes
         while chunk := self.step():
+            progress("loading a checkpoint", self._offset, self._end)
             if left:
                 yield chunk[:left]
                 left -= min(left, len(chunk))
@@ -234,6 +236,8 @@ class CheckpointFiles:
         self.cluster_id = cluster_id
         #: A function that returns the cluster history id to record in a new checkpoint.
         self.history_id: Callable[[], int] = lambda: 0
+        #: Receives the progress of `restore` and `make`.
+        self.progress: Progress = no_progress
         #: The number of bytes that a long-running operation processes per step.
         self.slice_bytes = slice_bytes
 
@@ -340,7 +344,8 @@ class CheckpointFiles:
         self.prepare()
         draft = self.begin(source, is_written=False, has_pages=has_pages)
         while (info := draft.step()) is None:
-            pass
+            if (history := draft.history) is not None:
+                self.progress("writing a checkpoint", *history.progress)
         return info
 
     def discard_draft(self) -> None:
@@ -386,7 +391,7 @@ class CheckpointFiles:
             try:
                 write_store(
                     info,
-                    verification.tables(),
+                    verification.tables(self.progress),
                     self.filesystem,
                     partial,
                     keys=keys,
