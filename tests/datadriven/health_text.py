@@ -14,6 +14,7 @@ Each line consists of a member name followed by any of these keywords:
     live=PERCENT  grows=LIVE,HISTORY (percent an hour)  compacts  disarms
     budget=MIB (of a store on disk)  short=SHORTAGE,SHORTAGE
     fails=CAUSE,CAUSE  archived  waited=SECONDS  silent=SECONDS
+    init (set up by zetcd init)  never (archived)  unrestorable  begins=DAYS
     standby=LAG_MS  obstacle=CODE  detail=WORD
 """
 
@@ -30,6 +31,7 @@ from zetcd.messages.health import (
     MemberReport,
     NodeCondition,
     ReplicatorReport,
+    Service,
     StandbyCondition,
     StoreSpace,
     WriteFailure,
@@ -110,10 +112,16 @@ class Described:
                 WriteFailure("etcd-gateway-0", cause, "what it saw")
                 for cause in filter(None, self.words.get("fails", "").split(","))
             ),
-            archive=ArchiveCondition(self.number("waited"), self.number("silent"))
+            archive=ArchiveCondition(
+                self.number("waited"),
+                self.number("silent"),
+                unrestorable="of this" * self.has("unrestorable"),
+            )
             if self.has("archived")
             else None,
-            archive_record=ArchiveRecord(1, 7, 86_400),
+            archive_record=ArchiveRecord(1) if self.has("never") else ArchiveRecord(1, 7, 86_400),
+            service=Service(is_set_up=self.has("init")),
+            certificates_begin=NOW + 86_400 * self.number("begins"),
             unarchived_seconds=self.number("unarchived"),
             changed_authorities=("client cert-file",) if self.has("reissued") else (),
             standby=self.standby() if self.has("standby") else None,

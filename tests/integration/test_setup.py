@@ -19,6 +19,7 @@ from zetcd.client import Client, ClientOptions
 from zetcd.client.curve import CurveOptions
 from zetcd.client.web import TlsOptions
 from zetcd.commands.main import main
+from zetcd.config import load_config
 from zetcd.errors import AuthFailed, ExitCode, PermissionDenied, ZetcdError
 from zetcd.setup.host import Host
 from zetcd.setup.recovery import make_recovery_file
@@ -67,7 +68,7 @@ class Site:
     def join(self, name, options=""):
         assert "Delete" not in self.type(name, f"join a/join.secret {options}")
         self.start(name)
-        self.type(name, f"join {name}/join.secret {options}")
+        return self.type(name, f"join {name}/join.secret {options}")
 
     def client(self, name, identity=""):
         identity = identity or f"{name}/root"
@@ -199,7 +200,15 @@ def test_members_join_and_one_is_replaced(site, tmp_path):
     site.type("b", "join a/join.secret --dry-run")
     assert (len(site.members()), (tmp_path / "b").exists()) == (1, False)
 
-    site.join("b")
+    config = tmp_path / "a/config.toml"
+    audit = f'[audit]\nfile = "{tmp_path}/audit.log"\n'
+    config.write_text(f"quota-backend-bytes = {5 << 30}\n{config.read_text()}{audit}")
+    site.stop("a")
+    site.start("a")
+    assert "not carried over: audit.file, the archive's retention." in site.join("b")
+    assert load_config("b/config.toml").quota_bytes() == 5 << 30
+    with site.client("a") as client:
+        assert "backup-missing" in {each.code for each in client.health().findings}
     site.join("c")
     site.stop("c")
     wait_until(lambda: [e.state for e in site.members()] == ["ok", "ok", "missing"], "c is missed")

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 
 from zetcd.backup.continuity import NotYet
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.stores.object_store import ObjectStore
-from zetcd.config.installation import KEYS_FOLDER, ArchiveTarget
+from zetcd.config.installation import KEYS_FOLDER, MOVED_SUFFIX, ArchiveTarget
 
 
 class MountedArchive(DirectoryStore):
@@ -43,11 +44,13 @@ def why_unrestorable(
     url, recipients = used
     if target is not None and target.recipient not in recipients:
         return "it is not encrypted for this cluster's recovery file"
-    try:
-        if not any(f"-{cluster_id:016x}-" in each.name for each in store.listed(KEYS_FOLDER)):
+    # If only root can list the folder, it exists, and nothing more is known.
+    with suppress(PermissionError):
+        names = [each.name for each in store.listed(KEYS_FOLDER)]
+        if not any(f"-{cluster_id:016x}-" in each for each in names):
             return "its setup folder does not contain this cluster's keys"
-    except PermissionError:
-        pass  # The folder exists, but only root can list it.
+        if any(each.endswith(MOVED_SUFFIX) for each in names):
+            return "another member has moved the archive"
     if target is not None and url != target.url:
         return "it is not in the place that zetcd init or zetcd rotate archive recorded"
     return ""

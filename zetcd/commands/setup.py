@@ -237,6 +237,6 @@ def rotate_command(
         from zetcd.setup.secret import Stage  # noqa: PLC0415
 
         if step.startswith("archive"):
-            rotate.change_archive(host, url or "", needs_credentials=step != "archive")
+            rotate.change_archive(host, url or "", only_credentials=step != "archive")
         else:
             rotate.rotate(host, Stage[step.upper()], secret_file)

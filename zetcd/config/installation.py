@@ -19,6 +19,8 @@ URL_VARIABLE: Final = "ZETCD_ARCHIVE"
 RECIPIENT_VARIABLE: Final = "ZETCD_ARCHIVE_RECIPIENT"
 #: The folder in the archive that holds the cluster's encrypted keys.
 KEYS_FOLDER: Final = "setup/"
+#: The suffix of the note that a moved archive leaves in that folder. The note contains the new URL, encrypted.
+MOVED_SUFFIX: Final = ".moved"
 
 
 class ArchiveTarget(NamedTuple):

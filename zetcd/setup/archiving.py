@@ -81,12 +81,14 @@ def restart(host: Host, config: Config) -> None:
     host.run("systemctl", "stop", units.ARCHIVER)
     if not host.is_dry_run:
         with suppress(FileNotFoundError), as_owner_of(Path(config.wal_dir, HOLD_NAME)):
-            update_summary(Path(config.wal_dir), destination="", error="", has_exited=False)
+            update_summary(
+                Path(config.wal_dir), destination="", unrestorable="", error="", has_exited=False
+            )
     host.run("systemctl", "start", units.ARCHIVER)
 
 
 def confirm(host: Host, secret: ClusterSecret, config: Config) -> None:
-    """Wait until the archiver has archived everything that the cluster has committed so far.
+    """Wait until the archiver has archived everything that the cluster has committed so far. ``--dir`` has none.
 
     Raises:
         SetupError: the member does not serve, or the archiver has exited, keeps failing or takes too long.
@@ -98,27 +100,27 @@ def confirm(host: Host, secret: ClusterSecret, config: Config) -> None:
     began = said_at = well_at = time.monotonic()
     while True:
         summary, now = read_summary(Path(config.wal_dir)), time.monotonic()
-        is_running = not host.output("systemctl", "is-active", units.ARCHIVER)[0]
+        if summary is not None and summary.unrestorable:
+            raise SetupError(
+                f"the recovery file cannot restore from the archive at {summary.destination}, because "
+                f'{summary.unrestorable}. See "The archive" in: zetcd manual setup'
+            )
+        is_running = host.is_active(units.ARCHIVER)
         if is_running and not (summary and summary.error):
             well_at = now
             is_current = summary is not None and summary.destination == secret.archive.url
             if is_current and archived_index(config) >= committed:
-                break
+                return
         if not is_running or now > min(well_at + _FAILING_SECONDS, began + _SUCCESS_SECONDS):
             raise _failure(host, secret.archive)
         if now > said_at + _PROGRESS_SECONDS:
             said_at = now
             say(f"  the archive has reached entry {archived_index(config)} of {committed}")
         time.sleep(_POLL_SECONDS)
-    if summary is not None and summary.unrestorable:
-        raise SetupError(
-            f"the recovery file cannot restore from {secret.archive.url}, because {summary.unrestorable}; "
-            f"check for overrides with: systemctl cat {units.ARCHIVER}"
-        )
 
 
 def _failure(host: Host, access: ArchiveAccess) -> SetupError:
-    _, log = host.output("journalctl", "-u", units.ARCHIVER, "-n", "6", "-o", "cat")
+    log = host.last_lines(units.ARCHIVER)
     return SetupError(
         f"the member is serving, but it has no backup, because its archiver has not succeeded at {access.url}. "
         f"The archiver's log ends with:\n{log}\nRemove the cause, then run this command again. To change the "

@@ -93,8 +93,7 @@ def init_restored(host: Host, place: Place, order: Restore, progress: Progress) 
     else:
         if secret is None:
             install.require_no_data(config)
-        if not order.url:
-            recovery.require_not_moved(recovery.opened(access), order.recovery_file)
+        recovery.require_not_moved(recovery.opened(access), order.recovery_file)
         check_machine(config)
         secret, make_data = _plan_restore(config, access, order, progress)
         _prepare(host, access)

@@ -228,17 +228,13 @@ class Host:
         """Return the path of a systemd unit."""
         return _UNITS / name
 
-    def output(self, *command: str) -> tuple[int, str]:
-        """Run a system command that changes nothing, and return its exit code and output."""
-        done = subprocess.run(  # noqa: S603 - no shell reads the arguments
-            command,
-            capture_output=True,
-            text=True,
-            errors="replace",
-            check=False,
-            timeout=_COMMAND_SECONDS,
-        )
-        return done.returncode, done.stdout.strip()
+    def is_active(self, unit: str) -> bool:
+        """Return whether a service is running."""
+        return _output("systemctl", "is-active", unit) == "active"
+
+    def last_lines(self, unit: str) -> str:
+        """Return the end of a service's log."""
+        return _output("journalctl", "-u", unit, "-n", "6", "-o", "cat")
 
     def install_units(self, units: Mapping[str, str]) -> None:
         """Write any missing unit files, and enable all of the units to start at boot."""
@@ -266,6 +262,11 @@ class Host:
                 return
             process.kill()
         raise SetupError(f"{shown} timed out after {_COMMAND_SECONDS} s; check journalctl -e")
+
+
+def _output(*command: str) -> str:
+    done = subprocess.run(command, capture_output=True, check=False, timeout=_COMMAND_SECONDS)  # noqa: S603 - no shell
+    return done.stdout.decode(errors="replace").strip()
 
 
 def program() -> tuple[str, ...]:

@@ -204,14 +204,15 @@ def _refusal(old: Member, verdict: Verdict) -> str:
 
 
 def _check_archive(secret: ClusterSecret) -> None:
-    found = recovery.deposits(recovery.opened(secret.archive), secret.cluster_id)
+    store = recovery.opened(secret.archive)
+    found = recovery.deposits(store, secret.cluster_id)
     if not found:
         raise SetupError(
             f"this machine cannot find this cluster's archive at {secret.archive.url}; all members "
             "must share the same archive",
             ExitCode.DATA_DIR,
         )
-    if found[-1] > recovery.Deposit.of(secret):
+    if found[-1] > recovery.Deposit.of(secret) or recovery.has_moved(store):
         text = (
             "the join secret predates the latest zetcd rotate step; get a new copy of the secret from a member "
             "that has completed that step"

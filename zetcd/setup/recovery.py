@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from zetcd.backup.stores.age_keys import Identities, sealing_for
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.backup.stores.opening import destination_of, open_store
-from zetcd.config.installation import KEYS_FOLDER
+from zetcd.config.installation import KEYS_FOLDER, MOVED_SUFFIX
 from zetcd.errors import ArchiveMismatch, ExitCode, InvalidArgument
 from zetcd.health.words import printable
 from zetcd.setup.host import Host, Readers
@@ -34,8 +34,7 @@ _NAME: Final = re.compile(FOLDER + r"(\d+)-([0-9a-f]{16})-(\d+)-(\d)-([0-9a-f]{1
 #: only member that had a rotation's new keys.
 ABANDONED: Final = ".abandoned"
 _ENDPOINT: Final = ".endpoint"
-#: The suffix of the note that a moved archive leaves behind. The note contains the new URL.
-_MOVED: Final = ".moved"
+_AGE_HEADER: Final = b"age-encryption.org/"
 _ARCHIVE_LINE: Final = "# archive: "
 _METADATA: Final = "ZETCD_METADATA_CREDENTIALS"
 _PREFIXES: Final = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
@@ -119,7 +118,7 @@ def move(host: Host, old: ArchiveAccess, secret: ClusterSecret) -> None:
     store, files = opened(secret.archive), {}
     for each in store.listed(FOLDER):
         # A copy of the old archive contains the old URL and possibly the old note.
-        if each.name.endswith(_MOVED) or each.name == str(Deposit.of(secret)):
+        if each.name.endswith(MOVED_SUFFIX) or each.name == str(Deposit.of(secret)):
             store.delete(each.name)
     deposit(host, secret)
     try:
@@ -127,22 +126,28 @@ def move(host: Host, old: ArchiveAccess, secret: ClusterSecret) -> None:
         files = {e.name: source.read(e.name, FILE_BYTES_MAX) for e in source.listed(FOLDER)}
         if files:
             note = sealing_for([old.recipient])(secret.archive.url.encode())
-            source.put(f"{FOLDER}{time.time_ns():020d}{_MOVED}", [note])
+            source.put(f"{FOLDER}{time.time_ns():020d}{MOVED_SUFFIX}", [note])
     except (OSError, InvalidArgument) as error:
         say(f"Warning: cannot leave a note in the old archive, so do not restore from it: {error}")
     store = opened(secret.archive)
     for name, content in files.items():
-        if name.endswith((".age", ABANDONED, _ENDPOINT)):
+        # Copy only encrypted files, because the member's user could have linked a name to one of root's files.
+        if content.startswith(_AGE_HEADER) and not name.endswith(MOVED_SUFFIX):
             store.put(name, [content])
+
+
+def has_moved(store: ObjectStore) -> bool:
+    """Return whether a member has moved the cluster from this archive to another one."""
+    return any(each.name.endswith(MOVED_SUFFIX) for each in store.listed(FOLDER))
 
 
 def require_not_moved(store: ObjectStore, recovery_file: Path) -> None:
     """Raise `SetupError` if the cluster has moved to another archive, so that this one lacks its latest changes."""
-    if notes := _decrypted(store, _MOVED, recovery_file):
+    if notes := _decrypted(store, MOVED_SUFFIX, recovery_file):
         url = shlex.quote(printable(notes[max(notes)].decode(errors="replace")))
         raise SetupError(
-            f"the archive has been moved to {url}. Add --archive {url}, or name the old archive with --archive "
-            "to restore the state from before the move",
+            f"this archive has been moved to {url}; restore with --archive {url}. To restore the state from before "
+            f"the move, first delete the files {FOLDER}*{MOVED_SUFFIX} in this archive",
             ExitCode.DATA_DIR,
         )
 

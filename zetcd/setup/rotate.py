@@ -62,14 +62,14 @@ def renew(host: Host) -> None:
     say("The certificates are up to date.")
 
 
-def change_archive(host: Host, url: str = "", *, needs_credentials: bool = False) -> None:
+def change_archive(host: Host, url: str = "", *, only_credentials: bool = False) -> None:
     """Point the archiver at the archive at ``url`` (by default, the recorded one), and confirm that it works.
 
     Credentials in the environment replace the stored ones.
     """
     secret, config = own_secret(host), load_config(host.config_file)
     old = access = secret.archive
-    if url or needs_credentials or recovery.variables_for(old.url):
+    if url or only_credentials or recovery.variables_for(old.url):
         access = recovery.access_from_environment(url or old.url, old.recipient)
     if url:
         _require_no_other_cluster(access, secret)
@@ -85,9 +85,11 @@ def change_archive(host: Host, url: str = "", *, needs_credentials: bool = False
     write_profile(host, secret, config)
     archiving.write_variables(host, access)
     if host.is_system:
-        archiving.install_unit(host)
+        if not only_credentials:
+            archiving.install_unit(host)
         archiving.restart(host, config)
-        archiving.confirm(host, secret, config)
+        if host.is_active("zetcd"):
+            archiving.confirm(host, secret, config)
     else:
         archiving.write_retention(host, units.RETENTION)
         say(f"Restart the archiver now:\n  {units.archiver_script(host)}")

@@ -38,6 +38,24 @@ def test_a_lost_archiver_is_missed_after_a_restart_until_archiving_is_ended(tmp_
     assert (settled(archive).record.is_archived, archive.unarchived_seconds) == (False, 0)
 
 
+def test_a_member_that_init_set_up_misses_its_archive_from_the_start(tmp_path):
+    archive = settled(ClusterArchive(tmp_path, is_expected=True))
+    for index, seconds in ((None, 1), (0, 1), (7, 0)):
+        progress = None if index is None else ArchiveProgress(index, 0)
+        archive.observe(WalActorState(archive=progress), [], 0, 1000)
+        assert settled(archive).unarchived_seconds == seconds
+
+
+def test_the_administrator_can_end_an_archive_that_was_only_expected(tmp_path):
+    archive = settled(ClusterArchive(tmp_path, is_expected=True))
+    archive.end()
+    archive.observe(UNARCHIVED, [], 0, 1000)
+    settled(archive)
+    archive = settled(ClusterArchive(tmp_path, is_expected=True))
+    archive.observe(UNARCHIVED, [], 100, 1100)
+    assert settled(archive).unarchived_seconds == 0
+
+
 def test_a_restart_of_the_wal_actor_ends_nothing_and_keeps_the_lag(tmp_path):
     (tmp_path / "archived-cluster.json").write_bytes(b"\xff damaged")
     archive = settled(ClusterArchive(tmp_path))

@@ -170,6 +170,8 @@ class Preparation:
             if host.is_system:
                 host.run("systemctl", "stop", "zetcd")
             say("  download a snapshot from etcd")
+        elif Path(config.data_dir).stat().st_uid != 0:
+            return
         with host.filling(Path(config.data_dir)):
             if not holds_log(config.wal_dir):
                 self._clusters.seed(config)

@@ -1,0 +1,134 @@
+"""Tests that the archive's place and key are stated once, and that the recovery file follows a move."""
+
+from __future__ import annotations
+
+import shutil
+import socket
+import time
+
+import pytest
+
+from tests.unit.setup.test_files import host, init, state, verifies, zetcd  # noqa: F401 - fixtures
+from zetcd.backup.continuity import NotYet
+from zetcd.backup.recoverable import mounted_archive, why_unrestorable
+from zetcd.backup.stores.directory import DirectoryStore
+from zetcd.config import config_from_table
+from zetcd.config.installation import archive_target, setup_directory
+from zetcd.config.shared import changed_settings
+from zetcd.core.archive.retention import Retention
+from zetcd.runtime.tls.certificate_files import certificate_files
+from zetcd.setup import recovery, units
+from zetcd.setup.credentials import renew_certificates
+from zetcd.setup.member_config import with_shared
+from zetcd.setup.secret import DAY_SECONDS, own_secret
+
+# ruff: noqa: F811 - the imported fixtures
+
+
+def problem(host, folder, recipient=""):
+    secret, target = state(host)[0], archive_target(host.directory)
+    used = str(folder), (recipient or secret.archive.recipient,)
+    return why_unrestorable(DirectoryStore(folder), used, target, secret.cluster_id)
+
+
+def move(host, folder):
+    folder.mkdir(exist_ok=True)
+    return zetcd("rotate", "archive", "--to", folder, "--dir", host.directory)
+
+
+def restore(host, *flags):
+    place = ("--dir", host.directory.with_name("b"), "--address", "127.0.0.1")
+    return zetcd("init", "--restore", host.recovery_file, *place, *flags)
+
+
+def test_no_unit_contains_the_archive_and_renew_records_it_after_an_upgrade(host):
+    secret, config = state(host)
+    text = "".join([units.archiver_unit(host), *units.units_of(host).values()])
+    assert (secret.archive.url in text, "age1" in text, "MountsFor" in text) == (False,) * 3
+    (host.directory / "archive-target.env").unlink()
+    assert (setup_directory(config), archive_target(host.directory)) == (host.directory, None)
+    zetcd("renew", "--dir", host.directory)
+    assert archive_target(host.directory) == (secret.archive.url, secret.archive.recipient)
+
+
+def test_an_archiver_learns_why_the_recovery_file_cannot_restore(host, tmp_path):
+    archive, copy = tmp_path / "archive", tmp_path / "copy"
+    assert problem(host, archive) == ""
+    assert "not encrypted for" in problem(host, archive, "age1other")
+    copy.mkdir()
+    assert "this cluster's keys" in problem(host, copy)
+    shutil.copytree(archive, copy, dirs_exist_ok=True)
+    assert "not in the place" in problem(host, copy)
+
+
+def test_nothing_is_written_to_a_bare_mount_point(host, tmp_path):
+    archive = tmp_path / "archive"
+    store = mounted_archive(str(archive), archive_target(host.directory))
+    assert store.put("a/before", [b""])
+    archive.rename(tmp_path / "disk")
+    archive.mkdir()
+    for use in (lambda: store.put("a/b", [b""]), lambda: store.check("a/b"), store.listed):
+        with pytest.raises(NotYet):
+            use()
+    for step in ("begin", "archive"):
+        assert zetcd("rotate", step, "--dir", host.directory).exit_code == 7
+    assert list(archive.iterdir()) == []
+    (tmp_path / "disk").replace(archive)
+    assert store.put("a/b", [b""])
+
+
+def test_a_moved_archive_has_the_keys_and_each_old_one_names_its_successor(host, tmp_path):
+    first, second, third = tmp_path / "archive", tmp_path / 'b "$x', tmp_path / "c"
+    (first / "setup/linked.age").symlink_to(host.secret_file)
+    assert move(host, second).exit_code == 0
+    assert not (second / "setup/linked.age").exists()
+    assert (archive_target(host.directory).url, problem(host, second)) == (str(second), "")
+    assert "has moved" in problem(host, first)
+    shutil.copytree(second, third)
+    move(host, third)
+    store = DirectoryStore(third)
+    kept = recovery.withdraw(store, recovery.deposits(store)[-1], host.recovery_file)
+    assert kept.archive.url == str(third)
+    assert f"--archive '{second}'" in restore(host).output
+    assert f"--archive {third}" in restore(host, "--archive", second).output
+    move(host, first)
+    assert problem(host, first) == ""
+
+
+def test_the_archive_is_not_moved_into_that_of_another_cluster(init, host, tmp_path):
+    (tmp_path / "other").mkdir()
+    init("--dir", tmp_path / "b", "--archive", tmp_path / "other")
+    assert move(host, tmp_path / "other").exit_code == 7
+    assert archive_target(host.directory).url == str(tmp_path / "archive")
+
+
+def test_retention_is_read_from_a_unit_and_from_an_archiver():
+    unit = "# --keep 1d\nExecStart=zetcd backup run --to /a --keep=9d \\\n --keep-daily 3 --every 5"
+    assert units.retention_in(unit) == "--keep=9d --keep-daily 3"
+    assert Retention(40 * 86_400, 30).flags == "--keep 40d --keep-daily 30 --keep-weekly 0"
+
+
+def test_a_new_member_takes_limits_but_no_paths():
+    own = {"name": "a", "audit": {"file": "/secret"}, "raft": {"leader-priority": 5}}
+    limits = {"quota-backend-bytes": 8 << 30, "max-txn-ops": 9, "gateway": {"sessions-max": 7}}
+    told = changed_settings(config_from_table(own | limits))
+    assert (told["audit.file"], "/secret" in str(told)) == ("", False)
+    told |= {"max-of-a-later-release": "1", "data-dir": '"/elsewhere"'}
+    defaults = {"auto-compaction-retention": "0", "auto-disarm-nospace": False}
+    assert with_shared({"auto-disarm-nospace": True}, told) == limits | defaults
+
+
+def test_certificates_and_commands_follow_the_host_name_and_a_new_address(host, monkeypatch):
+    monkeypatch.setattr(socket, "gethostname", lambda: "Node7.example.test")
+    host.config_file.write_text(host.config_file.read_text().replace("127.0.0.1", "127.0.0.2"))
+    assert own_secret(host).endpoints[0].startswith("https://127.0.0.2:")
+    zetcd("renew", "--dir", host.directory)
+    for name in ("node7", "node7.example.test"):
+        assert verifies(host.directory, "ca.crt", "server.crt", "-verify_hostname", name)
+
+
+def test_a_member_reports_when_its_certificate_becomes_valid(host):
+    (secret, config), later = state(host), time.time() + 40 * DAY_SECONDS
+    renew_certificates(host, secret, config, later)
+    files = certificate_files(config.peer_transport_security, "peer")
+    assert max(each.begins for each in files) == pytest.approx(later - 3600, abs=2)
