@@ -6,6 +6,7 @@ by its name. Published ports and restart policies are not imitated.
 
 import json
 import os
+import re
 import shlex
 import tarfile
 from pathlib import Path
@@ -135,7 +136,8 @@ class Service:
 
     def exit_code(self):
         until(lambda: not self._is_running(), f"{self.name} to exit", interval=0.2)
-        return self._engine.ctr("task", "delete", self.name, check=False).returncode
+        said = self._engine.ctr("task", "delete", self.name).stderr
+        return int(found[1]) if (found := re.search(r"exit code (\d+)", said)) else 0
 
     def refusal(self):
         """Start a container that must fail, and return the error that it logs."""

@@ -14,6 +14,11 @@ _PATIENT = {"loop_wait": 2, "retry_timeout": 120, "ttl": 300}
 def test_postgresql_stays_primary(compose, engine, tmp_path):
     service = compose("usual.yaml")["command"]
     log = tmp_path / "patroni.log"
+    # Patroni runs outside a container, so it cannot resolve the service's name.
+    service.definition["command"] = [
+        each.replace("//command:", f"//{service.address}:")
+        for each in service.definition["command"]
+    ]
 
     def start():
         service.up().wait_until_healthy()
