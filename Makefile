@@ -425,7 +425,8 @@ test-install: $(VENV)/.dev-stamp ## install each client into a new project as it
 
 .PHONY: clients
 clients: $(VENV)/.dev-stamp ## test third-party Go, Python, Node.js, Rust and Java clients (some take minutes to build)
-	@exec $(BIN)/python -m pytest -m clients -v tests/integration/etcd_api $(PYTEST)
+	@$(NEED_APISERVER)
+	@APISERVER="$(APISERVER)" exec $(BIN)/python -m pytest -m clients -v tests/integration/etcd_api $(PYTEST)
 
 .PHONY: test-s3
 test-s3: $(VENV)/.dev-stamp ## run the archive's tests on SeaweedFS, a real S3 server (WEED=path to weed; otherwise micromamba installs it)

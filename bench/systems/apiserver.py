@@ -22,7 +22,7 @@ from bench.systems.member import Member, MemberPlan
 _PATIENCE_SECONDS: Final = 300
 _LOOK_SECONDS: Final = 0.02
 #: Flags that let the apiserver run without controllers or a network, and that disable request throttling.
-_ALONE: Final = (
+ALONE: Final = (
     "--bind-address=127.0.0.1",
     "--advertise-address=127.0.0.1",
     "--endpoint-reconciler-type=none",
@@ -71,10 +71,10 @@ class Apiserver:
         self._home = cluster.directory.path / "apiserver"
         self._home.mkdir()
         (self._home / "tokens").write_text(f"{self._token},bench,1,system:masters\n")
-        (self._home / "key").write_bytes(_signing_key())
+        (self._home / "key").write_bytes(signing_key())
         self._command = (
             str(program),
-            *_ALONE,
+            *ALONE,
             f"--etcd-servers={','.join(f'http://{each}' for each in cluster.endpoints)}",
             f"--secure-port={port}",
             f"--cert-dir={self._home}",
@@ -130,7 +130,8 @@ class Apiserver:
         return False
 
 
-def _signing_key() -> bytes:
+def signing_key() -> bytes:
+    """Generate a key for signing service account tokens."""
     return ec.generate_private_key(ec.SECP256R1()).private_bytes(
         serialization.Encoding.PEM,
         serialization.PrivateFormat.TraditionalOpenSSL,

@@ -152,9 +152,12 @@ def join_command(host: Host, place: Place, secret_file: Path, replace: str) -> N
 @click.command("grant")
 @click.argument("name")
 @click.option(
-    "--prefix",
-    required=True,
-    help="Key prefix that the application is allowed to access, such as /shop/.",
+    "--prefix", help="Key prefix that the application is allowed to access, such as /shop/."
+)
+@click.option(
+    "--admin",
+    is_flag=True,
+    help="Grant the root role, which allows everything, instead of a prefix.",
 )
 @click.option("--read-only", is_flag=True, help="Grant the application read-only access.")
 @click.option(
@@ -170,19 +173,28 @@ def join_command(host: Host, place: Place, secret_file: Path, replace: str) -> N
     help="Directory to write the application's credentials to. Default: ./NAME.",
 )
 @DIR_OPTION
-def grant_command(
-    name: str, *, prefix: str, read_only: bool, days: int, out: Path | None, directory: Path | None
+def grant_command(  # noqa: PLR0913 - one for each option
+    name: str,
+    *,
+    prefix: str | None,
+    admin: bool,
+    read_only: bool,
+    days: int,
+    out: Path | None,
+    directory: Path | None,
 ) -> None:
-    """Create a user, role and credentials for an application.
+    """Create a user, role and credentials for an application or a person.
 
-    Run this command on a member that was set up with init or join. To renew the application's certificate, run the
-    command again.
+    Run this command on a member that was set up with init or join. To renew the certificates, run the command again.
     """
+    if admin == (prefix is not None) or (admin and read_only):
+        raise click.UsageError("specify either --prefix, optionally with --read-only, or --admin")
     with on_host(directory) as host:
         from zetcd.setup.grant import Grant, grant  # noqa: PLC0415
 
         output = (out or Path(name)).absolute()
-        grant(host, Grant(name, os.fsencode(prefix), read_only, days, output))
+        keys = None if prefix is None else os.fsencode(prefix)
+        grant(host, Grant(name, keys, read_only, days, output))
 
 
 @click.command("renew")

@@ -174,7 +174,8 @@ def _make_empty(config: Config) -> None:
         with store.backend.write() as transaction:
             users = WritableAuthTables(transaction)
             users.save_role(Role("root"))
-            users.save_user(User("root", roles=("root",), no_password=True))
+            # No password matches the empty hash, but an administrator can set one later.
+            users.save_user(User("root", roles=("root",)))
             users.save_state(AuthState(is_enabled=True))
         store.found(Identity(config.cluster_id(), config.member_id()), founders_of(config), 0)
         return store.backend

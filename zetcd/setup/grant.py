@@ -1,10 +1,12 @@
-"""Implements ``zetcd grant``, which gives an application access to a key prefix.
+"""Implements ``zetcd grant``, which gives an application or a person access to a key prefix or to the whole cluster.
 
-The command creates a user, a role for the prefix, and a directory containing the credentials.
+The command creates a user, a role of the same name, and a directory containing the credentials.
 
-etcd API clients log in with a certificate. Native clients encrypt the connection with the members' public key and log
-in with a password. Both methods identify a user in the store, so granting or revoking access does not change any files
-on the members.
+gRPC clients log in with a certificate. Native clients, JSON clients and the console log in with a password. Both
+methods identify a user in the store, so granting or revoking access does not change any files on the members.
+
+The JSON API rejects certificates that name a user, but the members require a certificate on every TLS connection. JSON
+clients therefore get a second certificate, which has no common name and grants no permissions.
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ from typing import NamedTuple
 from zetcd.client import Client
 from zetcd.client.requests import prefix_end
 from zetcd.common.keys import authority
+from zetcd.core.auth.grants import ROOT
 from zetcd.errors import ExitCode
 from zetcd.messages.auth import Permission, PermissionType
 from zetcd.messages.cluster import Member
@@ -38,14 +41,17 @@ class Grant(NamedTuple):
     """Describes the access to grant to an application."""
 
     name: str
-    prefix: bytes
+    #: The key prefix, or None for an administrator.
+    prefix: bytes | None
     is_read_only: bool
     days: int
     directory: Path
 
     @property
-    def permission(self) -> Permission:
-        """The permission to grant to the application's role."""
+    def permission(self) -> Permission | None:
+        """The permission to grant to the application's role, or None for an administrator."""
+        if self.prefix is None:
+            return None
         kind = PermissionType.READ if self.is_read_only else PermissionType.READWRITE
         return Permission(kind, self.prefix, prefix_end(self.prefix))
 
@@ -53,7 +59,7 @@ class Grant(NamedTuple):
 def grant(host: Host, order: Grant) -> None:
     """Grant an application access, or renew its certificate."""
     check_name("NAME", order.name)
-    if not order.prefix:
+    if order.prefix == b"":
         raise SetupError(
             "--prefix must not be empty; specify a key prefix such as /shop/", ExitCode.USAGE
         )
@@ -72,9 +78,11 @@ def grant(host: Host, order: Grant) -> None:
             client.user_add(order.name, _new_password(output))
         if not has_role:
             client.role_add(order.name)
-        wanted = order.permission
-        client.role_grant_permission(order.name, wanted.type, wanted.key, wanted.range_end)
         client.user_grant_role(order.name, order.name)
+        if wanted := order.permission:
+            client.role_grant_permission(order.name, wanted.type, wanted.key, wanted.range_end)
+        else:
+            client.user_grant_role(order.name, ROOT)
         expires = _write_files(output, secret, order, members)
     _conclude(order, members, expires)
 
@@ -90,8 +98,10 @@ def _check_name_is_free(client: Client, order: Grant, *, has_user: bool, has_rol
     if not has_user:
         return
     permissions = client.role_get(name).permissions if has_role else ()
-    is_unfinished = not permissions and (order.directory / _OWNER_FILE).exists()
-    if name == "root" or not (order.permission in permissions or is_unfinished):
+    is_admin = ROOT in client.user_get(name).roles
+    is_same = (order.permission in permissions) if order.permission else is_admin and has_role
+    is_unfinished = not (permissions or is_admin) and (order.directory / _OWNER_FILE).exists()
+    if name == ROOT or not (is_same or is_unfinished):
         raise SetupError(
             f"the name {name} is already in use with different permissions; choose another name, or change the "
             "permissions with zetcdctl role grant-permission"
@@ -118,14 +128,19 @@ def _write_files(
     output: Host, secret: ClusterSecret, order: Grant, members: Sequence[Member]
 ) -> float:
     """Write the credential files and return the certificate's expiry time."""
-    key = private_key(output, output.directory / "client.key", Readers.ADMINISTRATOR)
     issuer, now = secret.newest.clients.pair(), time.time()
     expires = min(now + order.days * DAY_SECONDS, authority.expiry(issuer.certificate))
-    issued = authority.issue(issuer, authority.Subject(order.name), key, now, expires)
+
+    def certificate(stem: str, user: str) -> str:
+        key = private_key(output, output.directory / f"{stem}.key", Readers.ADMINISTRATOR)
+        issued = authority.issue(issuer, authority.Subject(user), key, now, expires)
+        return authority.certificate_pem(issued.certificate).decode()
+
     variables = client_variables(admin.client_urls(members), Path(), "client")
     for name, content in {
         "ca.crt": admin.client_authorities(secret.generations),
-        "client.crt": authority.certificate_pem(issued.certificate).decode(),
+        "client.crt": certificate("client", order.name),
+        "anonymous.crt": certificate("anonymous", ""),
         "members.pub": "".join(each.native_public for each in secret.generations),
         "client.env": environment_text(variables),
     }.items():
@@ -135,20 +150,27 @@ def _write_files(
 
 def _conclude(order: Grant, members: Sequence[Member], expires: float) -> None:
     verb = "read" if order.is_read_only else "read and write"
+    access = (
+        "administer the cluster"
+        if order.prefix is None
+        else f"{verb} keys with the prefix {order.prefix.decode(errors='replace')!r}"
+    )
     has_password = (order.directory / "password").exists()
     password = (
-        "the password stored in the file 'password'"
-        if has_password
-        else "the password that was issued when access was first granted"
+        "stored in the file 'password'" if has_password else "issued when access was first granted"
     )
+    urls = admin.client_urls(members)
     say(
-        f"\nUser {order.name} can now {verb} keys with the prefix {order.prefix.decode(errors='replace')!r}. "
-        f"Deploy {order.directory} with the application.\n"
-        f"  etcd clients: {','.join(admin.client_urls(members))}\n"
+        f"\nUser {order.name} can now {access}. The credentials are in {order.directory}.\n"
+        f"  etcd clients: {','.join(urls)}\n"
         "    use ca.crt, client.crt and client.key\n"
-        f"  native clients: {','.join(map(native_url, admin.client_urls(members)))}\n"
-        f"    use members.pub, and log in as {order.name} with {password}\n"
-        f"The certificate expires on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}; "
-        "run this command again to renew it. The password does not expire.\n"
-        f"To revoke both credentials, run: zetcdctl user delete {order.name}"
+        "  JSON clients, such as Patroni: the same URLs\n"
+        "    use ca.crt, anonymous.crt and anonymous.key, and log in with the password\n"
+        f"  native clients: {','.join(map(native_url, urls))}\n"
+        "    use members.pub, and log in with the password\n"
+        "  the console: run zetcdctl console, and sign in with the password\n"
+        f"Use the password {password}. It does not expire.\n"
+        f"The certificates expire on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}; "
+        "run this command again to renew them.\n"
+        f"To revoke the access, run: zetcdctl user delete {order.name}"
     )

@@ -259,7 +259,8 @@ def now_command(
         from zetcd.backup.stores.age_keys import Identities  # noqa: PLC0415
 
         known = Identities(source.identity).recipients
-    archive.keys = source.keys((*known, *recipients))
+    keys = source.keys((*known, *recipients))
+    archive.keys = keys._replace(disk_key_file=archive.keys.disk_key_file)
     target = target_of("to", {"to_time": to_time}, archive)
     point = find(archive, target)
     with progress_shown() as progress:

@@ -21,9 +21,11 @@ from zetcd.commands.backup.options import (
     refusing,
     running_cluster,
 )
-from zetcd.errors import CorruptArchive, NotArchived
+from zetcd.errors import CorruptArchive, MissingEncryptionKey, NotArchived
 
 if TYPE_CHECKING:
+    from zetcd.backup.prove import Live, Proof
+    from zetcd.backup.replay import Progress
     from zetcd.backup.repository import StoredArchive
 
 #: The timeout for the hash request, which can take a long time on a large store.
@@ -106,9 +108,12 @@ def prove_command(source: Source, scratch: Path | None, wait: str, file: Path | 
     This command restores the latest state from the archive at URL. It exits with code 0 if the restored keys match the
     cluster's and the archive contains every revision written before the command started. It exits with code 1 if the
     archive is lagging behind, and with code 4 if the keys differ or the archive is damaged.
+
+    If --identity is the recovery file from zetcd init, only the disk keys that are stored in the archive are used,
+    because a restore would have no others.
     """
     from zetcd.backup.mark import present_of  # noqa: PLC0415
-    from zetcd.backup.prove import Live, prove, recording, write_metrics  # noqa: PLC0415
+    from zetcd.backup.prove import Live, recording, write_metrics  # noqa: PLC0415
 
     patience = duration_of(wait, "--wait")
     with running_cluster() as client:
@@ -117,7 +122,7 @@ def prove_command(source: Source, scratch: Path | None, wait: str, file: Path | 
         archive = source.archive_of(client)
         try:
             with recording(archive, note) as record, progress_shown() as progress:
-                proof = record(prove(archive, live, scratch, progress))
+                proof = record(_prove_as_restore(source, archive, live, scratch, progress))
         except (CorruptArchive, NotArchived):
             if file is not None:
                 write_metrics(file, archive, None, time.time())
@@ -125,6 +130,30 @@ def prove_command(source: Source, scratch: Path | None, wait: str, file: Path | 
     if file is not None:
         write_metrics(file, archive, proof, time.time())
     click.echo(f"Restored revision {proof.revision}: hash {proof.hash} matches the cluster")
+
+
+def _prove_as_restore(
+    source: Source, archive: StoredArchive, live: Live, scratch: Path | None, progress: Progress
+) -> Proof:
+    """Run a trial restore. With a recovery file, use nothing that ``zetcd init --restore`` would lack."""
+    from zetcd.backup.prove import prove  # noqa: PLC0415
+    from zetcd.backup.stores.opening import destination_of  # noqa: PLC0415
+
+    url = source.use_archived_keys(archive)
+    if not url:
+        return prove(archive, live, scratch, progress)
+    if url != destination_of(source.url):
+        note(
+            f"the recovery file points to {url}. To restore from this archive, pass --archive {source.url} to "
+            "zetcd init --restore"
+        )
+    try:
+        return prove(archive, live, scratch, progress)
+    except MissingEncryptionKey as error:
+        raise NotArchived(
+            f"the archived data needs a disk key that is not stored in the archive, so the recovery file is not "
+            f"enough to restore it ({error})"
+        ) from None
 
 
 COMMANDS: Final = (list_command, verify_command, prove_command)

@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -17,6 +17,7 @@ import click
 
 from zetcd.errors import (
     ArchiveMismatch,
+    CorruptArchive,
     ExitCode,
     InvalidArgument,
     NotArchived,
@@ -62,7 +63,8 @@ DISK_KEYS: Final = click.option(
     "--encryption-key-file",
     "disk_key_file",
     type=FILE,
-    help="File containing the members' disk encryption keys. Default: $ZETCD_ENCRYPTION_KEY_FILE.",
+    help="File containing the members' disk encryption keys. Default: $ZETCD_ENCRYPTION_KEY_FILE, or "
+    "the keys in the archive if --identity is a recovery file (except for restore).",
 )
 METADATA: Final = click.option(
     "--metadata-credentials",
@@ -139,7 +141,32 @@ class Source(NamedTuple):
         """Open all archives, or only those that match ``--cluster``."""
         from zetcd.backup.catalog import archives_in, selected  # noqa: PLC0415
 
-        return selected(archives_in(self.store(), self.keys()), self.url, self.cluster)
+        found = selected(archives_in(self.store(), self.keys()), self.url, self.cluster)
+        for each in found:
+            self._complete_keys(each.archive)
+        return found
+
+    def _complete_keys(self, archive: StoredArchive) -> None:
+        """Use the archived disk keys if no key file was specified. A key that is still missing is reported on use."""
+        from zetcd.common.keys.encryption import KEY_FILE_VARIABLE  # noqa: PLC0415
+
+        if not (self.disk_key_file or os.environ.get(KEY_FILE_VARIABLE)):
+            with suppress(NotArchived, CorruptArchive):
+                self.use_archived_keys(archive)
+
+    def use_archived_keys(self, archive: StoredArchive) -> str:
+        """If ``--identity`` is a recovery file, use only the disk keys that are stored in the archive.
+
+        Return the archive URL in the recovery file, or an empty string if there is no recovery file.
+        """
+        if self.identity is None:
+            return ""
+        from zetcd.setup.archived_keys import disk_key_file, recovery_url  # noqa: PLC0415
+
+        if url := recovery_url(self.identity):
+            file = disk_key_file(self.store(), archive.cluster_id, self.identity)
+            archive.keys = archive.keys._replace(disk_key_file=file)
+        return url
 
     def archive_of(self, client: Client) -> StoredArchive:
         """Open the archive for the running cluster's current history, unless ``--cluster`` selects another one."""
@@ -149,6 +176,7 @@ class Source(NamedTuple):
             return self.archive()
         archive = archive_of(client, self.store(), self.url, self.keys())
         archive.note = note
+        self._complete_keys(archive)
         return archive
 
     def of(self, client: Client) -> Source:

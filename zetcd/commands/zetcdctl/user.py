@@ -10,6 +10,7 @@ from zetcd.commands.zetcdctl.groups import CtlGroup
 from zetcd.commands.zetcdctl.password import ask_twice, read_word
 from zetcd.commands.zetcdctl.printer import AuthChanged, UserRoles
 from zetcd.commands.zetcdctl.role import show_role
+from zetcd.errors import AuthFailed, ZetcdError
 from zetcd.messages.auth import (
     UserAddRequest,
     UserAddResponse,
@@ -135,6 +136,22 @@ def passwd(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
     request = UserChangePasswordRequest(name, password)
     response = cli.client.call(request, UserChangePasswordResponse)
     cli.show(AuthChanged(b"Password updated", response.header))
+    if _is_rejected(cli, name, password):
+        click.echo(
+            f"Warning: {name} cannot log in with this password. A user that was created without a password can only "
+            "use a certificate. Create another user, for example with zetcd grant NAME --admin.",
+            err=True,
+        )
+
+
+def _is_rejected(cli: Cli, name: str, password: str) -> bool:
+    """Return whether a login fails. As in etcd, a password change succeeds even if the user cannot have a password."""
+    try:
+        with cli.connected(cli.anonymous_options()) as client:
+            client.authenticate(name, password)
+    except ZetcdError as error:
+        return isinstance(error, AuthFailed)
+    return False
 
 
 @command("grant-role", short_help="Grants a role to a user")

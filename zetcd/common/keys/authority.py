@@ -43,6 +43,7 @@ class Pair(NamedTuple):
 class Subject(NamedTuple):
     """A certificate's subject and permitted uses."""
 
+    #: The user or server name. If empty, the certificate has no common name and identifies no user.
     common_name: str
     #: The host names and IP addresses that a server certificate is valid for. Empty for other certificates.
     hosts: Sequence[str] = ()
@@ -149,6 +150,9 @@ def _builder(
 
 
 def _name(common_name: str) -> x509.Name:
+    if not common_name:
+        # Strict verification rejects an empty subject.
+        return x509.Name([x509.NameAttribute(NameOID.ORGANIZATIONAL_UNIT_NAME, "anonymous")])
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
 
 

@@ -231,7 +231,7 @@ def finish_call(connection: HttpConnection, exchange: Exchange, status: GrpcStat
         respond(connection, exchange, HttpAnswer(200, JSON, body))
     elif binding.method.server_streams:
         line = stream_error(status) + b"\n"
-        answer = HttpAnswer(http_status(status.code), JSON, line)
+        answer = HttpAnswer(_stream_status(exchange.request, status.code), JSON, line)
         respond(connection, exchange, answer)
     else:
         respond(connection, exchange, call_error(status))
@@ -342,6 +342,19 @@ def _finish_parts(connection: HttpConnection, exchange: Exchange, *, is_good: bo
 def http_status(code: Code) -> int:
     """Return the HTTP status that corresponds to a gRPC status code."""
     return _STATUSES[code]
+
+
+def _stream_status(request: Request, code: Code) -> int:
+    """Return the HTTP status for a stream that fails before its first message.
+
+    Patroni 3.0 never logs in again after a keep-alive fails with 401, so an expired token would demote PostgreSQL for
+    good. If the error arrives with 200, as it does later in a stream, Patroni logs in and takes a new lease.
+    """
+    is_keep_alive = request.path.endswith("/lease/keepalive")
+    is_patroni = request.header("user-agent").startswith("Patroni/")
+    if code is Code.UNAUTHENTICATED and is_keep_alive and is_patroni:
+        return HTTPStatus.OK.value
+    return http_status(code)
 
 
 def error_body(status: GrpcStatus) -> bytes:

@@ -1,0 +1,172 @@
+"""Follows the recipes in docs/access.md with a real Patroni and a real kube-apiserver."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from bench.systems.apiserver import ALONE, Connection, Refusal, signing_key
+from tests.integration import test_setup
+from tests.integration.cluster import wait_until
+from tests.manual.blocks import DOCS, chapters
+from tests.ports import free_ports
+from zetcd.errors import Compacted
+
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.clients,
+    pytest.mark.built,
+    pytest.mark.timeout(900),
+]
+site = test_setup.site
+PAGE = (DOCS / "access.md").read_text()
+APISERVER = Path(os.environ.get("APISERVER", DOCS.parent / "build/apiserver/bin/kube-apiserver"))
+_INITDB = max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
+LEADS = "the leader with the lock"
+NEEDS_PATRONI = pytest.mark.skipif(
+    not (shutil.which("patroni") and _INITDB) or os.geteuid(),
+    reason="needs root, and the packages patroni, python3-etcd and postgresql",
+)
+
+
+def settings(home):
+    api, database = (
+        {"listen": f"127.0.0.1:{port}", "connect_address": f"127.0.0.1:{port}"}
+        for port in free_ports(2)
+    )
+    return {
+        "scope": "test",
+        "name": "db1",
+        "restapi": api,
+        "watchdog": {"mode": "off"},
+        "bootstrap": {"dcs": {"loop_wait": 5}, "initdb": ["no-sync"]},
+        "postgresql": database
+        | {
+            "bin_dir": str(_INITDB.parent),
+            "data_dir": f"{home}/data",
+            "parameters": {"unix_socket_directories": home},
+            "authentication": {each: {"username": each} for each in ("superuser", "replication")},
+        },
+    }
+
+
+@contextmanager
+def patroni_in(home, config, log):
+    """Run Patroni as an unprivileged user, because PostgreSQL refuses to run as root."""
+    Path(home, "patroni.yml").write_text(config)
+    for each in (home, *Path(home).rglob("*")):
+        shutil.chown(each, "nobody")
+    with log.open("w") as output:
+        options = {
+            "cwd": home,
+            "user": "nobody",
+            "env": {"HOME": home},
+            "stdout": output,
+            "stderr": output,
+        }
+        with subprocess.Popen([shutil.which("patroni"), "patroni.yml"], **options) as patroni:
+            try:
+                wait_until(lambda: LEADS in log.read_text(), "PostgreSQL is primary", 120)
+                yield
+            finally:
+                patroni.terminate()
+
+
+def recipe(site, title, language, directory):
+    """Run a chapter's grant command, and return its settings, adapted to the member and ``directory``."""
+    command = chapters(PAGE)[title][0].script.removeprefix("zetcd ")
+    site.type("a", f"{command} --out {directory}")
+    text = re.search(rf"```{language}\n(.*?)```", PAGE, re.DOTALL)[1]
+    text = re.sub(r"node1:2379\S*", f"127.0.0.1:{site.ports['a']}", text)
+    return re.sub(r"/etc/\S*/zetcd", str(directory), text)
+
+
+def restart_with(site, old, new):
+    config = Path("a/config.toml")
+    assert old in config.read_text()
+    config.write_text(config.read_text().replace(old, new))
+    site.stop("a")
+    site.start("a")
+
+
+@NEEDS_PATRONI
+def test_patroni_keeps_its_lock_while_its_tokens_expire(site, tmp_path):
+    restart_with(site, "ttl=1h", "ttl=8s")
+    log = tmp_path / "patroni.log"
+    with tempfile.TemporaryDirectory() as home:
+        files = Path(home, "zetcd")
+        section = recipe(site, "Patroni", "yaml", files)
+        section = section.replace("PASSWORD", (files / "password").read_text())
+        others = "".join(f"{key}: {json.dumps(value)}\n" for key, value in settings(home).items())
+        with patroni_in(home, section + others, log), site.client("a") as root:
+            wait_until(lambda: log.read_text().count(LEADS) > 8, "Patroni keeps its lock", 180)
+            assert root.get(b"/service/test/leader").kvs[0].value == b"db1"
+            assert log.read_text().count("Trying to authenticate") > 2
+            assert "demot" not in log.read_text().lower()
+
+
+@contextmanager
+def running_apiserver(flags):
+    """Start an apiserver, and yield a connection to it once it is ready."""
+    (port,) = free_ports(1)
+    Path("tokens").write_text("token,test,1,system:masters\n")
+    Path("signing.key").write_bytes(signing_key())
+    own = f"--secure-port={port} --cert-dir=. --token-auth-file=tokens"
+    own += " --service-account-key-file=signing.key --service-account-signing-key-file=signing.key"
+
+    def connected():
+        return closing(Connection(port, Path("apiserver.crt"), "token"))
+
+    def is_ready():
+        assert process.poll() is None
+        with suppress(OSError, Refusal), connected() as connection:
+            return connection.request("/readyz")
+
+    command = [APISERVER, *ALONE, *own.split(), *flags.split()]
+    with Path("apiserver.log").open("w") as log, subprocess.Popen(command, stderr=log) as process:
+        try:
+            wait_until(is_ready, "the apiserver is ready", 400)
+            with connected() as connection:
+                yield connection
+        finally:
+            process.kill()
+
+
+def assert_stores_and_compacts(site, flags):
+    def is_compacted():
+        try:
+            root.get(b"/registry/configmaps/default/first", revision=revision)
+        except Compacted:
+            return True
+        # Only a later revision can be compacted.
+        root.put(b"other", b"")
+        return False
+
+    with running_apiserver(flags) as apiserver, site.client("a") as root:
+        path = "/api/v1/namespaces/default/configmaps"
+        made = json.loads(apiserver.request(path, b'{"metadata": {"name": "first"}}'))
+        revision = int(made["metadata"]["resourceVersion"])
+        wait_until(is_compacted, "the history is compacted", 120)
+        assert json.loads(apiserver.request(path))["items"][0]["metadata"] == made["metadata"]
+    assert "permission denied" not in Path("apiserver.log").read_text()
+
+
+@pytest.mark.skipif(not shutil.which(APISERVER), reason="needs kube-apiserver: make clients")
+class TestApiserver:
+    def test_with_a_prefix_the_cluster_compacts(self, site, tmp_path):
+        restart_with(site, 'retention = "1h"', 'retention = "10s"')
+        assert_stores_and_compacts(site, recipe(site, "Kubernetes", "text", tmp_path / "files"))
+
+    def test_as_an_administrator_it_compacts(self, site, tmp_path):
+        flags = recipe(site, "Kubernetes", "text", tmp_path / "limited")
+        site.type("a", "grant kubernetes --admin")
+        flags = flags.replace("/limited/", "/kubernetes/").replace("interval=0", "interval=10s")
+        assert_stores_and_compacts(site, flags)
