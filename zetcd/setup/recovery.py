@@ -23,7 +23,7 @@ from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.backup.stores.opening import destination_of, open_store
 from zetcd.config.installation import KEYS_FOLDER, MOVED_SUFFIX
 from zetcd.errors import ArchiveMismatch, ExitCode, InvalidArgument
-from zetcd.health.words import printable
+from zetcd.messages.request_text import printable
 from zetcd.setup.host import Host, Readers
 from zetcd.setup.report import SetupError, say
 from zetcd.setup.secret import FILE_BYTES_MAX, ArchiveAccess, ClusterSecret, parse_secret
