@@ -6,7 +6,6 @@ even if the directory is a symbolic link or a mount point.
 
 from __future__ import annotations
 
-import os
 import shutil
 from collections.abc import Callable
 from contextlib import closing
@@ -34,14 +33,13 @@ from zetcd.messages.raft import (
 )
 from zetcd.messages.storage import StorageAppend
 from zetcd.offline.new_history import content_digest, restored_history
-from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
+from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.given_directories import take_directory
 from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_storage import open_log
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
 from zetcd.runtime.files.stamps import Parts, stamp_new
-from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
 from zetcd.telemetry.progress import Progress, no_progress
@@ -68,7 +66,7 @@ def restore(
     def fill(tables: Path) -> LmdbBackend:
         return _imported(config, tables, reader, options, progress=progress)
 
-    return make_member(config, fill, origin, progress=progress, keeps_store=True)
+    return make_member(config, fill, origin, progress=progress)
 
 
 def restore_standby(
@@ -94,7 +92,7 @@ def restore_standby(
     def fill(tables: Path) -> LmdbBackend:
         return _imported(config, tables, reader, ImportOptions(), source, progress=progress)
 
-    return make_member(config, fill, progress=progress, keeps_store=True)
+    return make_member(config, fill, progress=progress)
 
 
 def make_member(
@@ -104,7 +102,6 @@ def make_member(
     parent: int = 0,
     *,
     progress: Progress = no_progress,
-    keeps_store: bool = False,
 ) -> StoreState:
     """Create the data files for a member of a new cluster and return the state of its store.
 
@@ -115,8 +112,6 @@ def make_member(
         origin: how the new cluster history originated.
         parent: the id of the history that the data came from, or 0 if unknown.
         progress: receives the progress of each step.
-        keeps_store: whether the member starts from this store, instead of loading the checkpoint. The store must have
-            checksums, and must use only the current encryption key.
 
     Raises:
         DataDirMismatch: one of the member's directories is unusable or not empty.
@@ -135,10 +130,7 @@ def make_member(
         files.sync_directory(str(data_dir))
         tables = data_dir / "tables"
         state = _make(config, tables, fill, (origin, parent), progress)
-        if keeps_store:
-            _keep(tables, Path(config.disk_store_dir()))
-        else:
-            shutil.rmtree(tables)
+        shutil.rmtree(tables)
         how = f"{origin.name.lower()} at revision {state.current_revision},"
         stamp_new(Parts(data_dir, wal_dir), how)
         unfinished.unlink()
@@ -183,16 +175,6 @@ def _make(
         snapshot = _checkpoint(config, tables.parent, backend, progress)
     _log(config, snapshot, state.current_revision, history)
     return state
-
-
-def _keep(tables: Path, store_dir: Path) -> None:
-    """Leave the store as a clean shutdown would have left it."""
-    with (tables / TABLES_NAME).open("rb") as file:
-        os.fdatasync(file.fileno())
-    (tables / "lock.mdb").unlink()
-    lmdb_trust.mark_new(tables)
-    tables.rename(store_dir)
-    OSFileSystem().sync_directory(str(store_dir.parent))
 
 
 def founders_of(config: Config) -> tuple[Member, ...]:

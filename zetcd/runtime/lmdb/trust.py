@@ -218,11 +218,6 @@ def mark_clean(directory: Path, files: FileSystem = _OS_FILES) -> None:
         _write(directory, _CLEAN, files)
 
 
-def mark_new(directory: Path) -> None:
-    """Mark a store that an offline tool has just built as clean. The file must be synced and have no writer."""
-    _write(directory, _CLEAN, _OS_FILES)
-
-
 @contextmanager
 def marking_copy(source: Path, directory: Path) -> Iterator[None]:
     """Mark ``directory`` after a ``with`` block has durably copied the store from ``source`` into it.

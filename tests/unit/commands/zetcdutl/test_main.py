@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
-import shutil
 from pathlib import Path
 
 import click
@@ -275,22 +274,9 @@ def test_a_directory_that_cannot_be_renamed_is_filled(file: Path, tmp_path: Path
     (tmp_path / "data").symlink_to(disk)
     data_dir = ["--data-dir", str(tmp_path / "data")]
     assert run(["snapshot", "restore", str(file), *data_dir, "--wal-dir", str(logs)]) == 0
-    assert sorted(each.name for each in disk.iterdir()) == ["db", "lost+found", "member"]
+    assert sorted(each.name for each in disk.iterdir()) == ["lost+found", "member"]
     assert list(logs.glob("*.wal"))
     assert disk.is_dir()
-
-
-def test_the_member_starts_from_the_store_that_the_restore_built(
-    file: Path, tmp_path: Path
-) -> None:
-    target, out = tmp_path / "a", tmp_path / "exported.db"
-    assert run(["snapshot", "restore", str(file), "--data-dir", str(target)]) == 0
-    assert lmdb_trust.is_usable(target / "db", "another boot")
-    assert run(["export", str(out), "--data-dir", str(target)]) == 0
-    from_store = out.read_bytes()
-    shutil.rmtree(target / "db")
-    assert run(["export", str(out), "--data-dir", str(target)]) == 0
-    assert out.read_bytes() == from_store
 
 
 def test_a_failure_empties_a_directory_that_was_there(file: Path, tmp_path: Path) -> None:
