@@ -76,7 +76,7 @@ NEED_HELM = export PATH="$$PATH:$(CURDIR)/build/helm/bin"; type helm shellcheck 
 LONG_SUITES := test-overlapping test-properties test-races mutants search fuzz fuzz-pipes
 LONG_SUITES += sim sim:MILD=1 sim:UPGRADE=1 sim:MEETING=1 sim:REPAIR=1 sim:STALL=1 sim-operator
 LONG_SUITES += robustness damage disk-faults layouts lifecycle cutovers failovers
-LONG_SUITES += test-setup setup-sequences test-sources test-load test-frameworks test-s3 clients test-install
+LONG_SUITES += test-setup test-recovery setup-sequences test-sources test-load test-frameworks test-s3 clients test-install
 LONG_SUITES += test-compose test-kubernetes
 # These long suites need cgroup v1, so the nightly workflow omits them on a runner that lacks it.
 CGROUP_V1_SUITES := test-compose test-kubernetes
@@ -368,6 +368,10 @@ cutovers: $(VENV)/.dev-stamp ## migrate from real etcd clusters, first as docume
 failovers: $(VENV)/.dev-stamp ## run 30 planned and unplanned failovers between two regions, behind HAProxy with an apiserver, as root (SEED=n replays ten, COUNT=n seeds, MEMBERS=n)
 	@$(NEED_APISERVER)
 	exec $(BIN)/python -m tests.robustness.failover --apiserver "$(APISERVER)" --members $(or $(MEMBERS),3) $(call seeds,3)
+
+.PHONY: test-recovery
+test-recovery: $(VENV)/.dev-stamp ## move three systemd hosts in namespaces to another subnet and restore them from disk images, as root
+	@exec $(BIN)/python -m pytest -xv -m systemd tests/manual/test_recovery.py $(PYTEST)
 
 .PHONY: test-setup
 test-setup: $(VENV)/.dev-stamp ## follow docs/setup.md on three systemd hosts in namespaces, as root; simulates two years, a host loss and a restore

@@ -71,6 +71,10 @@ _CASE = "tests/surroundings/test_cases.py::test_that"
 #: Slow tests that are excluded from CI and run by `make test-overlapping`. Each test id prefix maps to the test that
 #: covers the same area in CI.
 OVERLAPPING = {
+    f"{_REAL}/test_disasters.py::test_one_command": "tests/unit/offline/test_rejoin.py",
+    f"{_REAL}/test_disasters.py::test_members_with_new_addresses_keep_every_write[two": (
+        "tests/unit/core/membership/test_peer_table.py"
+    ),
     f"{_CASE}[a_quiet_watch": "tests/unit/runtime/test_listening.py",
     "tests/protocol/test_under_load.py": "tests/protocol/test_clients.py",
     f"{_CASE}[writes_and_snapshots": "tests/unit/runtime/peers/test_links.py",

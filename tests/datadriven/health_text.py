@@ -15,6 +15,7 @@ Each line consists of a member name followed by any of these keywords:
     budget=MIB (of a store on disk)  short=SHORTAGE,SHORTAGE
     fails=CAUSE,CAUSE  archived  waited=SECONDS  silent=SECONDS
     init (set up by zetcd init)  never (archived)  unrestorable  begins=DAYS
+    outdated  lost=ADDRESS  moved=URL
     standby=LAG_MS  obstacle=CODE  detail=WORD
 """
 
@@ -124,6 +125,7 @@ class Described:
             certificates_begin=NOW + 86_400 * self.number("begins"),
             unarchived_seconds=self.number("unarchived"),
             changed_authorities=("client cert-file",) if self.has("reissued") else (),
+            lost_address=self.words.get("lost", ""),
             standby=self.standby() if self.has("standby") else None,
         )
         followers = [each.follower() for each in lines if each is not self]
@@ -140,6 +142,8 @@ class Described:
             followers=tuple(followers) if self is leader else (),
             stalled_seconds=self.number("stalled"),
             history=0x11,
+            is_outdated=self.has("outdated"),
+            moved=tuple((each.id, (each.words["moved"],)) for each in lines if each.has("moved")),
             foreign=tuple((each.id, "22 (restored)") for each in lines if each.has("foreign")),
         )
 

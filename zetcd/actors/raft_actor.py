@@ -366,6 +366,7 @@ class RaftActor(Actor):
         if view is not None:
             self.mailbox.send(SUPERVISOR, view)
             self._cluster_clock.follow(view)
+            self._changes.promote_successors(core, now)
             has_source = self._health.applied_elsewhere(core, now) is not None
             self._snapshots.refill(core, now, has_source=has_source)
 

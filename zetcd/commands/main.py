@@ -29,6 +29,8 @@ _LAZY_COMMANDS: Final = {
     "etcd": ("zetcd.commands.etcd.command", "etcd_command"),
     "manual": ("zetcd.commands.manual", "manual_command"),
     "operator": ("zetcd.commands.operator", "operator_command"),
+    "readdress": ("zetcd.commands.recover", "readdress_command"),
+    "recover": ("zetcd.commands.recover", "recover_command"),
     "standby": ("zetcd.commands.standby.commands", "standby_group"),
     "status": ("zetcd.commands.status", "status_command"),
     "survivor": ("zetcd.commands.survivor", "survivor_command"),

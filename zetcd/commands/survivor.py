@@ -49,7 +49,7 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, write_out: 
     from zetcd.offline.candidates import merged  # noqa: PLC0415
 
     try:
-        sources = sources or _usual_source()
+        sources = sources or (usual_source(),)
         if wal_dir is not None and sum(each.is_dir() for each in sources) != 1:
             raise click.UsageError(
                 "--wal-dir requires SOURCES to include exactly one data directory"
@@ -62,14 +62,16 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, write_out: 
     if write_out == "json":
         click.echo(msgspec.json.format(msgspec.json.encode(found), indent=2))
     else:
-        click.echo("\n".join(map(printable, (*_table(found), "", *_conclusion(found)))))
+        lines = (*_table(found), "", *_conclusion(found, sources))
+        click.echo("\n".join(map(printable, lines)))
     sys.exit(ExitCode.OK if found.survivor else ExitCode.FAILED)
 
 
-def _usual_source() -> tuple[Path]:
+def usual_source() -> Path:
+    """Return the data directory or configuration file to use if none is given."""
     for each in _USUAL_SOURCES:
         if each.exists():
-            return (each,)
+            return each
     raise click.UsageError(
         f"{_USUAL_SOURCES[-1]} does not exist; specify a member's configuration file or data directory"
     )
@@ -79,7 +81,7 @@ def _read(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candidates:
     from zetcd.offline.candidates import Candidates, candidates_at  # noqa: PLC0415
 
     if source.is_dir() or source.suffix != ".json":
-        return candidates_at(_config(source, wal_dir), bars.note)
+        return candidates_at(config_of(source, wal_dir), bars.note)
     try:
         return msgspec.json.decode(source.read_bytes(), type=Candidates)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -88,7 +90,8 @@ def _read(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candidates:
         ) from None
 
 
-def _config(source: Path, wal_dir: str | None) -> Config:
+def config_of(source: Path, wal_dir: str | None) -> Config:
+    """Load a configuration file and use its encryption key, or make a configuration for a data directory."""
     from zetcd.common.keys.encryption import KEY_FILE_VARIABLE  # noqa: PLC0415
 
     if source.is_dir():
@@ -122,7 +125,7 @@ def _label(member: Candidate) -> str:
     return member.name or member.id
 
 
-def _conclusion(found: Candidates) -> Iterator[str]:
+def _conclusion(found: Candidates, sources: tuple[Path, ...]) -> Iterator[str]:
     if found.has_quorum:
         yield (
             "The cluster still has a quorum, so there is no need to select a survivor. For details, run: "
@@ -139,7 +142,10 @@ def _conclusion(found: Candidates) -> Iterator[str]:
         yield "    zetcd survivor -w json > NAME.json"
         yield "Then rerun your original command, adding the JSON files as arguments."
         yield ""
-    if found.survivor:
+    if found.survivor and not unknown and len(found.members) > 1:
+        # Only a complete survey names the same survivor on every machine.
+        yield from _advice_for_all(found, sources[0])
+    elif found.survivor:
         yield from _advice(found.members[0])
     elif any(each.is_running for each in unknown):
         yield (
@@ -153,11 +159,40 @@ def _conclusion(found: Candidates) -> Iterator[str]:
         )
 
 
+def _advice_for_all(found: Candidates, source: Path) -> Iterator[str]:
+    best = found.members[0]
+    assert best.recoverable is not None
+    command = ["zetcd", "recover", "--history", found.history or "0", "--survivor", best.id]
+    command += ["--min-index", str(best.recoverable.index)]
+    is_service = source == _USUAL_SOURCES[-1]
+    has_archiver = is_service and source.with_name("archive.env").exists()
+    units = "zetcd zetcd-archive" if has_archiver else "zetcd"
+    yield f"The best survivor is {_label(best)}. Any write after its last entry will be lost."
+    if has_archiver:
+        yield "The archive may have later writes. To restore from it instead, see zetcd manual setup."
+    yield "If the members cannot elect a leader, stop all of them" + (":" if is_service else ".")
+    if is_service:
+        yield f"    systemctl stop {units}"
+        yield "Then run the same command on every machine:"
+        yield f"    {shlex.join(command)}"
+        yield f"Then start the members, beginning with {_label(best)}:"
+        yield f"    systemctl start {units}"
+        return
+    if source.is_dir() and (
+        own := next((e for e in found.members if e.data_dir == str(source.absolute())), None)
+    ):
+        command += [] if own.wal_dir == f"{own.data_dir}/wal" else ["--wal-dir", own.wal_dir]
+    if source.suffix != ".json":
+        command.append(str(source))
+    yield f"Then run this for every member, with that member's paths, and start {_label(best)} first:"
+    yield f"    {shlex.join(command)}"
+
+
 def _advice(best: Candidate) -> Iterator[str]:
     assert best.recoverable is not None
     command = ["zetcdutl", "force-new-cluster", "--data-dir", best.data_dir or "DIRECTORY"]
     if best.wal_dir not in ("", f"{best.data_dir}/wal"):
         command += ["--wal-dir", best.wal_dir]
     yield f"The best survivor is {_label(best)}. If quorum is permanently lost, stop all members."
-    yield "Then run this on the survivor's host:"
+    yield "Then run this on the survivor's host only. Each member that runs it becomes a separate cluster:"
     yield f"    {shlex.join(command)} --min-index {best.recoverable.index}"

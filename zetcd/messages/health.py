@@ -186,6 +186,9 @@ class NodeCondition(Message, frozen=True, tag=253):
     #: When the newest of the member's own certificates becomes valid, as a Unix time in seconds.
     certificates_begin: int = 0
 
+    #: An IP address that the member advertises but its machine does not have. It is checked only without a leader.
+    lost_address: str = ""
+
 
 class DowngradeProgress(Message, frozen=True, tag=199):
     """wal → raft, periodically: reports this member's progress in preparing for a downgrade."""
@@ -277,6 +280,10 @@ class MemberReport(Message, frozen=True):
     distances: tuple[Distance, ...] = ()
     #: The member's ``election-timeout`` setting.
     election_ms: int = 0
+    #: Whether the member's log lacks entries that the member has acknowledged (`zetcd.core.raft.old_logs`).
+    is_outdated: bool = False
+    #: The peers that this member reaches at other URLs than those in the member table, with the URLs in use.
+    moved: tuple[tuple[NodeID, tuple[str, ...]], ...] = ()
 
 
 class ClusterView(Message, frozen=True, tag=254):

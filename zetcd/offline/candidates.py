@@ -15,6 +15,7 @@ from zetcd.health.survivor import ranked
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.check.log_check import Progress
 from zetcd.offline.check.member_lock import MemberPaths, held_still
+from zetcd.offline.lone_member import conf_at_end
 from zetcd.offline.survey import Survey, no_log
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history
@@ -89,7 +90,10 @@ def _of_stopped(paths: MemberPaths, progress: Progress) -> Candidates:
             raise survey.log_error or no_log(paths)
         own = _surveyed(Candidate(f"{survey.identity.member_id:x}"), survey)
         listed = (Candidate(f"{e.id:x}", e.name) for e in survey.members.values() if e.name)
-        return Candidates(f"{survey.identity.cluster_id:x}", (own, *listed))
+        # After a power failure there is no store, but the log still says who else votes.
+        voters = () if survey.log is None else conf_at_end(survey.log).voters
+        unnamed = (Candidate(f"{each:x}") for each in voters if each not in survey.members)
+        return Candidates(f"{survey.identity.cluster_id:x}", (own, *listed, *unnamed))
 
 
 def _of_running(paths: MemberPaths, status: NodeStatus, progress: Progress) -> Candidates:

@@ -16,7 +16,7 @@ interruption between these last two steps leaves the member unable to vote, but 
 from __future__ import annotations
 
 import socket
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
 from datetime import UTC, datetime
 from pathlib import Path
@@ -32,7 +32,7 @@ from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.core.apply import Identity
 from zetcd.core.apply.tables import load_conf_state, load_members
 from zetcd.core.raft import quorum
-from zetcd.core.raft.lone_member import alone, conf_after, others
+from zetcd.core.raft.lone_member import alone, conf_after, others, successor
 from zetcd.core.wal.segment import parse_segment_name
 from zetcd.errors import DataDirMismatch, ForceRefused, WalCorruption, ZetcdError
 from zetcd.health.survivor import Source
@@ -92,6 +92,8 @@ def make_lone(
     bump: int = BUMP_REVISION,
     min_index: Index = 0,
     progress: Progress = no_progress,
+    *,
+    adds_successors: bool = False,
 ) -> LoneMember:
     """Remove all other members from a stopped member's cluster, effective the next time the member starts.
 
@@ -102,6 +104,7 @@ def make_lone(
         min_index: the minimum log index that must be recovered. If it is 0, the operation fails when the log is damaged
             or entries are known to be lost.
         progress: a callback for progress updates.
+        adds_successors: whether each removed voter is added again, as a learner that the leader will promote.
 
     Raises:
         DataDirMismatch: the member is running, has been removed from the cluster, or has no data that can be trusted.
@@ -118,7 +121,13 @@ def make_lone(
         with closing(Survey(paths, progress)) as survey:
             identity = _checked_identity(survey, min_index)
             with as_owner_of(owned):
-                return _force(survey, identity, bump, accepts_new_log=min_index > 0)
+                return _force(
+                    survey,
+                    identity,
+                    bump,
+                    accepts_new_log=min_index > 0,
+                    adds_successors=adds_successors,
+                )
 
 
 def _owned_file(paths: MemberPaths) -> Path:
@@ -152,7 +161,9 @@ def _checked_identity(survey: Survey, min_index: Index) -> Identity:
     return survey.identity
 
 
-def _force(survey: Survey, identity: Identity, bump: int, *, accepts_new_log: bool) -> LoneMember:
+def _force(
+    survey: Survey, identity: Identity, bump: int, *, accepts_new_log: bool, adds_successors: bool
+) -> LoneMember:
     log, own = _sufficient_log(survey), identity.member_id
     with ExitStack() as stack:
         store = None
@@ -163,18 +174,31 @@ def _force(survey: Survey, identity: Identity, bump: int, *, accepts_new_log: bo
             with store.read() as transaction:
                 conf, members = load_conf_state(transaction), load_members(transaction)
         else:
-            conf, members = _conf_at_end(log), dict(survey.members)
+            conf, members = conf_at_end(log), dict(survey.members)
         if conf == ConfState((own,)) and (log or survey.recovery.recoverable.is_intact):
             return LoneMember(identity.cluster_id, own, ())
         if not accepts_new_log:
             _refuse_new_log(survey)
         _refuse_removed(conf, own)
-        _refuse_majority(conf, own, members or _rebuilt_members(survey))
+        # The member's own store may lack the last membership changes, and successors need the current addresses.
+        needs_rebuild = not members or (adds_successors and store is None)
+        current = (_rebuilt_members(survey) if needs_rebuild else {}) or members
+        _refuse_majority(conf, own, current)
+        succeeded = _other_voters(conf, own, current) if adds_successors else []
         snapshot = None if store is None else _write_checkpoint(survey, identity, store)
     _forget_repairs(survey.paths)
-    _write(survey, identity, conf, snapshot, bump)
+    _write(survey, identity, conf, snapshot, bump, succeeded=succeeded)
     removed = tuple(members.get(each, Member(each)) for each in others(conf, own))
     return LoneMember(identity.cluster_id, own, removed, survey.recovery.recoverable)
+
+
+def _other_voters(conf: ConfState, own: NodeID, members: Mapping[NodeID, Member]) -> list[Member]:
+    if not set(conf.voters) <= set(members):
+        raise ForceRefused(
+            "the addresses of the other members cannot be read, because the store cannot be rebuilt. Check that "
+            "the disk has room for a copy of the store, and that the encryption key is available. No changes were made"
+        )
+    return [members[each] for each in conf.voters if each != own]
 
 
 def _sufficient_log(survey: Survey) -> LogContent | None:
@@ -245,7 +269,8 @@ def _is_answered(url: str) -> bool:
     return True
 
 
-def _conf_at_end(log: LogContent) -> ConfState:
+def conf_at_end(log: LogContent) -> ConfState:
+    """Return the membership after the last entry in ``log``."""
     index = log.index
     mark = index.snapshot
     changes = (
@@ -287,6 +312,8 @@ def _write(
     conf: ConfState,
     snapshot: SnapshotMetadata | None,
     bump: int,
+    *,
+    succeeded: Sequence[Member],
 ) -> None:
     """Start a new cluster history and append a batch that removes the other members.
 
@@ -304,8 +331,17 @@ def _write(
         options = LogOptions(cluster_id=identity.cluster_id, member_id=own, place=lambda: 0)
     term = max(survey.term, end.term) + 1
     proposal = _bump_batch(bump) if bump else b""
-    append = alone(conf, own, term=term, last_index=end.index, snapshot=snapshot, proposal=proposal)
     with closing(open_log(_FILES, directory, options)) as storage:
         life = None if snapshot is None else replace(storage.life, is_mute=False)
         history = forced_history(storage, own, end.index, term)
+        learners = [successor(each, history.history.id) for each in succeeded]
+        append = alone(
+            conf,
+            own,
+            term=term,
+            last_index=end.index,
+            snapshot=snapshot,
+            proposal=proposal,
+            learners=learners,
+        )
         storage.append([replace(append, history=history, life=life)])

@@ -21,7 +21,9 @@ from zetcd.setup.host import Host
 from zetcd.setup.report import SetupError
 
 CLIENT_PORT: Final = 2379
-_HEAD: Final = "# This file is safe to edit; no command overwrites it. Restart the member to apply your changes."
+_HEAD: Final = (
+    "# This file is safe to edit; commands keep your changes. Restart the member to apply them."
+)
 
 
 class Place(NamedTuple):

@@ -30,6 +30,7 @@ from zetcd.messages.state import (
 )
 from zetcd.runtime.files.archive_hold import read_summary
 from zetcd.runtime.files.background import LatestResult
+from zetcd.runtime.peers.own_address import lost_address
 from zetcd.supervision.evidence import ArchiverWatch, GatewayFailures, ReplicatorWatch
 from zetcd.supervision.memory import AuthorityWatch, ClusterArchive
 from zetcd.supervision.recoverable import RecoverableWatch
@@ -50,6 +51,7 @@ class NodeHealth:
 
     def __init__(self, config: Config, *, notifies: bool = False) -> None:
         self._name = printable(config.name)
+        self._peer_urls = config.initial_advertise_peer_urls
         self._service = service_of(config, notifies=notifies)
         self._quota_bytes = config.quota_bytes() or 0
         self._requires_encryption = config.encryption_required
@@ -117,6 +119,7 @@ class NodeHealth:
                 (each.counterpart for each in states.gateways.values()), now
             ),
             repair=self.repair,
+            lost_address="" if view.own.leader else lost_address(self._peer_urls),
             recoverable=self._recoverable.observe(states, self.repair, now),
             archive_record=self.archive.record,
             unarchived_seconds=self.archive.unarchived_seconds,

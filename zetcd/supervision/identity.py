@@ -3,6 +3,7 @@
 - If there is a log on disk, the identity comes from the log, even if the configuration has changed.
 - If there is no log and either ``join`` is set or ``initial-cluster-state`` is "existing", the identity is fetched from
   the running cluster.
+- After `zetcd recover` has moved the node's data aside, the identity is always fetched from the running cluster.
 - If ``initial-cluster-state`` is "new", the node waits up to ``founding-wait`` for a running cluster that lists it as a
   member. If there is none, the identity is derived from the configuration.
 
@@ -30,6 +31,7 @@ from typing import Final, NoReturn
 import structlog
 
 from zetcd.common.name_lookup import NameLookups
+from zetcd.common.scalars import NodeID
 from zetcd.config import Config
 from zetcd.config.loading import holds_log
 from zetcd.config.tree import MemberIdentity
@@ -39,7 +41,7 @@ from zetcd.core.membership.joining import is_own_cluster
 from zetcd.core.wal.segment import SEGMENT_HEADER_BYTES, decode_segment_header, parse_segment_name
 from zetcd.errors import CannotJoin, ConfigError, Problem, WalCorruption, ZetcdError, error_of
 from zetcd.messages.codec import decoder_of, encode
-from zetcd.runtime.files.damaged_files import has_later_format
+from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME, has_later_format
 from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
 from zetcd.runtime.peers.member_query import ask_who_i_am, find_cluster
 from zetcd.runtime.peers.routes import PeerRoutes
@@ -70,7 +72,7 @@ def identified(config: Config, stop: int, ask: Ask | None = None) -> Config | No
         CannotJoin: no running cluster accepted this node.
         WalCorruption: the log was written by a newer release.
     """
-    if _is_too_late_to_found(config):
+    if _is_too_late_to_found(config) or _former_id(config):
         config = replace(config, initial_cluster_state="existing")
     if config.initial_cluster_state != "existing":
         return _founder(config, stop)
@@ -94,6 +96,16 @@ def _joined(config: Config, found: Found) -> Config:
         member_id=f"{identity.member_id:016x}",
     )
     return replace(config, identity=identity, initial_cluster_state="existing")
+
+
+def _former_id(config: Config) -> NodeID:
+    """Return the id in the log that `zetcd recover` has moved aside, or 0 if the node has a log again."""
+    for parent, log in ((config.data_dir, "wal"), (config.wal_dir, "")):
+        for aside in sorted(Path(parent).glob(f"{BEFORE_RECOVERY_NAME}-*"), reverse=True):
+            with suppress(WalCorruption):
+                if not holds_log(config.wal_dir) and (identity := log_identity(aside / log)):
+                    return identity.member_id
+    return 0
 
 
 def _is_too_late_to_found(config: Config) -> bool:
@@ -223,7 +235,8 @@ def log_identity(directory: Path) -> MemberIdentity | None:
 def _ask(config: Config) -> Found:
     if config.peer_tunnel is not None:
         carry_in_thread(config)
-    return ask_who_i_am(_joining(config), config.listen_peer_urls, routes=PeerRoutes.of(config))
+    joining = _joining(config)._replace(former_id=_former_id(config))
+    return ask_who_i_am(joining, config.listen_peer_urls, routes=PeerRoutes.of(config))
 
 
 def _find_own_cluster(config: Config) -> Found | None:

@@ -263,6 +263,8 @@ class HealthExchange:
             times=self._distances.times(now, self._wall_seconds()) if self._wall_seconds else None,
             distances=self._distances.measured(),
             election_ms=self._election_ms,
+            is_outdated=core.history.is_outdated,
+            moved=tuple(each for each in self._peers.table.moved().items() if each[0] in heard),
         )
 
     def _note(self, status: CoreStatus, now: float) -> None:

@@ -13,12 +13,13 @@ from zetcd.actors.raft.peers import Peers
 from zetcd.common.scalars import NodeID
 from zetcd.config import Config
 from zetcd.core.membership import LeaderView, Rules, check
+from zetcd.core.raft.lone_member import successor_id
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.core.raft.status import CoreStatus
 from zetcd.errors import InvalidArgument, NoLeader, NotLeader, RequestTooManyRequests, ZetcdError
 from zetcd.messages.codec import DECODE_ERRORS, encode
 from zetcd.messages.node import ChangeMember, ChangeMemberRefused, Figure, MemberTable
-from zetcd.messages.raft import ConfChange, ConfChangeType, EntryType
+from zetcd.messages.raft import ConfChange, ConfChangeType, EntryType, HistoryOrigin
 from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
 from zetcd.telemetry.metrics import sample
 
@@ -68,6 +69,18 @@ class MemberChanges:
             error = self._counted(core, change.change, now)
         if error is not None:
             self._refuse(change, error)
+
+    def promote_successors(self, core: RawNode, now: float) -> None:
+        """On the leader, promote a learner that `zetcd recover` has added, once that learner has caught up."""
+        history = core.history.history
+        if history.origin is not HistoryOrigin.FORCED or not core.is_leader or self.is_stopping:
+            return
+        for each in self._peers.table.table.members:
+            if each.is_learner and each.name and each.id == successor_id(each, history.id):
+                peers = core.status().progress
+                is_admitted = any(e.node_id == each.id and not e.is_recovering for e in peers)
+                if is_admitted and each.id in self._peers.connected(now):
+                    self._propose(core, ConfChange(ConfChangeType.ADD_NODE, each.id), now)
 
     def _refuse(self, change: ChangeMember, error: ZetcdError) -> None:
         self._route.send(
@@ -124,6 +137,7 @@ class MemberChanges:
             connected=self._peers.connected(now) - recovering,
             matches={peer.node_id: peer.match_index for peer in status.progress},
             last_index=status.last_index,
+            moved=self._peers.moved(),
         )
 
     def _hands_over(self, core: RawNode, now: float) -> bool:

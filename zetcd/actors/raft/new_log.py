@@ -61,6 +61,10 @@ _OUTDATED: Final = (
     "this member's log is outdated: another member knows of a newer one. "
     "It has no vote until a leader has sent it the rest, and there is no leader"
 )
+_OUTDATED_ADVICE: Final = (
+    "start the missing members. If the disks of a majority were restored from backups, keep the members running "
+    "and run zetcd survivor, which prints the command that recovers the cluster"
+)
 _RESTORED_ALONE: Final = (
     "this member was restored from a backup, and other members have other data, with which they have served. "
     "This one takes no writes and no linearizable reads"
@@ -130,7 +134,7 @@ class NewLogNotice:
                 _NOT_ADMITTED, leader=f"{core.leader:016x}", mend=_NOT_ADMITTED_ADVICE
             )
         elif core.history.is_outdated:
-            self._log.warning(_OUTDATED, missing=missing, mend=_NO_LEADER_ADVICE)
+            self._log.warning(_OUTDATED, missing=missing, mend=_OUTDATED_ADVICE)
         elif (older := core.history.older) is not None:
             dismiss = dismiss_command(self._config, older.history)
             self._log.warning(

@@ -3,6 +3,7 @@
 - Connections are kept in sync with the member table and with the URLs that members announce (`PeerTable`).
 - The supervisor resolves the host names in peer URLs (`AddressBook`).
 - This member sends its address to peers that are unresponsive or have just become reachable (`PeerIntroduction`).
+- If this member has moved, it also looks for unresponsive peers at their URLs in ``initial-cluster``.
 - A removed member is notified of its removal and otherwise ignored (`PeerRejected`).
 - A node that is about to join can request the member list (`MembersQuery`).
 
@@ -22,7 +23,7 @@ from zetcd.actors.raft.stalls import Stalls
 from zetcd.common.scalars import Index, NodeID
 from zetcd.common.version import API_VERSION
 from zetcd.config import Config
-from zetcd.config.urls import PEER_SCHEMES, is_secure, parse_url
+from zetcd.config.urls import PEER_SCHEMES, is_secure, parse_initial_cluster, parse_url
 from zetcd.core.membership import AddressBook, PeerTable
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.errors import MemberRemoved
@@ -92,7 +93,8 @@ class Peers:
         self._links = links
         self._node_id: NodeID = config.member_id()
         self._log = structlog.get_logger()
-        self.table = PeerTable()
+        self.table = PeerTable(config.initial_advertise_peer_urls)
+        self._configured = parse_initial_cluster(config.initial_cluster)
         self._tell_supervisor = tell_supervisor
         self._addresses = AddressBook()
         self._stalls = Stalls(PeerTimes.of(config))
@@ -300,6 +302,12 @@ class Peers:
                 del self._leaving[node_id], self.last_news[node_id]
                 self.connect()
 
+    def moved(self) -> dict[NodeID, tuple[str, ...]]:
+        """Return the URLs of the members, including this one, that have left their URLs in the member table."""
+        own = self._introduction
+        is_moved = own.logged_urls and set(own.peer_urls).isdisjoint(own.logged_urls)
+        return self.table.moved() | ({self._node_id: own.peer_urls} if is_moved else {})
+
     def connected(self, now: float) -> frozenset[NodeID]:
         """Return the members that have sent a frame within the last election timeout."""
         since = now - self._config.election_timeout / 1000
@@ -335,6 +343,19 @@ class Peers:
             ):
                 introduction = replace(self._introduction, greeting=self._greeting_for(member.id))
                 self._links.send(member.id, encode(introduction), kind=KIND_CONTROL)
+                if introduction.logged_urls:
+                    self._seek(member, encode(introduction), now)
+
+    def _seek(self, member: Member, introduction: bytes, now: float) -> None:
+        """Introduce this member at a peer's configured URLs, because the peer may have moved as well.
+
+        Wrong URLs are harmless. Frames name their recipient, so any other member rejects them.
+        """
+        urls = self._configured.get(member.name, ())
+        is_silent = now - self.heard_at.get(member.id, 0.0) >= _INTRODUCTION_INTERVAL_SECONDS
+        if is_silent and not set(urls) <= set(member.peer_urls):
+            addresses = self._addresses_of_stranger(urls, now)
+            self._links.send_once(addresses, member.id, introduction, kind=KIND_CONTROL)
 
     def _own_introduction(self) -> PeerIntroduction:
         """Build an introduction from this member's configured URLs, plus the URLs in its log if they differ."""

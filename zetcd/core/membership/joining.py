@@ -47,6 +47,8 @@ class Joining(NamedTuple):
     asked_urls: tuple[str, ...]
     #: Maps each member's name to its configured peer URLs. None if only the URLs to query are known.
     initial_cluster: Mapping[str, tuple[str, ...]] | None = None
+    #: The id that this node gave up in `zetcd recover`. A member list that still has it predates the recovery.
+    former_id: NodeID = 0
 
     @classmethod
     def of(cls, name: str, initial_cluster: Mapping[str, tuple[str, ...]]) -> Joining:

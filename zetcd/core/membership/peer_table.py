@@ -5,7 +5,7 @@ member's table may omit the leader or list an old address for it. Such a member 
 and would never catch up. To prevent this, a member that receives no responses sends an introduction containing its
 URLs. The recipient uses these URLs until its own log provides newer ones. An introduction can also be wrong if the
 sender's configuration or log is out of date. Therefore, if messages arrive from a member but connections to it fail,
-each of its known URLs is tried in turn.
+each of its known URLs is tried in turn. The same applies if the URL in use now belongs to another member.
 
 Invariant: `members` never includes a removed member.
 """
@@ -66,7 +66,9 @@ class _Search:
 class PeerTable:
     """This member's view of the peer URLs of all members."""
 
-    def __init__(self) -> None:
+    def __init__(self, own_urls: tuple[str, ...] = ()) -> None:
+        """``own_urls`` are the peer URLs in this member's configuration."""
+        self._own_urls = own_urls
         self._table = MemberTable(())
         #: The URLs that members sent in their introductions. These are used until the log provides newer ones.
         self._introduced: dict[NodeID, _Search] = {}
@@ -96,10 +98,20 @@ class PeerTable:
         before, self._members = self.urls_of(sender), None
         search = self._introduced.get(sender)
         if search is not None and search.introduction == introduction:
-            search.observe(is_connected=is_connected)
+            search.observe(is_connected=is_connected and not self._is_taken(before, sender))
         elif search is not None or len(self._introduced) < _INTRODUCED_MAX:
             self._introduced[sender] = _Search(introduction, self.logged_urls_of(sender))
         return self.urls_of(sender) != before
+
+    def _is_taken(self, urls: tuple[str, ...], node_id: NodeID) -> bool:
+        """Return whether another member claims one of ``urls``, so that a connection may lead to that member."""
+        others = [e.introduction.peer_urls for key, e in self._introduced.items() if key != node_id]
+        return any(url in claimed for claimed in (self._own_urls, *others) for url in urls)
+
+    def moved(self) -> dict[NodeID, tuple[str, ...]]:
+        """Return the URLs in use for the members that are not at their URLs in the member table."""
+        found = ((each, self.urls_of(each.id)) for each in self._table.members)
+        return {each.id: urls for each, urls in found if set(urls).isdisjoint(each.peer_urls)}
 
     def urls_of(self, node_id: NodeID) -> tuple[str, ...]:
         """Return the URLs to use for reaching a member, or an empty tuple if none are known."""

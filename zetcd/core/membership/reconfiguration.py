@@ -11,7 +11,7 @@ This module must never modify any state. A valid change takes effect only by bei
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from zetcd.common.scalars import Index, NodeID
@@ -59,6 +59,8 @@ class LeaderView:
     #: The match index of each peer.
     matches: Mapping[NodeID, Index]
     last_index: Index
+    #: The URLs at which members answer, if these are not their URLs in ``members``.
+    moved: Mapping[NodeID, tuple[str, ...]] = field(default_factory=dict)
 
     def member(self, node_id: NodeID) -> Member | None:
         """Return the member with this id, if there is one."""
@@ -110,12 +112,16 @@ def _check_addition(change: ConfChange, standing: LeaderView, rules: Rules) -> N
 
 
 def _check_urls(change: ConfChange, standing: LeaderView) -> None:
-    """Check that the change specifies at least one peer URL, and that no other member uses any of them."""
+    """Check that the change specifies at least one peer URL, and that no other member uses any of them.
+
+    An update may take a URL that its owner has left. Otherwise, two members could never exchange their addresses.
+    """
     urls = _MEMBER_DECODER.decode(change.context).peer_urls if change.context else ()
     if not urls:
         raise MemberBadURLs("no peer URLs were specified")
+    moved = standing.moved if change.type is ConfChangeType.UPDATE_NODE else {}
     for other in standing.members:
-        for url in other.peer_urls:
+        for url in moved.get(other.id, other.peer_urls):
             if other.id != change.node_id and url in urls:
                 raise PeerURLExist(f"peer URL {url} is already used by member {other.id:x}")
 

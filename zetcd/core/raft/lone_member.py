@@ -3,14 +3,19 @@
 These entries are not approved by a quorum. They are written as if this member had won an election in a new term and
 committed its entire log. The whole log is committed because its last entries may have been acknowledged to clients, and
 no other member remains to confirm whether they were.
+
+If the other machines still exist, the same entries add a *successor* for each of their members. A successor is a
+learner with the same peer URLs and a new id, which the leader promotes once it has caught up.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from zetcd.common.scalars import Index, NodeID, Term
+from zetcd.config.membership_id import member_id_of
 from zetcd.core.raft.membership import decode_conf_change, next_conf_state
+from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode
 from zetcd.messages.raft import (
     ConfChange,
@@ -37,7 +42,17 @@ def others(conf: ConfState, node_id: NodeID) -> tuple[NodeID, ...]:
     return tuple(each for each in sorted((*conf.voters, *conf.learners)) if each != node_id)
 
 
-def alone(
+def successor_id(member: Member, history_id: int) -> NodeID:
+    """Return the id of a member's successor in a forced history. No other learner has such an id."""
+    return member_id_of(member.peer_urls, f"successor in {history_id:016x}")
+
+
+def successor(member: Member, history_id: int) -> Member:
+    """Return the learner that takes the place of ``member`` in a forced history."""
+    return Member(successor_id(member, history_id), "", member.peer_urls, is_learner=True)
+
+
+def alone(  # noqa: PLR0913
     conf: ConfState,
     node_id: NodeID,
     *,
@@ -45,8 +60,9 @@ def alone(
     last_index: Index,
     snapshot: SnapshotMetadata | None = None,
     proposal: bytes = b"",
+    learners: Sequence[Member] = (),
 ) -> StorageAppend:
-    """Build the log write that makes ``node_id`` the cluster's only member.
+    """Build the log write that makes ``node_id`` the cluster's only voter.
 
     Args:
         conf: the membership at the end of the log.
@@ -55,6 +71,7 @@ def alone(
         last_index: the index of the last log entry.
         snapshot: a snapshot that replaces the log up to ``last_index``, or None to keep the log.
         proposal: the data for an entry to insert before the membership changes, or empty for none.
+        learners: the learners to add after the other members have been removed.
     """
     assert node_id in conf.voters or node_id in conf.learners, (
         "the node is not a member of the cluster"
@@ -63,6 +80,7 @@ def alone(
     if node_id in conf.learners:
         # Promote the learner first, because the last voter cannot be removed.
         changes.insert(0, ConfChange(ConfChangeType.ADD_NODE, node_id))
+    changes += [ConfChange(ConfChangeType.ADD_LEARNER, each.id, encode(each)) for each in learners]
     contents = [(EntryType.NORMAL, proposal)] if proposal else []
     contents += [(EntryType.CONF_CHANGE, encode(change)) for change in changes]
     entries = tuple(

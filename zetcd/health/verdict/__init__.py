@@ -103,6 +103,10 @@ class MemberHealth(msgspec.Struct, frozen=True, kw_only=True):
     certificates: tuple[Certificate, ...] = ()
     #: The data that could be recovered from this member. Reported only while the member has no leader.
     recoverable: Recoverable | None = None
+    #: The member's peer URLs in the member list.
+    peer_urls: tuple[str, ...] = ()
+    #: Whether ``version`` is only the earliest release that has the missing member's data formats.
+    is_version_assumed: bool = False
 
     @property
     def answers(self) -> bool:

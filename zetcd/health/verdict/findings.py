@@ -11,6 +11,7 @@ from zetcd.health.serving import Need
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
 from zetcd.health.verdict.authorities import authority_findings
 from zetcd.health.verdict.counterpart import conflict_findings
+from zetcd.health.verdict.disasters import address_step, disaster_findings, located
 from zetcd.health.verdict.downgrade import downgrade_findings
 from zetcd.health.verdict.evidence import backup_findings, failure_findings
 from zetcd.health.verdict.network import network_findings
@@ -44,6 +45,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_histories(roster),
         *conflict_findings(roster),
         *_contradictions(roster),
+        *disaster_findings(roster),
         *_leadership(roster),
         *_alarms(roster),
         *repair_findings(roster),
@@ -154,13 +156,14 @@ def _no_quorum(roster: Roster) -> Finding:
     holders = [each for each in roster.voters if each.votes or is_repairing(each, roster)]
     texts, steps = [], []
     if absent:
-        texts.append(f"No response from {listed(absent)}.")
+        texts.append(f"No response from {located(absent)}.")
         steps.append(Step("Start each stopped member on its own machine:", _START))
         steps.append(
             Step(
                 "If the members are already running, check that they can reach each other on the peer port."
             )
         )
+        steps.append(address_step())
     if recovering:
         texts.append(
             f"These members cannot vote yet, because their logs are new or outdated: {listed(recovering)}."
@@ -399,7 +402,9 @@ def _versions(roster: Roster) -> Iterator[Finding]:
         if roster.leader in silent:
             text += " Lagging members cannot be detected without the leader's report."
         yield Finding("no-report", Severity.NOTE, text, (), _ids(silent))
-    versions = sorted({each.version for each in roster.members if each.answers and each.version})
+    versions = sorted(
+        {e.version for e in roster.members if e.answers and not e.is_version_assumed} - {""}
+    )
     if len(versions) > 1:
         text = f"The members are running different versions: {printable(', '.join(versions))}."
         yield Finding("mixed-versions", Severity.NOTE, text)

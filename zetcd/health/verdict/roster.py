@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from zetcd.common.version import LOG_VERSION, first_release_with
 from zetcd.health.serving import Need, Obstacle, ServingState
 from zetcd.health.verdict import Certificate, MemberHealth, MemberState, quorum_of
 from zetcd.health.words import timestamp
@@ -131,7 +132,9 @@ def _by_reports(view: ClusterView, reports: dict[int, MemberReport]) -> list[Fol
 def _member(
     seen: Follower, view: ClusterView, report: MemberReport | None, leader: int, *, has_lag: bool
 ) -> MemberHealth:
-    name = next((each.name for each in view.members if each.id == seen.id), None)
+    row = next((each for each in view.members if each.id == seen.id), None)
+    name = None if row is None else row.name
+    version = report.version if report else dict(view.versions).get(seen.id, "")
     condition = None if report is None else report.condition
     state = _state(seen, report, has_started=name != "" or report is not None)
     if not seen.is_heard and report is None and seen.id in foreign_of((*view.reports, view.own)):
@@ -142,7 +145,9 @@ def _member(
         state=state,
         is_leader=seen.id == leader,
         is_learner=seen.is_learner,
-        version=report.version if report else dict(view.versions).get(seen.id, ""),
+        version=version,
+        is_version_assumed=report is None and version == first_release_with(LOG_VERSION),
+        peer_urls=() if row is None else row.peer_urls,
         lag=seen.lag if has_lag and seen.is_heard else None,
         store_bytes=condition.store_bytes if condition else None,
         quota_bytes=condition.quota_bytes if condition else None,

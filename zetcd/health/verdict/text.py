@@ -36,7 +36,7 @@ def _row(member: MemberHealth) -> tuple[str, ...]:
         member.id,
         role,
         member.state,
-        printable(member.version) or _NOT_KNOWN,
+        _NOT_KNOWN if member.is_version_assumed else printable(member.version) or _NOT_KNOWN,
         _NOT_KNOWN if member.lag is None else str(member.lag),
         _store(member),
         expires.partition("T")[0],

@@ -26,6 +26,8 @@ from zetcd.runtime.files.history_file import read_history_file, write_history_st
 from zetcd.runtime.files.log_scan import PREPARED_NAME, segment_names
 
 DAMAGED_NAME: Final = "damaged"
+#: The name, before the time, of the directories into which `zetcd recover` moves data. They are never removed.
+BEFORE_RECOVERY_NAME: Final = "before-recovery"
 #: How long damaged files are retained after a repair.
 _KEPT_SECONDS: Final = 7 * 86_400
 #: Damaged files are retained from this many recent repairs of each component. Older files can still be useful because

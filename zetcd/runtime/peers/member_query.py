@@ -176,6 +176,10 @@ class _Questions:
         asked = ", ".join(urls[0] for urls in self._asked.values())
         parts = [f"no response from {asked} within {seconds:g} s"]
         parts += (f"{name}: {error}" for name, error in self._name_errors.items())
+        if self._joining.former_id:
+            parts.append(
+                "this member waits for the survivor; run zetcd recover there, and start it"
+            )
         if connected := self._connected_urls():
             parts.append(
                 f"connected to {', '.join(connected)}, but the other members respond by opening a separate "
@@ -248,7 +252,8 @@ class _Questions:
 
     def _take(self, message: Message) -> None:
         if isinstance(message, MembersAnswer):
-            self._answers[message.sender] = message
+            if all(each.id != self._joining.former_id for each in message.members):
+                self._answers[message.sender] = message
         elif isinstance(message, MembersQuery) and len(self._askers) < _INTRODUCED_MAX:
             self._askers.add(message.peer_urls)
         elif isinstance(message, PeerIntroduction) and message.peer_urls:

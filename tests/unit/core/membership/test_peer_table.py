@@ -99,3 +99,16 @@ def test_a_member_that_is_heard_and_not_reached_is_looked_for_everywhere() -> No
     assert tried(doubtful, is_connected=False) == ["tcp://logged:2", "tcp://set:2", "tcp://h:2"]
     moved_while_down = PeerIntroduction(2, ("tcp://old:2",))
     assert tried(moved_while_down, is_connected=False)[:2] == ["tcp://old:2", "tcp://h:2"]
+
+
+def test_a_url_that_another_member_has_taken_is_given_up_although_it_answers() -> None:
+    swapped = PeerIntroduction(2, ONE.peer_urls, TWO.peer_urls)
+    taken_by_us, taken_by_peer, stale = PeerTable(TWO.peer_urls), PeerTable(), PeerTable()
+    for table in (taken_by_us, taken_by_peer, stale):
+        table.update(MemberTable((ONE, TWO)))
+        if table is taken_by_peer:
+            table.introduce(PeerIntroduction(1, TWO.peer_urls, ONE.peer_urls))
+        for _ in range(4):
+            table.introduce(swapped, is_connected=True)
+    assert taken_by_us.moved() == taken_by_peer.moved() == {2: ONE.peer_urls}
+    assert stale.moved() == {}

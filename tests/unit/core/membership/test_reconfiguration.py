@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import dataclasses
+
 import pytest
 from msgspec.structs import replace
 
@@ -185,3 +187,11 @@ def test_the_last_voter_stays_whatever_the_configuration() -> None:
 def test_more_learners_are_a_matter_of_configuration() -> None:
     given = standing((*voters(1, 2, 3), learner(4)))
     check(add(is_learner=True), given, Rules(is_strict=True, learners_max=2))
+
+
+def test_an_update_may_take_a_url_that_its_owner_has_left() -> None:
+    change = ConfChange(ConfChangeType.UPDATE_NODE, 2, encode(Member(2, "", ("tcp://h:3",))))
+    view = standing(voters(1, 2, 3))
+    with pytest.raises(PeerURLExist):
+        check(change, view, STRICT)
+    check(change, dataclasses.replace(view, moved={3: ("tcp://h:2",)}), STRICT)

@@ -8,12 +8,15 @@ import sys
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from tests.datadriven.health_text import NOW, described, view_of
+from zetcd.common.version import LOG_VERSION, first_release_with
 from zetcd.errors import BadFrame
 from zetcd.health import Status, Writes, assess, most_informed
 from zetcd.health.replacement import Action, Order, next_move
 from zetcd.health.verdict import from_json
+from zetcd.health.verdict.text import verdict_text
 from zetcd.messages.damage import RepairCondition
 from zetcd.messages.health import ArchiveCondition, ClusterView, MemberReport
 
@@ -230,9 +233,18 @@ def test_decoding_a_verdict_prepares_no_type():
     program = """
 import sys
 from zetcd.health.verdict import from_json
+from zetcd.health.verdict.text import verdict_text
 calls = []
 sys.setprofile(lambda frame, event, _: event == "call" and calls.append(frame.f_code.co_name))
 from_json('{"status":"healthy","writes":"work","summary":""}')
 assert calls == ["from_json"], calls[:5]
 """
     subprocess.run([sys.executable, "-c", program], check=True)
+
+
+def test_a_version_that_is_only_inferred_from_the_formats_is_not_shown():
+    view = view_of(described("node1\nnode2 down\nnode3 down"))
+    inferred = first_release_with(LOG_VERSION)
+    verdict = assess(replace(view, versions=((0xA2, inferred), (0xA3, "0.6.0"))), NOW)
+    assert [each.is_version_assumed for each in verdict.members] == [False, True, False]
+    assert (inferred in verdict_text(verdict), "0.6.0" in verdict_text(verdict)) == (False, True)

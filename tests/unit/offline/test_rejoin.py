@@ -1,0 +1,104 @@
+"""Tests that the same `zetcd recover` command leaves one survivor, and deletes nothing."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from tests.unit.offline.check.member_files import MEMBER_ID
+from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of, members_of
+from zetcd.commands.recover import recover_command
+from zetcd.commands.survivor import survivor_command
+from zetcd.core.raft.lone_member import successor_id
+from zetcd.messages.cluster import Member
+from zetcd.messages.raft import ConfState, History, HistoryState
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.history_file import read_history, write_history_state
+
+APART = [
+    Member(each.id, each.name, (f"http://127.0.0.{n}:1",)) for n, each in enumerate(MEMBERS, 1)
+]
+
+
+@pytest.fixture
+def files(tmp_path):
+    made = files_of(tmp_path, log_of(*APART))
+    write_history_state(OSFileSystem(), str(made.paths.wal_dir), 1, HistoryState(History(0x77)))
+    return made
+
+
+def recover(files, survivor=MEMBER_ID, history="77", index=19, answer="y", more=()):
+    arguments = [f"--history={history}", f"--survivor={survivor:x}", f"--min-index={index}", *more]
+    arguments.append(str(files.paths.data_dir))
+    return CliRunner().invoke(recover_command, arguments, answer, catch_exceptions=False)
+
+
+def segments(directory: Path) -> list[bytes]:
+    return [each.read_bytes() for each in sorted(directory.glob("*.wal"))]
+
+
+def test_the_survivor_gets_a_successor_for_each_other_voter_once(files):
+    assert recover(files).exit_code == 0
+    history = read_history(OSFileSystem(), str(files.paths.wal_dir))
+    successors = sorted(successor_id(each, history.id) for each in APART[1:])
+    assert members_of(files) == ConfState((MEMBER_ID,), tuple(successors))
+    before = segments(files.paths.wal_dir)
+    assert recover(files).exit_code == 0
+    assert segments(files.paths.wal_dir) == before
+
+
+def test_a_survivor_that_lost_power_before_its_batch_finishes_the_recovery(files):
+    path = files.segments()[-1]
+    before = path.read_bytes()
+    recover(files)
+    path.write_bytes(before)
+    (files.paths.wal_dir / "synced").unlink(missing_ok=True)
+    assert recover(files).exit_code == 0
+    assert members_of(files).voters == (MEMBER_ID,)
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_another_member_moves_its_data_aside_once(files, is_interrupted):
+    data_dir, before = files.paths.data_dir, segments(files.paths.wal_dir)
+    if is_interrupted:
+        (data_dir / "before-recovery.partial").mkdir()
+    for _ in range(2):
+        assert recover(files, survivor=0xB2).exit_code == 0
+        (aside,) = data_dir.glob("before-recovery*")
+        assert (segments(aside / "wal"), files.paths.wal_dir.exists()) == (before, False)
+
+
+def test_a_log_outside_the_data_directory_stays_on_its_disk(files, tmp_path_factory):
+    before = segments(files.paths.wal_dir)
+    wal_dir = Path(shutil.move(files.paths.wal_dir, tmp_path_factory.mktemp("disk")))
+    assert recover(files, survivor=0xB2, more=[f"--wal-dir={wal_dir}"]).exit_code == 0
+    (aside,) = wal_dir.glob("before-recovery-*")
+    assert (segments(aside), segments(wal_dir)) == (before, [])
+
+
+@pytest.mark.parametrize(
+    "mistake",
+    [
+        {"answer": "n"},
+        {"answer": "", "survivor": 0xB2},
+        {"history": "78"},
+        {"history": "78", "survivor": 0xB2},
+        {"history": "-1"},
+        {"survivor": 0xD4},
+        {"index": 20},
+    ],
+    ids=str,
+)
+def test_a_mistake_changes_nothing(files, mistake):
+    before = segments(files.paths.wal_dir)
+    assert recover(files, **mistake).exit_code != 0
+    assert segments(files.paths.wal_dir) == before
+    assert read_history(OSFileSystem(), str(files.paths.wal_dir)).id == 0x77
+
+
+def test_a_survey_of_one_member_does_not_print_the_command_for_all(files):
+    said = CliRunner().invoke(survivor_command, [str(files.paths.data_dir)]).output
+    assert (said.count("not reached"), "zetcd recover" in said) == (2, False)

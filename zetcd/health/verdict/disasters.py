@@ -1,0 +1,87 @@
+"""Findings about events that affect all members at once: new addresses, and disks restored from backups."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
+from zetcd.health.verdict.repairs import is_repairing
+from zetcd.health.verdict.roster import Roster
+from zetcd.health.words import argument, label, listed
+from zetcd.messages.request_text import printable
+
+_NEW_ADDRESSES: Final = '"New addresses" in `zetcd manual troubleshooting`'
+_OLD_COPIES: Final = '"Every machine from a backup" in `zetcd manual troubleshooting`'
+
+
+def disaster_findings(roster: Roster) -> Iterator[Finding]:
+    """Yield the causes of a lost quorum that one command on each machine can cure, and unrecorded addresses."""
+    if roster.has_quorum:
+        yield from _unrecorded_addresses(roster)
+    elif roster.leader is None:
+        yield from _lost_address(roster)
+        yield from _outdated_logs(roster)
+
+
+def located(members: Sequence[MemberHealth]) -> str:
+    """List members with the peer URLs at which they are expected."""
+    return ", ".join(
+        f"{label(each)} at {printable(' or '.join(each.peer_urls))}".removesuffix(" at ")
+        for each in members
+    )
+
+
+def address_step() -> Step:
+    """Return the hint for silent members that may have moved."""
+    return Step(f"If their addresses have changed, see {_NEW_ADDRESSES}.")
+
+
+def _lost_address(roster: Roster) -> Iterator[Finding]:
+    address = roster.own.condition.lost_address
+    # The members of a new cluster have no data yet, and a member that is heard is probably behind NAT.
+    if not address or roster.own.is_recovering or sum(each.answers for each in roster.members) > 1:
+        return
+    names = (argument(each, roster.members) for each in roster.members if each.name)
+    steps = (
+        Step(
+            "If the machines have new addresses, fill them in and run the same command on each machine. No data "
+            "is lost:",
+            f"zetcd readdress {' '.join(f'{name}=ADDRESS' for name in names)}",
+        ),
+        Step(f"For members that are started with etcd's flags, see {_NEW_ADDRESSES}."),
+    )
+    text = f"{printable(roster.own.name)} advertises {printable(address)}, but its machine does not have that address."
+    yield Finding("address-lost", Severity.CRITICAL, text, steps, (f"{roster.own.id:x}",))
+
+
+def _outdated_logs(roster: Roster) -> Iterator[Finding]:
+    reporting = [each for each in roster.voters if each.id in roster.reports]
+    old = [e for e in reporting if roster.reports[e.id].is_outdated and not is_repairing(e, roster)]
+    if len(roster.voters) - len(old) >= roster.quorum:
+        return
+    text = (
+        f"The logs of {listed(old)} lack writes that these members have acknowledged. This happens when disks are "
+        "restored from backups. No leader will be elected until you choose the data to continue from."
+    )
+    steps = (
+        Step(
+            "Keep the members running, and run this on one machine. It changes nothing, and prints the command "
+            "that recovers the cluster:",
+            "zetcd survivor",
+        ),
+        Step(f"See {_OLD_COPIES}."),
+    )
+    yield Finding("logs-outdated", Severity.CRITICAL, text, steps, tuple(each.id for each in old))
+
+
+def _unrecorded_addresses(roster: Roster) -> Iterator[Finding]:
+    moved = {f"{key:x}": urls for report in roster.reports.values() for key, urls in report.moved}
+    for member in roster.members:
+        if member.id in moved and set(moved[member.id]).isdisjoint(member.peer_urls):
+            urls = printable(",".join(moved[member.id]))
+            text = f"The member list has {located([member])}, but that member answers at {urls}."
+            command = f"zetcdctl member update {member.id} --peer-urls={shlex.quote(urls)}"
+            step = Step("Record the new address:", command)
+            yield Finding("address-unrecorded", Severity.NOTE, text, (step,), (member.id,))

@@ -1,0 +1,214 @@
+"""Implements ``zetcd readdress``, which moves a cluster to new addresses without touching its data.
+
+The new URLs go into ``initial-cluster``, where a member that has moved looks for its peers
+(`zetcd.actors.raft.peers`). The members then elect a leader as usual, and the member list is updated through the log.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+import tomllib
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from zetcd.common.name_lookup import in_url
+from zetcd.config import Config, config_from_table, load_config
+from zetcd.config.urls import PEER_SCHEMES, format_initial_cluster, parse_url
+from zetcd.errors import ExitCode, ZetcdError
+from zetcd.health.verdict import quorum_of
+from zetcd.setup import admin, checks, recovery
+from zetcd.setup.credentials import renew_certificates
+from zetcd.setup.host import Host, Readers
+from zetcd.setup.member_config import listen_address, place_of
+from zetcd.setup.report import SetupError, say
+from zetcd.setup.secret import ClusterSecret, own_secret
+from zetcd.supervision.status_query import ask
+
+#: How long the members may take to start, find each other and elect a leader.
+_PATIENCE_SECONDS: Final = 120.0
+_POLL_SECONDS: Final = 1.0
+#: Matches a TOML string, or an array of strings.
+_VALUE: Final = r"""(?:"[^"\n]*"|'[^'\n]*'|\[(?:"[^"\n]*"|'[^'\n]*'|[^]"'])*\])"""
+
+
+def readdress(host: Host, arguments: Sequence[str]) -> None:
+    """Give this machine the new addresses of all members. Each argument has the form ``NAME=ADDRESS``."""
+    old, text = load_config(host.config_file), host.config_file.read_text()
+    urls = peer_urls_of(arguments, old)
+    _require_members(urls, old)
+    new_text = rewritten(text, new_settings(tomllib.loads(text), old, urls))
+    config = config_from_table(tomllib.loads(new_text))
+    say("Only addresses and certificates change. No data is lost.")
+    if new_text != text:
+        host.write(host.directory / "config.toml.before-readdress", text, Readers.MEMBER)
+        host.write(host.config_file, new_text, Readers.MEMBER)
+    secret = _renewed(host, config, urls) if host.secret_file.exists() else None
+    if secret is None and config.peer_transport_security.cert_file:
+        say("Replace this member's certificates with ones that are valid for its new address.")
+    if host.is_system and secret is not None:
+        # The start does not finish until there is a quorum.
+        host.run("systemctl", "stop", "zetcd")
+        host.run("systemctl", "start", "--no-block", "zetcd")
+        _record(secret, config, urls)
+    else:
+        say(
+            "Restart the member. Once there is a leader, zetcd status shows how to update the member list."
+        )
+    say(
+        f"Give the applications the new addresses. This member's is {config.advertise_client_urls[0]}."
+    )
+
+
+def peer_urls_of(arguments: Sequence[str], config: Config) -> dict[str, str]:
+    """Return each member's new peer URL. A plain address gets this member's scheme and port."""
+    scheme, port = (
+        config.initial_advertise_peer_urls[0].partition(":")[0],
+        place_of(config).port + 1,
+    )
+    urls: dict[str, str] = {}
+    for argument in arguments:
+        name, _, address = argument.partition("=")
+        url = address if "://" in address else f"{scheme}://{in_url(address.lower())}:{port}"
+        is_valid = re.fullmatch(r"[^\s,=]+=[][\w.:/-]+", argument) and address != "ADDRESS"
+        if not is_valid or name in urls or url in urls.values() or not _is_peer_url(url):
+            text = f"invalid argument {argument!r}: expected NAME=ADDRESS, with each name and each address used once"
+            raise SetupError(text, ExitCode.USAGE)
+        urls[name] = url
+    return urls
+
+
+def _is_peer_url(url: str) -> bool:
+    try:
+        return not parse_url(url, PEER_SCHEMES).is_any_host
+    except ValueError:
+        return False
+
+
+def _require_members(urls: Mapping[str, str], config: Config) -> None:
+    """Check the names against the member list, which is known only if the member is running."""
+    status = ask(config).status
+    members = status.verdict.members if status and status.verdict else ()
+    names = {each.name for each in members if each.name} or {config.name, *urls}
+    if names != set(urls):
+        text = (
+            f"expected an address for each of {', '.join(sorted(names))}, but got {', '.join(urls)}"
+        )
+        raise SetupError(text, ExitCode.USAGE)
+
+
+def new_settings(
+    table: Mapping[str, object], config: Config, urls: Mapping[str, str]
+) -> dict[str, object]:
+    """Return the settings of ``table`` that change. URLs with other hosts than the old address are kept."""
+    own_url, old = urls[config.name], place_of(config).address
+    new = parse_url(own_url, PEER_SCHEMES).host
+    try:
+        local = checks.own_address(new)
+    except SetupError as error:
+        text = str(error).replace("--address", f"the address of {config.name},", 1)
+        raise SetupError(text, ExitCode.USAGE) from None
+    settings: dict[str, object] = {}
+    for key, value in table.items():
+        if key.endswith("-urls") and isinstance(value, list | str):
+            listed = value.split(",") if isinstance(value, str) else value
+            hosts = {old: new}
+            if key.startswith("listen-"):
+                wildcard = {"0.0.0.0": listen_address(local)} if ":" in local else {}  # noqa: S104
+                hosts = {old: local} | wildcard
+            settings[key] = [_with_host(each, hosts) for each in listed]
+    if "join" in table:
+        settings["join"] = [url for url in urls.values() if url != own_url] or [own_url]
+    return settings | {
+        "initial-advertise-peer-urls": [own_url],
+        "initial-cluster": format_initial_cluster({name: (url,) for name, url in urls.items()}),
+        # A member that loses its disk must not found a cluster with the ids of the new URLs.
+        "initial-cluster-state": "existing",
+    }
+
+
+def _with_host(url: str, hosts: Mapping[str, str]) -> str:
+    for old, new in hosts.items():
+        url = url.replace(f"://{in_url(old)}:", f"://{in_url(new)}:")
+    return url
+
+
+def rewritten(text: str, settings: Mapping[str, object]) -> str:
+    """Return a configuration file with these top-level settings, and with its other lines unchanged."""
+    wanted = tomllib.loads(text) | dict(settings)
+    for key, value in settings.items():
+        line = f"{key} = {json.dumps(value)}"
+        found = re.search(rf"(?m)^[ \t]*{key}[ \t]*=[ \t]*{_VALUE}", text)
+        if found is not None:
+            text = f"{text[: found.start()]}{line}{text[found.end() :]}"
+        else:
+            head = re.match(r"(?:[ \t]*(?:#.*)?\n)*", text)
+            assert head is not None, "the pattern also matches an empty string"
+            text = f"{head[0]}{line}\n{text[head.end() :]}"
+    try:
+        is_right = tomllib.loads(text) == wanted
+    except tomllib.TOMLDecodeError:
+        is_right = False
+    if not is_right:
+        lines = "".join(f"\n  {key} = {json.dumps(value)}" for key, value in settings.items())
+        raise SetupError(f"cannot edit config.toml; set these by hand:{lines}", ExitCode.CONFIG)
+    return text
+
+
+def _client_url(peer_url: str) -> str:
+    address = parse_url(peer_url, PEER_SCHEMES)
+    return f"https://{in_url(address.host)}:{address.port - 1}"
+
+
+def _renewed(host: Host, config: Config, urls: Mapping[str, str]) -> ClusterSecret:
+    """Update the files of a machine that ``init`` or ``join`` has set up."""
+    endpoints = dict.fromkeys([*config.advertise_client_urls, *map(_client_url, urls.values())])
+    secret = replace(own_secret(host), endpoints=tuple(endpoints))
+    secret.save(host)
+    renew_certificates(host, secret, config, time.time())
+    try:
+        recovery.record_endpoint(host, secret, config.advertise_client_urls[0])
+    except (ZetcdError, OSError) as error:
+        say(
+            f"Warning: the archive cannot be reached ({error}). Run this command again when it can."
+        )
+    return secret
+
+
+def _record(secret: ClusterSecret, config: Config, urls: Mapping[str, str]) -> None:
+    """Update the member list, if a majority of the members present certificates for their new addresses."""
+    context = admin.root_context(secret.presented, secret.generations)
+    others = {name: url for name, url in urls.items() if name != config.name}
+    absent = [
+        name for name, url in others.items() if admin.why_unreachable(_client_url(url), context)
+    ]
+    if len(urls) - len(absent) >= quorum_of(len(urls)):
+        say("Waiting for a leader.")
+        deadline = time.monotonic() + _PATIENCE_SECONDS
+        while obstacle := _try_to_record(secret, urls, absent):
+            if time.monotonic() > deadline:
+                text = f"the member list was not updated: {obstacle}\nCheck zetcd status, then run this command again"
+                raise SetupError(text)
+            time.sleep(_POLL_SECONDS)
+        say("The cluster is serving.")
+    if absent:
+        say(f"Run the same command on {' and '.join(absent)}.")
+
+
+def _try_to_record(secret: ClusterSecret, urls: Mapping[str, str], absent: Sequence[str]) -> str:
+    """Record the addresses of the members that are present. Return what prevents that, or an empty string."""
+    try:
+        with admin.connected(secret) as client:
+            members = client.member_list().members
+            taken = {url for each in members if each.name in absent for url in each.peer_urls}
+            for each in members:
+                url = urls.get(each.name, "")
+                if url and each.name not in absent and url not in (*taken, *each.peer_urls):
+                    client.member_update(each.id, [url])
+                    say(f"  recorded {url} for {each.name}")
+    except (SetupError, ZetcdError) as error:
+        return str(error)
+    return ""
