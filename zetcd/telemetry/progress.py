@@ -21,7 +21,7 @@ def no_progress(_what: str, _done: int, _total: int) -> None:
 
 
 class ProgressLog:
-    """Tracks one piece of work at a time."""
+    """Tracks one task at a time."""
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
