@@ -152,7 +152,7 @@ def _destination(
     from zetcd.config.installation import archive_target, setup_directory  # noqa: PLC0415
 
     directory = setup_directory(config)
-    store = mounted_archive(source.url, directory and archive_target(directory))
+    store = mounted_archive(source.url, archive_target(directory) if directory else None)
     # Resolving the path of a dead mount would block, and the recorded URL is canonical already.
     store, url = (
         (store, source.url) if store else (source.store("--to"), destination_of(source.url))
