@@ -26,7 +26,6 @@ LIMITS: Final = ("low", "high")
 CORRECTED: Final[dict[str, str]] = {
     "supervisor.start-seconds-max.default was 60.0, is 300.0": "a large store is copied from its checkpoint",
     "supervisor.drain-seconds.default was 1.5, is 5.0": "accepted writes are finished on a slow disk too",
-    "snapshot.log-bytes-max.default was 1073741824, is 268435456": "less log is replayed after a power loss",
     "snapshot.checkpoints-kept.default was 2, is 0": "a large store keeps one, which is replaced if it is damaged",
     "gateway.session-watches-max.default was 10000, is 500000": "more watches are taken, as etcd takes them",
     "gateway.txn-depth-max.default was 16, is 32": "deeper transactions are taken, as etcd takes them",

@@ -41,9 +41,6 @@ class ReleaseOptions(NamedTuple):
     unarchived_bytes_max: int = BackupConfig().held_bytes_max
     #: The path of the archiver's progress file, or an empty string to ignore archives.
     archive_path: str = ""
-    #: The maximum number of log bytes to retain for ``catchup_entries``. A follower that needs more gets a snapshot,
-    #: which is faster to load.
-    catchup_bytes_max: int = SnapshotConfig().log_bytes_max
 
     @staticmethod
     def of(config: Config) -> ReleaseOptions:
@@ -52,7 +49,6 @@ class ReleaseOptions(NamedTuple):
             config.snapshot_catchup_entries,
             config.snapshot.log_held_bytes_max,
             config.backup.held_bytes_max,
-            catchup_bytes_max=config.snapshot.log_bytes_max,
         )
 
     def beside(self, wal_dir: str) -> ReleaseOptions:
@@ -146,8 +142,7 @@ class LogReleaser:
         """The index up to which log entries can currently be deleted."""
         storage = self._storage
         covered = min(storage.snapshot.index, self.kept_index)
-        catchup_from = max(covered - self._options.catchup_entries, self._dropped)
-        index = self._held(covered, catchup_from, self._options.catchup_bytes_max)
+        index = max(covered - self._options.catchup_entries, min(covered, self._dropped))
         index = self._held(index, self._raft_index, self._options.held_bytes_max)
         if self._hold is None:
             return index

@@ -244,10 +244,9 @@ class SnapshotConfig:
         64 * MIB, "bytes; limits the disk writes caused by checkpoints", low=0, high=64 * GIB
     )
     #: Amount of new log data, in bytes, that triggers a checkpoint even if ``snapshot-count`` has not been reached.
-    #: Without this limit, large entries would make the log very large and slow to replay after a restart. The
-    #: same limit applies to the log that is retained for ``snapshot-catchup-entries``.
+    #: Without this limit, large entries would make the log very large and slow to replay after a restart.
     log_bytes_max: int = setting(
-        256 * MIB, "bytes; limits log replay time", low=64 * KIB, high=1024 * GIB
+        1 * GIB, "bytes; limits log replay time", low=64 * KIB, high=1024 * GIB
     )
     #: Number of checkpoints to retain. The log is retained back to the oldest checkpoint, so a member can start from an
     #: older checkpoint if the latest one is damaged. If 0, two checkpoints are retained for stores of up to 128 MiB,

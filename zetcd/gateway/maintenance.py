@@ -220,7 +220,7 @@ class Maintenance:
     ) -> SnapshotRead:
         """Request part of a snapshot from the snapshot actor.
 
-        The first read blocks until the whole store has been read.
+        The first read blocks until the whole file has been written.
         """
         request = cast(SnapshotReadRequest, pending.request)
         pending.deadline = float("inf")

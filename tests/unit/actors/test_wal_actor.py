@@ -432,11 +432,6 @@ def test_entries_below_a_checkpoint_are_kept_for_followers_a_little_behind(node:
     assert 1 < releasing.first_index(mark=15, kept=15, released=15) <= 15 - 5 + 1
 
 
-def test_what_is_kept_for_followers_is_bounded_in_bytes(node: Node) -> None:
-    releasing = Releasing(node, ReleaseOptions(catchup_entries=5_000, catchup_bytes_max=1024))
-    assert 9 < releasing.first_index(mark=15, kept=15, released=15) <= 16
-
-
 def test_the_log_that_an_archive_lacks_stays(node: Node, tmp_path: Path) -> None:
     hold = ArchiveHold(tmp_path)
     releasing = Releasing(node, ReleaseOptions().beside(str(tmp_path)))

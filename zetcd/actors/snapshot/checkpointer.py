@@ -114,7 +114,6 @@ class Checkpointer:
         self._newest: CheckpointInfo | None = None
         self._next_poll = 0.0
         self._next_step = 0.0
-        self._next_flush = 0.0
         self._next_mark = 0.0
         self._made_count = 0
         self.failed_count = 0
@@ -316,10 +315,6 @@ class Checkpointer:
                 draft.flush_slice()
                 self._next_step = now + pause
                 return
-            if draft.is_copying and draft.has_slice_to_flush and now >= self._next_flush:
-                # Flush during the copy, at the same rate as afterward. A power loss discards an unfinished checkpoint.
-                draft.flush_slice()
-                self._next_flush = now + self._pause_seconds
             info = draft.step()
         except Compacted:
             self._drop_draft()

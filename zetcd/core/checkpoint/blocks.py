@@ -26,11 +26,6 @@ _HEAD: Final = struct.Struct(">8sI")
 _PLACE: Final = struct.Struct(">10sQQ")
 #: The zstd compression level. Level 3 takes 50% longer and reduces the size by only a few percent.
 _LEVEL: Final = 1
-#: The level for data that hardly compresses, such as records that are already compressed. It is four times as fast, and
-#: such a block is 2% larger.
-_FAST_LEVEL: Final = -20
-#: After a block has shrunk by less than a tenth, this many blocks use `_FAST_LEVEL`.
-_FAST_BLOCKS: Final = 7
 
 #: A table number and a batch of key-value pairs from that table.
 Block = tuple[int, list[tuple[bytes, bytes]]]
@@ -47,25 +42,14 @@ class BlockWriter:
         self._keys = keys
         self._count = 0
         self._compressor = zstandard.ZstdCompressor(level=_LEVEL)
-        self._fast_compressor = zstandard.ZstdCompressor(level=_FAST_LEVEL)
-        self._fast_count = 0
 
     def encode(self, block: Block) -> bytes:
         """Encode the next block and return the bytes to append to the file."""
-        compressed = self._compress(msgspec.msgpack.encode(block))
+        compressed = self._compressor.compress(msgspec.msgpack.encode(block))
         body = self._keys.encrypt(compressed, _place(self._index, self._count))
         self._count += 1
         fields = _FIELDS.pack(len(body), google_crc32c.value(body))
         return _HEAD.pack(fields, google_crc32c.value(fields)) + body
-
-    def _compress(self, packed: bytes) -> bytes:
-        if self._fast_count:
-            self._fast_count -= 1
-            return self._fast_compressor.compress(packed)
-        compressed = self._compressor.compress(packed)
-        if 10 * len(compressed) > 9 * len(packed):
-            self._fast_count = _FAST_BLOCKS
-        return compressed
 
 
 def decode_blocks(chunks: Iterable[bytes], index: Index, keys: EncryptionKeys) -> Iterator[Block]:

@@ -16,7 +16,7 @@ Worked example with the defaults (a ``snapshot-count`` of 10,000 entries and at 
     10,000               60 MiB              1 MiB            no: the log is too small
     10,000               70 MiB              1 MiB            yes
     50,000               200 MiB             1 GiB            no: less than a quarter
-    2,000                300 MiB             1 GiB            yes: the log is too large
+    2,000                1.1 GiB             1 GiB            yes: the log is too large
     0                    anything            anything         no: nothing has changed
     ===================  ==================  ===============  =========================
 """

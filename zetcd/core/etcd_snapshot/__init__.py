@@ -2,9 +2,8 @@
 
 How it works
     `Export` writes the tables as a bbolt file that ``etcdutl snapshot restore`` can read. It processes one bucket at a
-    time and writes a limited number of records per step. `ExportStream` produces the same file in order, for a client.
-    `Import` loads a snapshot file created by zetcd or etcd into empty tables. `status_of` reports the same information
-    as ``etcdutl snapshot status``.
+    time and writes a limited number of records per step. `Import` loads a snapshot file created by zetcd or etcd into
+    empty tables. `status_of` reports the same information as ``etcdutl snapshot status``.
 
         zetcd table        etcd bucket
         rev                key        8-byte main, "_", 8-byte sub, "t" for a tombstone → KeyValue
@@ -31,8 +30,8 @@ Limits
     import, just as etcd would.
 """
 
-from zetcd.core.etcd_snapshot.exporting import Export, ExportStream
+from zetcd.core.etcd_snapshot.exporting import Export
 from zetcd.core.etcd_snapshot.importing import Import, ImportOptions
 from zetcd.core.etcd_snapshot.status import hash_kv, status_of
 
-__all__ = ["Export", "ExportStream", "Import", "ImportOptions", "hash_kv", "status_of"]
+__all__ = ["Export", "Import", "ImportOptions", "hash_kv", "status_of"]

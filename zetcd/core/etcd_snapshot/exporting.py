@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
@@ -13,7 +12,6 @@ from zetcd.core.apply.alarms import load_alarms
 from zetcd.core.apply.tables import load_conf_state, load_leases, load_members
 from zetcd.core.etcd_snapshot import buckets
 from zetcd.core.etcd_snapshot.bolt import BoltWriter
-from zetcd.core.etcd_snapshot.bolt.layout import PAGE_BYTES
 from zetcd.core.etcd_snapshot.buckets import encode_revision
 from zetcd.core.etcd_snapshot.protobuf import (
     StoredAlarm,
@@ -22,15 +20,12 @@ from zetcd.core.etcd_snapshot.protobuf import (
     encode_alarm,
     encode_key_value,
     encode_lease,
-    value_field_bytes,
 )
 from zetcd.core.etcd_snapshot.users import limits_bucket, role_pairs, state_pairs, user_pairs
 from zetcd.core.mvcc.backend import ReadTransaction, Table
-from zetcd.core.mvcc.compression import decompressed, head_of, plain_size
 from zetcd.core.mvcc.record import HEADER_BYTES, unpack_header
 from zetcd.core.mvcc.revision import TOMBSTONE, unpack_key
 from zetcd.core.mvcc.state import StoreState, load_state
-from zetcd.errors import CorruptSnapshot
 from zetcd.messages.cluster import Member
 
 #: Number of records to export per step. A step takes about half a millisecond.
@@ -55,108 +50,55 @@ class Export:
         The transaction may be closed immediately if ``slices`` supplies the records and ``state`` is the store state
         that corresponds to those records.
         """
+        self._transaction = transaction
+        self._writer = BoltWriter(pwrite)
+        state = state or load_state(transaction)
         if slices is None:
             slices = _sliced(transaction.table(Table.REV).scan(b"", None))
-        small = _small_buckets(transaction, state or load_state(transaction))
-        self._steps = _write(BoltWriter(pwrite), small, slices, _add_records)
+        small = (
+            (buckets.ALARM, self._alarms()),
+            (buckets.AUTH, state_pairs(transaction)),
+            (buckets.AUTH_ROLES, role_pairs(transaction)),
+            (buckets.AUTH_USERS, user_pairs(transaction)),
+            (buckets.CLUSTER, [(buckets.CLUSTER_VERSION, CLUSTER_VERSION.encode())]),
+            (buckets.LEASE, self._leases()),
+            (buckets.MEMBERS, self._members()),
+            (buckets.MEMBERS_REMOVED, []),
+            (buckets.META, sorted(_meta(transaction, state))),
+            *limits_bucket(transaction),
+        )
+        found = {name: _sliced(iter(list(pairs))) for name, pairs in small}
+        self._steps = self._run({**found, buckets.KEY: map(_records, slices)})
 
     def step(self) -> int | None:
         """Write the next batch of records. Return the file size once the export is complete."""
         return next(self._steps)
 
+    def _run(self, found: dict[bytes, Iterator[Pairs]]) -> Iterator[int | None]:
+        for name in sorted(found):
+            self._writer.begin_bucket(name)
+            for pairs in found[name]:
+                for key, value in pairs:
+                    self._writer.add(key, value)
+                yield None
+            self._writer.end_bucket()
+        yield self._writer.finish()
 
-class ExportStream:
-    """Produces a snapshot file from its first byte to its last, so that the file never has to be stored.
+    def _alarms(self) -> Iterator[tuple[bytes, bytes]]:
+        alarms = load_alarms(self._transaction)
+        encoded = (encode_alarm(StoredAlarm(each.member_id, each.alarm)) for each in alarms)
+        return iter([(each, b"") for each in sorted(encoded)])
 
-    The meta pages at the start of the file depend on all later pages. `measure` therefore lays out the file first,
-    without decompressing any values. `chunks` must then be given the same records. Records may be compressed.
-    """
+    def _leases(self) -> Iterator[tuple[bytes, bytes]]:
+        for lease in load_leases(self._transaction):
+            stored = StoredLease(
+                lease.id, lease.granted_ttl, lease.remaining_ttl, lease.is_inherited
+            )
+            yield lease.id.to_bytes(_BIG_ENDIAN_BYTES, "big", signed=True), encode_lease(stored)
 
-    def __init__(self, transaction: ReadTransaction, state: StoreState) -> None:
-        """Capture everything except the records. ``transaction`` may be closed afterward."""
-        self._small = _small_buckets(transaction, state)
-        self._meta_pages: list[bytes] = []
-
-    def measure(self, slices: Iterator[Pairs]) -> Iterator[int | None]:
-        """Yield None after each step, and finally the size of the file, including its digest."""
-        writer = BoltWriter(lambda page, _: self._meta_pages.append(page), is_dry=True)
-        for size in _write(writer, self._small, slices, _add_sizes):
-            yield None if size is None else size + buckets.DIGEST_BYTES
-
-    def chunks(self, slices: Iterator[Pairs]) -> Iterator[bytes]:
-        """Yield the file in order, one chunk per step. A chunk may be empty.
-
-        Raises:
-            CorruptSnapshot: a record is damaged, or the records are not the ones that were measured.
-        """
-        pages = [page.ljust(PAGE_BYTES, b"\0") for page in self._meta_pages]
-        meta_pages: list[bytes] = []
-
-        def pwrite(content: bytes, offset: int) -> None:
-            (meta_pages if offset < 2 * PAGE_BYTES else pages).append(content)
-
-        digest = hashlib.sha256()
-        for size in _write(BoltWriter(pwrite), self._small, slices, _add_records):
-            if size is not None and meta_pages != self._meta_pages:
-                raise CorruptSnapshot("the records changed after they were measured")
-            chunk = b"".join(pages)
-            pages.clear()
-            digest.update(chunk)
-            yield chunk
-        yield digest.digest()
-
-
-def _write(
-    writer: BoltWriter,
-    small: dict[bytes, list[tuple[bytes, bytes]]],
-    slices: Iterator[Pairs],
-    add_records: Callable[[BoltWriter, Pairs], None],
-) -> Iterator[int | None]:
-    """Write all buckets. Yield None after each step, and finally the size of the file."""
-    for name in sorted([*small, buckets.KEY]):
-        writer.begin_bucket(name)
-        add = add_records if name == buckets.KEY else _add_pairs
-        for pairs in slices if name == buckets.KEY else _sliced(iter(small[name])):
-            add(writer, pairs)
-            yield None
-        writer.end_bucket()
-    yield writer.finish()
-
-
-def _small_buckets(
-    transaction: ReadTransaction, state: StoreState
-) -> dict[bytes, list[tuple[bytes, bytes]]]:
-    """Return the contents of every bucket except the one that holds the records."""
-    small = (
-        (buckets.ALARM, _alarms(transaction)),
-        (buckets.AUTH, state_pairs(transaction)),
-        (buckets.AUTH_ROLES, role_pairs(transaction)),
-        (buckets.AUTH_USERS, user_pairs(transaction)),
-        (buckets.CLUSTER, [(buckets.CLUSTER_VERSION, CLUSTER_VERSION.encode())]),
-        (buckets.LEASE, _leases(transaction)),
-        (buckets.MEMBERS, _members(transaction)),
-        (buckets.MEMBERS_REMOVED, []),
-        (buckets.META, sorted(_meta(transaction, state))),
-        *limits_bucket(transaction),
-    )
-    return {name: list(pairs) for name, pairs in small}
-
-
-def _alarms(transaction: ReadTransaction) -> Pairs:
-    alarms = load_alarms(transaction)
-    encoded = (encode_alarm(StoredAlarm(each.member_id, each.alarm)) for each in alarms)
-    return [(each, b"") for each in sorted(encoded)]
-
-
-def _leases(transaction: ReadTransaction) -> Iterator[tuple[bytes, bytes]]:
-    for lease in load_leases(transaction):
-        stored = StoredLease(lease.id, lease.granted_ttl, lease.remaining_ttl, lease.is_inherited)
-        yield lease.id.to_bytes(_BIG_ENDIAN_BYTES, "big", signed=True), encode_lease(stored)
-
-
-def _members(transaction: ReadTransaction) -> Pairs:
-    members = load_members(transaction).values()
-    return sorted((b"%x" % each.id, _member_json(each)) for each in members)
+    def _members(self) -> Iterator[tuple[bytes, bytes]]:
+        members = load_members(self._transaction).values()
+        return iter(sorted((b"%x" % each.id, _member_json(each)) for each in members))
 
 
 def _sliced(pairs: Iterator[tuple[bytes, bytes]]) -> Iterator[Pairs]:
@@ -164,37 +106,20 @@ def _sliced(pairs: Iterator[tuple[bytes, bytes]]) -> Iterator[Pairs]:
         yield found
 
 
-def _add_pairs(writer: BoltWriter, pairs: Pairs) -> None:
-    for key, value in pairs:
-        writer.add(key, value)
-
-
-def _add_records(writer: BoltWriter, records: Pairs) -> None:
-    for packed, stored in records:
-        record = decompressed(stored)
-        if record is None:
-            raise CorruptSnapshot(f"record {packed.hex()} cannot be decompressed")
-        key, value = _pair_of(packed, record)
-        writer.add(key, value)
-
-
-def _add_sizes(writer: BoltWriter, records: Pairs) -> None:
-    for packed, stored in records:
-        head = head_of(stored)
-        key, value = _pair_of(packed, head)
-        writer.add(key, value, value_field_bytes(plain_size(stored) - len(head)))
-
-
-def _pair_of(packed: bytes, record: bytes) -> tuple[bytes, bytes]:
-    """Convert an uncompressed record to a pair in etcd's key bucket."""
-    main, sub = unpack_key(packed)
-    create_revision, version, lease, flags, key_length = unpack_header(record)
-    end = HEADER_BYTES + key_length
-    key = record[HEADER_BYTES:end]
-    if flags & TOMBSTONE:
-        return encode_revision(main, sub, is_tombstone=True), encode_key_value(StoredKeyValue(key))
-    kv = StoredKeyValue(key, create_revision, main, version, record[end:], lease)
-    return encode_revision(main, sub), encode_key_value(kv)
+def _records(records: Pairs) -> Iterator[tuple[bytes, bytes]]:
+    for packed, record in records:
+        main, sub = unpack_key(packed)
+        create_revision, version, lease, flags, key_length = unpack_header(record)
+        end = HEADER_BYTES + key_length
+        key = record[HEADER_BYTES:end]
+        if flags & TOMBSTONE:
+            yield (
+                encode_revision(main, sub, is_tombstone=True),
+                encode_key_value(StoredKeyValue(key)),
+            )
+        else:
+            kv = StoredKeyValue(key, create_revision, main, version, record[end:], lease)
+            yield encode_revision(main, sub), encode_key_value(kv)
 
 
 def _meta(transaction: ReadTransaction, state: StoreState) -> Iterator[tuple[bytes, bytes]]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from zetcd.common.varint import bytes_field, number_field, read_fields, signed, varint
+from zetcd.common.varint import bytes_field, number_field, read_fields, signed
 from zetcd.errors import CorruptSnapshot
 
 #: Field number of a zetcd-specific lease field. It is far higher than any number that etcd is likely to use.
@@ -56,11 +56,6 @@ def encode_key_value(kv: StoredKeyValue) -> bytes:
             number_field(6, kv.lease),
         )
     )
-
-
-def value_field_bytes(value_bytes: int) -> int:
-    """Return how much a value of the given size adds to an encoded KeyValue."""
-    return 1 + len(varint(value_bytes)) + value_bytes if value_bytes else 0
 
 
 def decode_key_value(content: bytes) -> StoredKeyValue:

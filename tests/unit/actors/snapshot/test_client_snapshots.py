@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator
 from pathlib import Path
-from random import Random
 
 import lmdb
 import pytest
@@ -18,7 +17,7 @@ from zetcd.actors.snapshot import client_snapshots as backups
 from zetcd.actors.snapshot.client_snapshots import Backups
 from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.core.apply.tables import Identity, initialise
-from zetcd.core.etcd_snapshot import Export, status_of
+from zetcd.core.etcd_snapshot import status_of
 from zetcd.core.mvcc.backend import Table
 from zetcd.messages.node import ActorRole, SnapshotPart, SnapshotRead
 from zetcd.runtime.files.checkpoints import CheckpointFiles
@@ -196,7 +195,7 @@ def test_a_disk_without_room_refuses_and_leaves_nothing(
     def full(*_: object) -> None:
         raise OSError("no space left on device")
 
-    monkeypatch.setattr(backups, "ExportStream", full)
+    monkeypatch.setattr(backups, "Export", full)
     assert "no space" in stage.settle().failure
     assert stage.names() == []
 
@@ -224,8 +223,7 @@ def test_an_encrypted_member_sends_clear_text_and_has_none_on_its_disk(tmp_path:
         stage.read(0, 0)
         part = stage.settle()
         on_disk = b"".join(each.read_bytes() for each in stage.directory.iterdir())
-        assert part.total_bytes > len(part.blob)
-        assert on_disk
+        assert part.total_bytes == len(on_disk) > len(part.blob)
         assert (b"secret" in on_disk) == (given is None)
         content = part.blob
         while len(content) < part.total_bytes:
@@ -235,51 +233,3 @@ def test_an_encrypted_member_sends_clear_text_and_has_none_on_its_disk(tmp_path:
         stage.backups.close()
         stage.backend.close()
     assert contents[0] == contents[1]
-
-
-@pytest.fixture
-def compressed(tmp_path: Path) -> Iterator[tuple[Stage, bytes]]:
-    """Yield a store with compressed, small and deleted values, and the snapshot file that `Export` writes of it."""
-    stage, rng, file = Stage(tmp_path), Random(1), bytearray(MAP_BYTES)
-    with stage.backend.write() as transaction:
-        transaction.convert(has_checksums=True)
-    for number in range(300):
-        size = rng.choice((0, 100, 3_000, 16_380, 40_000))
-        stage.store.put(b"k%d" % number, rng.randbytes(size // 4).ljust(size))
-    stage.store.delete(b"k1", b"k2")
-
-    def pwrite(content: bytes, offset: int) -> None:
-        file[offset : offset + len(content)] = content
-
-    with stage.backend.read() as transaction:
-        export = Export(transaction, pwrite)
-        while (size := export.step()) is None:
-            pass
-    yield stage, file[:size] + hashlib.sha256(file[:size]).digest()
-    stage.backups.close()
-    stage.backend.close()
-
-
-def test_parts_can_be_read_in_any_order_from_a_spool_that_stays_compressed(compressed) -> None:
-    stage, expected = compressed
-    stage.read(0, 0)
-    first = stage.settle()
-    assert first.total_bytes == len(expected)
-    assert 2 * next(stage.directory.iterdir()).stat().st_size < len(expected)
-    for offset in (0, 2_000_001, 7, 7, *range(0, len(expected), backups.PART_BYTES)):
-        stage.read(first.snapshot_id, offset)
-        assert stage.settle().blob == expected[offset : offset + backups.PART_BYTES]
-    assert stage.names() == []
-
-
-@pytest.mark.parametrize("is_truncated", [False, True])
-def test_a_damaged_spool_file_ends_the_download(compressed, is_truncated: bool) -> None:
-    stage, expected = compressed
-    stage.read(0, 0)
-    first = stage.settle()
-    with next(stage.directory.iterdir()).open("r+b") as spool:
-        spool.seek(-1_000, 2)
-        spool.truncate() if is_truncated else spool.write(b"damage")
-    stage.read(first.snapshot_id, len(expected) - 1)
-    assert "spool file" in stage.settle().failure
-    assert stage.names() == []

@@ -56,15 +56,11 @@ class BoltWriter:
     file.
     """
 
-    def __init__(self, pwrite: Callable[[bytes, int], object], *, is_dry: bool = False) -> None:
-        """Create a writer that writes through ``pwrite(content, offset)``.
-
-        Pages are written in order, except that the two meta pages come last. A dry run writes only the meta pages.
-        """
+    def __init__(self, pwrite: Callable[[bytes, int], object]) -> None:
+        """Create a writer that writes through ``pwrite(content, offset)``. The two meta pages are written last."""
         self._pwrite = pwrite
-        self._is_dry = is_dry
         self._next_page = _FIRST_PAGE
-        self._buffer = [PAGE.pack(_FREELIST, FREELIST_PAGE, 0, 0).ljust(PAGE_BYTES, b"\0")]
+        self._buffer = bytearray(PAGE.pack(_FREELIST, FREELIST_PAGE, 0, 0).ljust(PAGE_BYTES, b"\0"))
         self._buffer_offset = _FREELIST * PAGE_BYTES
         self._buckets: list[tuple[bytes, bytes, int]] = []
         self._name: bytes | None = None
@@ -81,10 +77,10 @@ class BoltWriter:
         self._name = name
         self._begin_tree()
 
-    def add(self, key: bytes, value: bytes, omitted_bytes: int = 0) -> None:
-        """Add a key-value pair to the open bucket. In a dry run, ``value`` may lack ``omitted_bytes`` of its size."""
+    def add(self, key: bytes, value: bytes) -> None:
+        """Add a key-value pair to the open bucket."""
         assert self._name is not None, "no bucket is open"
-        self._add(key, value, 0, omitted_bytes)
+        self._add(key, value, 0)
 
     def end_bucket(self) -> None:
         """Close the current bucket."""
@@ -118,12 +114,12 @@ class BoltWriter:
         self._leaf = _Leaf()
         self._levels = []
 
-    def _add(self, key: bytes, value: bytes, flags: int, omitted_bytes: int = 0) -> None:
+    def _add(self, key: bytes, value: bytes, flags: int) -> None:
         assert self._last_key is None or self._last_key < key, (
             "keys must be added in ascending order"
         )
         self._last_key = key
-        size = LEAF_ELEMENT.size + len(key) + len(value) + omitted_bytes
+        size = LEAF_ELEMENT.size + len(key) + len(value)
         leaf = self._leaf
         room = PAGE_BYTES if len(leaf.pairs) >= _PAIRS_MIN else BUFFER_BYTES
         if leaf.pairs and leaf.size + size > room:
@@ -170,41 +166,36 @@ class BoltWriter:
     # --- pages --------------------------------------------------------------------------------------
 
     def _write_leaf(self, leaf: _Leaf) -> int:
-        elements: list[bytes] = []
-        content: list[bytes] = []
+        elements, content = bytearray(), bytearray()
         position = LEAF_ELEMENT.size * len(leaf.pairs)
         for key, value, flags in leaf.pairs:
-            elements.append(LEAF_ELEMENT.pack(flags, position, len(key), len(value)))
-            content += (key, value)
-            position += len(key) + len(value) - LEAF_ELEMENT.size
-        return self._write_page(LEAF_PAGE, len(leaf.pairs), leaf.size, elements + content)
+            elements += LEAF_ELEMENT.pack(flags, position + len(content), len(key), len(value))
+            content += key
+            content += value
+            position -= LEAF_ELEMENT.size
+        return self._write_page(LEAF_PAGE, len(leaf.pairs), bytes(elements + content))
 
     def _write_branch(self, branch: _Branch) -> int:
-        elements: list[bytes] = []
+        elements, content = bytearray(), bytearray()
         position = BRANCH_ELEMENT.size * len(branch.children)
-        size = PAGE.size + position
         for key, page_id in branch.children:
-            elements.append(BRANCH_ELEMENT.pack(position, len(key), page_id))
-            position += len(key) - BRANCH_ELEMENT.size
-            size += len(key)
-        content = [key for key, _ in branch.children]
-        return self._write_page(BRANCH_PAGE, len(content), size, elements + content)
+            elements += BRANCH_ELEMENT.pack(position + len(content), len(key), page_id)
+            content += key
+            position -= BRANCH_ELEMENT.size
+        return self._write_page(BRANCH_PAGE, len(branch.children), bytes(elements + content))
 
-    def _write_page(self, flags: int, count: int, size: int, body: list[bytes]) -> int:
-        """Buffer a page and return its id. ``size`` includes the page header."""
+    def _write_page(self, flags: int, count: int, body: bytes) -> int:
         page_id = self._next_page
-        pages = -(-size // PAGE_BYTES)
+        pages = -(-(PAGE.size + len(body)) // PAGE_BYTES)
         self._next_page += pages
-        if not self._is_dry:
-            self._buffer.append(PAGE.pack(page_id, flags, count, pages - 1))
-            self._buffer += body
-            self._buffer.append(bytes(pages * PAGE_BYTES - size))
-            if self._next_page * PAGE_BYTES - self._buffer_offset >= BUFFER_BYTES:
-                self._flush()
+        self._buffer += PAGE.pack(page_id, flags, count, pages - 1)
+        self._buffer += body
+        self._buffer += bytes(pages * PAGE_BYTES - PAGE.size - len(body))
+        if len(self._buffer) >= BUFFER_BYTES:
+            self._flush()
         return page_id
 
     def _flush(self) -> None:
-        if not self._is_dry:
-            self._pwrite(b"".join(self._buffer), self._buffer_offset)
-        self._buffer_offset = self._next_page * PAGE_BYTES
+        self._pwrite(bytes(self._buffer), self._buffer_offset)
+        self._buffer_offset += len(self._buffer)
         self._buffer.clear()
