@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from zetcd.common.scalars import Index
-from zetcd.core.wal.batch import Batch, Stop, next_batch, start_of
+from zetcd.core.wal.batch import BATCH_ALIGNMENT_BYTES, Batch, Stop, next_batch, start_of
 from zetcd.core.wal.log_index import Location, LogIndex
 from zetcd.core.wal.record import TrailerRecord, decode_records
 from zetcd.core.wal.segment import (
@@ -24,7 +24,7 @@ from zetcd.errors import DataDirMismatch, WalCorruption
 from zetcd.messages.raft import LogEntry
 from zetcd.runtime.files.durable import File, FileSystem
 from zetcd.runtime.files.log_reader import LogReader, Segment
-from zetcd.runtime.files.log_scan import WINDOW_BYTES, open_segment, read_padded, segment_names
+from zetcd.runtime.files.log_scan import open_segment, read_padded, segment_names
 
 
 class LogTail:
@@ -93,8 +93,10 @@ class LogTail:
         while not self._next_name:
             scan = next_batch(window, base, segment.end, segment.header, segment.seed)
             if scan.stop is Stop.MORE:
+                # Read one batch and the next header, but no further. The pages after the end of the log may not be
+                # cached, and the member's next write would wait while they are read from disk.
                 room = segment.header.segment_bytes - segment.end.offset
-                size = min(max(WINDOW_BYTES, scan.needed_bytes), room)
+                size = min(scan.needed_bytes + (BATCH_ALIGNMENT_BYTES if window else 0), room)
                 window, base = read_padded(self._file, size, segment.end.offset), segment.end.offset
                 continue
             if scan.batch is None:

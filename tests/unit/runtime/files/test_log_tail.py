@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.doubles.files import MemoryFileSystem
+from tests.doubles.files import PAGE_BYTES, MemoryFileSystem
 from zetcd.errors import DataDirMismatch
 from zetcd.messages.raft import ConfState, EntryType, HardState, LogEntry, SnapshotMetadata
 from zetcd.messages.storage import StorageAppend
@@ -108,3 +108,13 @@ def test_without_a_log_there_is_nothing_to_read(disk: MemoryFileSystem) -> None:
     disk.make_directory("/empty")
     with pytest.raises(DataDirMismatch, match=r"no write-ahead log .*/empty"):
         LogTail(disk, "/empty", 1)
+
+
+def test_pages_after_the_end_of_the_log_are_not_read(disk: MemoryFileSystem) -> None:
+    storage = open_log(disk, DIRECTORY, LogOptions(cluster_id=1, member_id=2))
+    append(storage, 1, 3)
+    ((name, end),) = storage.segment_ends()
+    disk.spoil(f"{DIRECTORY}/{name}", end + PAGE_BYTES)
+    tail = LogTail(disk, DIRECTORY, 1)
+    tail.advance()
+    assert tail.entries(1, 4, 1 << 20) == tuple(map(entry, range(1, 4)))
