@@ -1,11 +1,15 @@
 """Checks the log's background work on a real block device, by counting requests and cutting the power."""
 
 import os
+import subprocess
+import sys
 from contextlib import closing
 
 import pytest
 
 from bench.systems.device import FILE_SYSTEMS, Device
+from tests.compatibility.record import RELEASES
+from tests.compatibility.released import environment_of, is_in_history
 from tests.integration.cluster import wait_until
 from tests.integration.devices import require_devices
 from zetcd.errors import DiskFailed, WalCorruption
@@ -31,6 +35,13 @@ pytestmark = pytest.mark.integration
 
 _SEGMENT_BYTES = 8 << 20
 _DATA = b"x" * 10_000
+_COUNT_ENTRIES = f"""
+import sys
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.log_storage import LogOptions, open_log
+log = open_log(OSFileSystem(), sys.argv[1], LogOptions(1, 1, {_SEGMENT_BYTES}))
+print(len(log.read(1, log.last_index + 1, 1 << 30)))
+"""
 
 
 @pytest.fixture(params=FILE_SYSTEMS)
@@ -130,6 +141,22 @@ def test_every_reader_finds_a_segment_whose_rename_was_lost(device):
         assert part.index.last_index == 2
     with opened(device) as log:
         assert log.last_index == 2
+
+
+@pytest.mark.skipif(not is_in_history(RELEASES["0.5.0"]), reason="needs the git history")
+@pytest.mark.parametrize("is_rename_lost", [False, True])
+def test_the_previous_release_opens_a_log_with_spare_segments(device, is_rename_lost):
+    with opened(device) as log:
+        append(log)
+        fill_spare(log)
+        append(log)
+        if not is_rename_lost:
+            fill_spare(log)
+    if is_rename_lost:
+        max(device.path.glob("*.wal")).rename(device.path / PREPARED_NAME)
+    device.heal()
+    command = [sys.executable, "-c", _COUNT_ENTRIES, device.path]
+    assert subprocess.check_output(command, env=os.environ | environment_of("0.5.0")) == b"2\n"
 
 
 def test_a_nearly_full_disk_gets_no_spare_segment_until_a_later_attempt(device):
