@@ -68,6 +68,9 @@ _UPGRADE = "tests/compatibility/test_rolling_upgrade.py::test_a_rolling_upgrade_
 _SEEDS = "tests/simulation/test_simulation.py::test_promises_hold"
 _LIFECYCLE = "tests/lifecycle/test_lifecycle.py::test_a_lifecycle_keeps_every_promise"
 _CASE = "tests/surroundings/test_cases.py::test_that"
+_LOAD = "tests/differential/test_load.py::test_zetcd_serves_what_etcd_serves"
+_SEARCH = "tests/search/test_search.py::test_no_order_of_events_breaks_a_promise"
+_OPERATOR = "tests/simulation/operator/test_operator_simulation.py::test_the_invariants_hold_under_random_faults"
 #: Slow tests that are excluded from CI and run by `make test-overlapping`. Each test id prefix maps to the test that
 #: covers the same area in CI.
 OVERLAPPING = {
@@ -102,6 +105,28 @@ OVERLAPPING = {
     f"{_ROUND}[a member starts on an empty disk": f"{_REAL}/test_lost_disks.py",
     f"{_ROUND}[torn log": "tests/property/test_wal_recovery.py",
     f"{_ROUND}[network: a follower hears nothing": f"{_REAL}/test_snapshot_transfer.py",
+    f"{_ROUND}[network: messages doubled": f"{_SEEDS}[0]",
+    f"{_ROUND}[SIGSTOP": f"{_REAL}/test_actor_faults.py",
+    f"{_ROUND}[SIGSEGV": f"{_REAL}/test_restart_paths.py",
+    f"{_ROUND}[snapshot stream": "tests/unit/core/checkpoint/test_receiving.py",
+    f"{_ROUND}[EIO": f"{_ROUND}[xfs",
+    "tests/robustness/test_cutover.py": f"{_REAL}/standby/test_cutover.py",
+    "tests/robustness/test_harness.py::test_a_cluster_that_does_not_sync": "tests/robustness/test_checkers.py",
+    f"{_SEEDS}_with_priorities": f"{_REAL}/test_leader_priority.py",
+    **{f"{_OPERATOR}[{seed}]": f"{_OPERATOR}[1]" for seed in (41, 61, 81)},
+    f"{_SEARCH}[removal-and-elections]": f"{_SEARCH}[removal]",
+    f"{_SEARCH}[founding-again]": f"{_SEARCH}[founding]",
+    f"{_SEARCH}[restore-beside-old-version]": f"{_SEARCH}[restore]",
+    f"{_SEARCH}[remount-of-two]": f"{_SEARCH}[remount]",
+    f"{_SEARCH}[superseded-of-five]": f"{_SEARCH}[superseded]",
+    f"{_LOAD}[rolling-restart]": f"{_REAL}/test_rolling_restart.py",
+    f"{_LOAD}[expiring-leases]": f"{_REAL}/test_watch_lease.py",
+    f"{_LOAD}[watches-of": f"{_LOAD}[watches-in-one-stream]",
+    f"{_LOAD}[watches-in-many-streams]": f"{_REAL}/etcd_api/test_many_streams.py",
+    f"{_LOAD}[watchers-of-a-large-value]": f"{_REAL}/test_watch_bursts.py",
+    f"{_REAL}/test_bench.py::test_a_delay_of_5_ms": f"{_REAL}/test_bench.py::test_one_workload",
+    f"{_REAL}/test_bench.py::test_the_sweep": f"{_REAL}/test_device.py",
+    f"{_REAL}/test_repair.py::test_clientv3_sees_no_more": f"{_REAL}/test_stepping_aside.py",
 }
 
 #: Groups of tests that must run sequentially on one worker because they share builds, fixed addresses or a cluster.
