@@ -280,12 +280,8 @@ test-newest: $(NEWEST)/.stamp ## run a selection of the tests on the newest Pyth
 	@PYTHONPATH="$(CURDIR)" exec $(NEWEST)/bin/python -m pytest -n $(or $(JOBS),3) $(NEWEST_TESTS) $(PYTEST)
 
 .PHONY: test-rest
-test-rest: $(VENV)/.dev-stamp ## run what CI runs after `make test`
-	@# The cluster tests often wait, so the wheel is compiled in their idle time.
-	nice -n 19 $(MAKE) --no-print-directory $(RELEASE)/.stamp &
-	trap wait EXIT
-	$(MAKE) --no-print-directory test-extended
-	wait $$!
+test-rest: ## run what CI runs after `make test`
+	@$(MAKE) --no-print-directory test-extended
 	$(MAKE) --no-print-directory test-compiled
 	$(MAKE) --no-print-directory test-lowest
 	$(MAKE) --no-print-directory test-newest
