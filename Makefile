@@ -79,7 +79,8 @@ LONG_SUITES += robustness damage disk-faults layouts lifecycle cutovers failover
 LONG_SUITES += test-setup test-recovery setup-sequences test-sources test-load test-frameworks test-s3 clients test-install
 LONG_SUITES += test-compose test-kubernetes
 # These long suites need cgroup v1, so the nightly workflow omits them on a runner that lacks it.
-CGROUP_V1_SUITES := test-compose test-kubernetes
+# `layouts` limits memory in a nested cgroup, which v2 forbids below a cgroup that has processes.
+CGROUP_V1_SUITES := layouts test-compose test-kubernetes
 # Unlike SEED, which replays one seed, FIRST_SEED moves a suite's whole range of seeds.
 FIRST_SEED ?=
 first_seed = $(or $(SEED),$(FIRST_SEED))

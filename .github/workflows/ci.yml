@@ -21,7 +21,8 @@ jobs:
     container:
       image: debian:bookworm
       # The tests make namespaces and loop devices, and keep stores in /dev/shm.
-      options: --privileged --init --volume /dev:/dev
+      # They also put overlays in /tmp, which therefore cannot be on the container's own overlay.
+      options: --privileged --init --volume /dev:/dev --volume /tmp
     defaults:
       run:
         shell: bash
