@@ -44,7 +44,7 @@ def test_three_members_set_the_password_and_can_be_stopped_before(compose):
     for each in services:
         each.definition["environment"]["ETCD_ROOT_PASSWORD"] = "open sesame"
         each.definition["healthcheck"] = _HEALTH_SCRIPT
-    services[0].up().wait_for("authentication is not enabled yet")
+    services[0].up().wait_for("cannot confirm yet that authentication is enabled")
     assert services[0].stop() == 0
     for each in [each.up() for each in services]:
         each.wait_until_healthy()

@@ -3,14 +3,16 @@
 import signal
 import socket
 import subprocess
+import sys
 from contextlib import ExitStack
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
-from tests.integration.launcher.members import READY, Member, cluster_arguments
+from tests.integration.launcher.members import READY, ROOT, Member, cluster_arguments
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run
 from zetcd.errors import UserEmpty
@@ -22,19 +24,23 @@ _IMAGE = ("zetcd.commands.etcd.container",)
 _PASSWORD = {"ETCD_ROOT_PASSWORD": "open sesame"}
 
 
+def _start(directory, arguments, variables):
+    # With a stamp, the directory counts as used, so this machine's mounts do not matter.
+    data = directory / "data"
+    (data / "wal").mkdir(parents=True)
+    stamp_new(Parts(data, data / "wal"), "first started")
+    return Member(directory, arguments, variables, program=_IMAGE)
+
+
 def test_no_client_port_opens_before_the_password_is_set(tmp_path):
     arguments, urls = cluster_arguments(size=2, extra=("--data-dir", "data"))
 
     def start(number):
-        # With a stamp, the directory counts as used, so this machine's mounts do not matter.
-        data = tmp_path / f"{number}/data"
-        (data / "wal").mkdir(parents=True)
-        stamp_new(Parts(data, data / "wal"), "first started")
-        return Member(tmp_path / str(number), arguments[number], _PASSWORD, program=_IMAGE)
+        return _start(tmp_path / str(number), arguments[number], _PASSWORD)
 
     with ExitStack() as stack:
         first = stack.enter_context(start(0))
-        first.wait_for("authentication is not enabled yet")
+        first.wait_for("cannot confirm yet that authentication is enabled")
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection(("127.0.0.1", urlsplit(urls[0]).port)).close()
         members = [first, stack.enter_context(start(1))]
@@ -47,6 +53,22 @@ def test_no_client_port_opens_before_the_password_is_set(tmp_path):
             assert "sesame" not in str([member.lines(), member.processes()[0].environ()])
         with Client(urls, user="root", password="open sesame") as client:
             assert client.auth_status().is_enabled
+            assert client.role_list().roles == ("root",)
+        (tmp_path / "etcdctl").symlink_to(Path(sys.executable).with_name("zetcdctl"))
+        variables = _PASSWORD | {
+            "PATH": f"{tmp_path}:/usr/bin:/bin",
+            "ETCD_ADVERTISE_CLIENT_URLS": urls[0],
+            "ETCDCTL_PASSWORD": "of another user",
+        }
+        subprocess.run([ROOT / "deploy/image/etcd-healthcheck"], env=variables, check=True)
+
+
+def test_a_password_that_cannot_be_set_ends_the_start(tmp_path):
+    (arguments,), _ = cluster_arguments(size=1, extra=("--data-dir", "data"))
+    with _start(tmp_path, arguments, {"ETCD_ROOT_PASSWORD": "x" * 73}) as member:
+        assert member.process.wait(PATIENCE_SECONDS) == 1
+        assert "72 bytes" in str(member.lines())
+        assert READY not in member.messages()
 
 
 @pytest.mark.parametrize("flags", [(), ("--wal-dir", "disk")])

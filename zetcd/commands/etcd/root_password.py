@@ -11,6 +11,7 @@ import signal
 import sys
 import tempfile
 import time
+from contextlib import suppress
 from dataclasses import replace
 from multiprocessing import get_context
 from pathlib import Path
@@ -22,7 +23,7 @@ from zetcd.client import Client
 from zetcd.commands.etcd.running import run_member
 from zetcd.commands.etcd.settings import Settings
 from zetcd.config import Config
-from zetcd.errors import UserEmpty, ZetcdError
+from zetcd.errors import PasswordTooLong, PasswordTooShort, RoleAlreadyExist, UserEmpty, ZetcdError
 from zetcd.runtime.processes.process import die_with_parent
 
 #: Containers have this directory even if their root file system is read-only.
@@ -77,12 +78,21 @@ def _is_enabled(url: str, password: str) -> bool:
                 client.user_change_password("root", password)
             else:
                 client.user_add("root", password)
+            with suppress(RoleAlreadyExist):
+                client.role_add("root")
             client.user_grant_role("root", "root")
             client.auth_enable()
     except UserEmpty:
         return True
+    except (PasswordTooLong, PasswordTooShort) as error:
+        structlog.get_logger().error("ETCD_ROOT_PASSWORD is not valid", error=str(error))
+        sys.exit(1)
     except ZetcdError as error:
         # There may be no quorum yet, or another member may be taking the same steps.
-        structlog.get_logger().warning("authentication is not enabled yet", error=str(error))
+        structlog.get_logger().warning(
+            "cannot confirm yet that authentication is enabled",
+            error=str(error),
+            mend="start the other members; the client ports stay closed without a quorum",
+        )
         time.sleep(10 * _PAUSE_SECONDS)
     return False

@@ -57,13 +57,21 @@ def place_data(
     """Set ``data-dir`` to the directory that has the member's data or, for a new member, to one on its volume.
 
     Raises:
-        LauncherError: the member would ignore existing data or the user's volume.
+        LauncherError: the member would ignore existing data or the user's volume, or a password may be missing.
     """
     choices = _choices(settings, root, is_bitnami=is_bitnami)
-    chosen = _with_data(choices) or _new_directory(choices, mounts, root)
+    is_joining = settings.value("initial-cluster-state") == "existing"
+    chosen = _with_data(choices) or _new_directory(choices, mounts, root, is_joining=is_joining)
+    if chosen == root / _OF_BITNAMI and not is_bitnami and not settings.value("data-dir"):
+        # Compose omits a variable that it should pass on from the host if the host does not set it.
+        raise LauncherError(
+            f"data-dir {chosen} belongs to a service for Bitnami's image, but there is no root password; set "
+            "ETCD_ROOT_PASSWORD. To serve without a password, set ALLOW_NONE_AUTHENTICATION=yes"
+        )
     settings.given["data-dir"] = str(chosen)
     imported = chosen / IMPORTED
-    if (imported / "member").is_dir() and not holds_log(str(chosen / "wal")):
+    is_own = holds_log(str(chosen / "wal")) or (chosen / "member/stamp").exists()
+    if (imported / "member").is_dir() and not is_own:
         _check_import(chosen)
         settings.given["data-dir"] = str(imported)
         if holds_log(str(imported / "wal")) and settings.given.pop("wal-dir", ""):
@@ -101,14 +109,17 @@ def _with_data(choices: Iterable[Path]) -> Path | None:
     return next(iter(found), None)
 
 
-def _new_directory(choices: list[Path], mounts: Mounts, root: Path) -> Path:
+def _new_directory(choices: list[Path], mounts: Mounts, root: Path, *, is_joining: bool) -> Path:
     mounted = [each for each in choices if any(map(each.resolve().is_relative_to, mounts))]
     chosen = (mounted or choices)[0]
     volumes = [path for path, is_lasting in mounts.items() if is_lasting and path.is_dir()]
     # Members may share a volume, so a directory on a volume is not compared with its siblings.
-    others = _members_in([chosen], _NESTED)
+    others = _members_in([chosen], _NESTED) + _members_in(chosen.parents, ("",))
     others += _members_in([root], (_OF_BITNAMI, "bitnami/etcd", _OF_ETCD))
     others += [] if mounted else _members_in(volumes, ("", "*", "*/*"))
+    if is_joining:
+        # The member gets its data from the cluster, so etcd's stale files above a former import do no harm.
+        others = [each for each in others if each not in chosen.parents]
     if others:
         raise LauncherError(
             f"data-dir {chosen} is empty, but {others[0]} contains a member's data; set ETCD_DATA_DIR or "

@@ -22,7 +22,7 @@ def root(tmp_path, monkeypatch):
     return tmp_path
 
 
-def configured(*volumes, flags="", is_bitnami=False):
+def configured(*volumes, flags="", is_bitnami=True):
     """Return the configuration of a container whose root is the working directory."""
     root = Path.cwd()
     for each in volumes:
@@ -57,9 +57,7 @@ def test_only_the_writable_mounts_of_the_user_count():
     ("volume", "flags", "expected"),
     [
         ("etcd", "--data-dir etcd", "etcd"),
-        ("bitnami", "", "bitnami/etcd/data"),
-        ("bitnami/etcd", "", "bitnami/etcd/data"),
-        ("bitnami/etcd/data", "", "bitnami/etcd/data"),
+        ("bitnami", "--data-dir bitnami/etcd/data", "bitnami/etcd/data"),
         ("var/lib/etcd", "--name a", "var/lib/etcd/a.etcd"),
         ("var/lib/etcd", "--data-dir relative", "var/lib/etcd/relative"),
         ("default.etcd", "", "default.etcd"),
@@ -67,6 +65,13 @@ def test_only_the_writable_mounts_of_the_user_count():
 )
 def test_a_new_member_uses_the_volume(volume, flags, expected, is_bitnami):
     assert placed(volume, flags=flags, is_bitnami=is_bitnami) == expected
+
+
+@pytest.mark.parametrize("volume", ["bitnami", "bitnami/etcd", "bitnami/etcd/data"])
+def test_the_directory_of_bitnami_needs_a_password_or_the_waiver(volume):
+    assert placed(volume) == "bitnami/etcd/data"
+    with pytest.raises(LauncherError, match="ETCD_ROOT_PASSWORD"):
+        placed(volume, is_bitnami=False)
 
 
 @pytest.mark.parametrize("file", ["member/snap/db", "member/stamp"])
@@ -84,6 +89,7 @@ def test_existing_data_outranks_an_empty_volume(file):
         ("etcd", "", "etcd"),
         ("etcd", "--data-dir other", "etcd/a/b"),
         ("etcd", "--data-dir etcd", "etcd/data"),
+        ("etcd", "--data-dir etcd/zetcd", "etcd"),
         ("var/lib/etcd", "", "var/lib/etcd"),
         ("var/lib/etcd", "--data-dir var/lib/etcd", "var/lib/etcd/default.etcd"),
         ("bitnami/etcd", "", "bitnami/etcd"),
@@ -101,6 +107,19 @@ def test_members_can_share_a_volume():
     assert placed("shared", flags="--data-dir shared/b") == "shared/b"
 
 
+@pytest.mark.parametrize("volume", ["etcd", "var/lib/etcd"])
+def test_a_member_can_rejoin_below_the_stale_files_of_etcd(volume):
+    write(f"{volume}/member/snap/db")
+    flags = f"--data-dir {volume}/zetcd --initial-cluster-state existing"
+    assert placed(volume, flags=flags) == f"{volume}/zetcd"
+
+
+def test_a_member_with_a_separate_log_keeps_its_directory():
+    write("etcd/member/stamp")
+    write("etcd/zetcd/member/stamp")
+    assert placed("etcd", flags="--data-dir etcd --wal-dir log") == "etcd"
+
+
 def test_an_empty_volume_is_not_ignored(root):
     write("etcd/.gitkeep")
     with pytest.raises(LauncherError, match=re.escape(f"--data-dir to {root}/etcd,")):
@@ -110,7 +129,7 @@ def test_an_empty_volume_is_not_ignored(root):
 def test_a_member_without_a_data_volume_warns():
     write("certs/ca.crt")
     with capture_logs() as said:
-        assert placed("certs") == "default.etcd"
+        assert placed("certs", is_bitnami=False) == "default.etcd"
     assert "not on a volume" in said[0]["event"]
 
 
