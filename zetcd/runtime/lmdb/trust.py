@@ -339,10 +339,12 @@ def _file_system(path: Path) -> str:
     """
     device = path.stat().st_dev
     link = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}")
-    if not link.exists():
+    try:
+        found = sorted(Path("/sys/fs").glob(f"*/{link.resolve(strict=True).name}"))
+        return f"{found[0].parent.name}-{found[0].stat().st_ino}" if found else ""
+    except (FileNotFoundError, NotADirectoryError, PermissionError):
+        # The file system has no block device, or a container hides that part of sysfs.
         return ""
-    found = sorted(Path("/sys/fs").glob(f"*/{link.resolve().name}"))
-    return f"{found[0].parent.name}-{found[0].stat().st_ino}" if found else ""
 
 
 def _unique_mount(path: Path) -> str:

@@ -136,6 +136,17 @@ def test_the_same_mount_has_the_same_name(tmp_path: Path) -> None:
     assert mount_of(tmp_path) == mount_of(tmp_path / "below")
 
 
+def test_a_mount_has_a_name_where_a_container_denies_access_to_sysfs() -> None:
+    hide = "mount -t tmpfs -o mode=0 none /sys/dev || exit 77"
+    script = f'{hide}; exec setpriv --bounding-set=-dac_override,-dac_read_search "$0" -c "$1"'
+    show = "import pathlib, zetcd.runtime.lmdb.trust as trust; print(trust.mount_of(pathlib.Path('/usr')))"
+    command = ["unshare", "--mount", "sh", "-c", script, sys.executable, show]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    if done.returncode == 77 or done.stderr.startswith("unshare:"):
+        pytest.skip(f"mounting is not allowed here: {done.stderr.strip()}")
+    assert done.stdout.startswith(("mount-", "unknown-")), done.stderr
+
+
 @pytest.mark.parametrize("kind", ["tmpfs", "ext4"])
 def test_a_mount_after_another_has_another_name(tmp_path: Path, kind: str) -> None:
     image, place = tmp_path / "image", tmp_path / "place"
