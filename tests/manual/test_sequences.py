@@ -43,8 +43,9 @@ def test_init_fails_while_only_root_can_reach_the_archive_and_can_be_run_again(b
         machine.run(
             "for d in /root /srv; do install -m 600 /etc/ssl/certs/ca-certificates.crt $d/ca.pem; done"
         )
-        code, said = machine.type(f"{bucket('one')}AWS_CA_BUNDLE=/root/ca.pem {init}")
-        assert (code, "cannot access /root/ca.pem" in said) == (3, True), said
+        private = machine.run("echo ~root").strip() + "/ca.pem"
+        code, said = machine.type(f"{bucket('one')}AWS_CA_BUNDLE={private} {init}")
+        assert (code, f"cannot access {private}" in said) == (3, True), said
         code, said = machine.type(f"{bucket('one')}AWS_CA_BUNDLE=/srv/ca.pem {init}")
         assert (code, "/srv/ca.pem" in said) == (1, True), said
         machine.run("zetcdctl put still serves")

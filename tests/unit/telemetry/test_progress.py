@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import structlog
 from structlog.testing import capture_logs
 
 from tests.doubles.clock import ManualClock
@@ -11,6 +12,7 @@ from zetcd.telemetry.progress import LOG_SECONDS, ProgressLog, StartProgress
 def test_only_long_work_is_logged_and_only_now_and_then() -> None:
     clock = ManualClock()
     progress = ProgressLog(clock.now)
+    structlog.reset_defaults()
     with capture_logs() as lines:
         progress.note("short", 1, 2)
         progress.end()
