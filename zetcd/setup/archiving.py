@@ -33,10 +33,15 @@ _PROGRESS_SECONDS: Final = 15.0
 _POLL_SECONDS: Final = 0.5
 
 
-def write_variables(host: Host, access: ArchiveAccess) -> None:
-    """Write the files from which the archiver learns its credentials, URL and public key."""
+def write_target(host: Host, access: ArchiveAccess) -> None:
+    """Write the file from which the archiver learns its URL and public key."""
     target = {URL_VARIABLE: access.url, RECIPIENT_VARIABLE: access.recipient}
     host.write(host.directory / TARGET_NAME, environment_text(target), Readers.MEMBER)
+
+
+def write_variables(host: Host, access: ArchiveAccess) -> None:
+    """Write the files from which the archiver learns its credentials, URL and public key."""
+    write_target(host, access)
     credentials = environment_text(access.variables)
     host.write(host.directory / CREDENTIALS_NAME, credentials, Readers.ADMINISTRATOR)
 

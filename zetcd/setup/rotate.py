@@ -55,7 +55,8 @@ def renew(host: Host) -> None:
     """
     secret, config = own_secret(host), load_config(host.config_file)
     renew_certificates(host, secret, config, time.time())
-    archiving.write_variables(host, secret.archive)
+    # Leave the credentials alone. Release 0.5.0 kept edits to that file, and the archiver may depend on them.
+    archiving.write_target(host, secret.archive)
     secret = admin.with_current_endpoints(secret)
     secret.save(host)
     write_profile(host, secret, config)

@@ -132,3 +132,10 @@ def test_a_member_reports_when_its_certificate_becomes_valid(host):
     renew_certificates(host, secret, config, later)
     files = certificate_files(config.peer_transport_security, "peer")
     assert max(each.begins for each in files) == pytest.approx(later - 3600, abs=2)
+
+
+def test_renew_keeps_credentials_that_were_edited_under_an_earlier_release(host):
+    path, edited = host.directory / "archive.env", 'AWS_SECRET_ACCESS_KEY="new"\n'
+    path.write_text(edited)
+    zetcd("renew", "--dir", host.directory)
+    assert path.read_text() == edited
