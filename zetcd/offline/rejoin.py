@@ -68,6 +68,13 @@ def task_of(config: Config, choice: Choice, progress: Progress) -> tuple[Task, R
     own, history = members[0], read_history(_FILES, config.wal_dir)
     end, is_survivor = own.recoverable or Recoverable(), int(own.id, 16) == choice.survivor
     is_forced = history.origin is HistoryOrigin.FORCED and history.parent == choice.history
+    # A forced history lists only the member that began it.
+    if is_forced and history.logs and (chosen := history.logs[0][0]) != choice.survivor:
+        raise ForceRefused(
+            f"--survivor is {choice.survivor:x}, but this member already continues from the data of member "
+            f"{chosen:x}. Two survivors make two clusters: keep only one of them running, and add the other "
+            "machines to it as new members. No changes were made"
+        )
     # A power failure can leave the survivor with the new history, but without the entries that begin it.
     if is_forced and (not is_survivor or end.term >= history.term):
         return Task.NOTHING, end
