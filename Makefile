@@ -362,7 +362,7 @@ test-surroundings: $(VENV)/.dev-stamp ## test high latency, low bandwidth, firew
 
 .PHONY: cutovers
 cutovers: $(VENV)/.dev-stamp ## migrate from real etcd clusters, first as documented, then under load with random kills (SEED=n replays one, COUNT=n runs n seeds)
-	@$(if $(SEED)$(COUNT),,$(BIN)/python -m pytest -m cutovers tests/manual/test_migrate.py)
+	@$(if $(SEED)$(COUNT),,$(BIN)/python -m pytest -m cutovers tests/manual/test_migrate.py tests/integration/test_second_region.py)
 	exec $(BIN)/python -m tests.robustness.cutover $(call seeds,50)
 
 .PHONY: failovers
@@ -375,8 +375,8 @@ test-recovery: $(VENV)/.dev-stamp ## move three systemd hosts in namespaces to a
 	@exec $(BIN)/python -m pytest -xv -m systemd tests/manual/test_recovery.py $(PYTEST)
 
 .PHONY: test-setup
-test-setup: $(VENV)/.dev-stamp ## follow docs/setup.md on three systemd hosts in namespaces, as root; simulates two years, a host loss and a restore
-	@exec $(BIN)/python -m pytest -xv -m systemd tests/manual/test_setup.py tests/manual/test_sequences.py $(PYTEST)
+test-setup: $(VENV)/.dev-stamp ## follow docs/setup.md and standby.md on systemd hosts in namespaces, as root; simulates two years, a host loss and a restore
+	@exec $(BIN)/python -m pytest -xv -m systemd tests/manual/test_setup.py tests/manual/test_standby.py tests/manual/test_sequences.py $(PYTEST)
 
 .PHONY: setup-sequences
 setup-sequences: $(VENV)/.dev-stamp ## run random setup procedures under systemd, as root, then destroy all machines and restore (SEED=n replays one, COUNT=n runs n seeds)

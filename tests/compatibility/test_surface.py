@@ -33,6 +33,7 @@ CORRECTED: Final[dict[str, str]] = {
         f"zetcd.commands.backup.commands.{name}.parameters.key is gone": "only the code's name for KEY changed"
         for name in ("get", "log", "revert")
     },
+    "zetcd.commands.grant.parameters.--prefix.required is gone": "--admin may stand for it",
     "zetcd.commands.backup.commands.run.parameters.config_file.required is gone": "--data-dir may stand for the file",
     **{
         f"zetcd.commands.standby.commands.{name}.parameters.--from.required is gone": "standby.env may name the source"

@@ -72,6 +72,6 @@ def standby_chapters() -> dict[str, list[Block]]:
     move, region = (chapters((DOCS / page).read_text()) for page in ("migrate.md", "standby.md"))
     order = [*move][: [*move].index("Go back to etcd")]
     # Going back to etcd shuts down the primary, which simulates the disaster in the last chapter.
-    order += ["Set up", "Exchange the roles", "Go back to etcd", "After a disaster"]
-    assert set(region) <= set(order)
+    order += ["Add a standby", "Exchange the roles", "Go back to etcd", "After a disaster"]
+    region["Add a standby"] = page_chapters("own-authority.md")["Add a standby"]
     return {title: (move | region)[title] for title in order}

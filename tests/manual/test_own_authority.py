@@ -11,6 +11,8 @@ from tests.manual.machines import Machine
 from tests.manual.terminal import MEMBERS, advice, run_script, send_files, type_block
 
 CHAPTERS = page_chapters("own-authority.md")
+# This chapter needs an empty fourth machine, so test_migrate.py runs it.
+del CHAPTERS["Add a standby"]
 
 
 def be_on_call(cluster: dict[str, Machine]) -> None:

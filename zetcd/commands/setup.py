@@ -99,6 +99,12 @@ def _for_new_member(command: Callable[..., None]) -> Callable[..., None]:
     metavar="RECOVERY_FILE",
     help="Restore a lost cluster from its archive, including its users and keys.",
 )
+@click.option(
+    "--standby",
+    type=options.FILE,
+    metavar="SECRET_FILE",
+    help="Create a standby for the cluster that this join secret belongs to, with the same users and keys.",
+)
 @options.CLUSTER
 @options.TO_REVISION
 @options.TO_TIME
@@ -107,8 +113,10 @@ def _for_new_member(command: Callable[..., None]) -> Callable[..., None]:
 def init_command(
     host: Host,
     place: Place,
+    *,
     archive: str | None,
     restore: Path | None,
+    standby: Path | None,
     cluster: str,
     **points: int | str | None,
 ) -> None:
@@ -119,7 +127,10 @@ def init_command(
     again.
     """
     from zetcd.setup import found  # noqa: PLC0415
+    from zetcd.setup.standby.region import Primary  # noqa: PLC0415
 
+    if restore is not None and standby is not None:
+        raise click.UsageError("--restore and --standby cannot be used together")
     if restore is not None:
         target = partial(options.target_of, "to", points)
         with options.progress_shown() as progress:
@@ -132,7 +143,7 @@ def init_command(
     elif archive is None:
         raise click.UsageError("specify a backup location, such as --archive s3://backups/zetcd")
     else:
-        found.init(host, place, archive)
+        found.init(host, place, archive, Primary.of(standby) if standby else None)
 
 
 @click.command("join")

@@ -23,6 +23,7 @@ from zetcd.config.installation import URL_VARIABLE
 from zetcd.setup.host import Host, Readers
 from zetcd.setup.report import SetupError
 from zetcd.setup.secret import DAY_SECONDS, Authority, ClusterSecret
+from zetcd.standby.variables import FILE_NAME as REPLICATOR_VARIABLES
 
 _VALID_SECONDS: Final = 90 * DAY_SECONDS
 #: Certificates are renewed this long before they expire, well ahead of the alert that fires 14 days before expiry.
@@ -55,10 +56,12 @@ def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: f
     # The server certificate must not be valid for client authentication, because its private key is readable by the
     # user that runs the member.
     server = Subject("zetcd member", sorted(served), is_client=False)
+    has_replicator = (host.directory / REPLICATOR_VARIABLES).exists()
     for name, issuer, subject, readers in (
         ("peer", members, peer, Readers.MEMBER),
         ("server", clients, server, Readers.MEMBER),
         ("root", clients, Subject("root"), Readers.ADMINISTRATOR),
+        *([("standby", clients, Subject("root"), Readers.MEMBER)] if has_replicator else []),
     ):
         path = host.directory / f"{name}.crt"
         present = next(iter(_certificates(path)), None)

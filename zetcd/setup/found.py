@@ -11,6 +11,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -37,6 +38,7 @@ from zetcd.setup.host import Host
 from zetcd.setup.member_config import Place
 from zetcd.setup.report import SetupError, say
 from zetcd.setup.secret import ArchiveAccess, ClusterSecret, new_secret
+from zetcd.setup.standby.region import Primary
 
 #: The amount added to the revision during a restore. Clients may have seen revisions that never reached the archive,
 #: and those numbers must not be reused.
@@ -54,9 +56,10 @@ class Restore(NamedTuple):
     target: Callable[[StoredArchive], Target]
 
 
-def init(host: Host, place: Place, url: str) -> None:
-    """Set up the first member of an empty cluster."""
-    secret, planned = install.earlier_secret(host), install.plan(host, place)
+def init(host: Host, place: Place, url: str, primary: Primary | None = None) -> None:
+    """Set up the first member of an empty cluster, or of a standby for ``primary``."""
+    secret = install.earlier_secret(host)
+    planned = install.plan(host, place, shared=primary.settings if primary else None)
     access = recovery.access_from_environment(url)
     if secret is None:
         install.require_no_data(planned.config)
@@ -64,12 +67,18 @@ def init(host: Host, place: Place, url: str) -> None:
         _require_unused(access)
         _prepare(host, access)
         recipient = recovery.make_recovery_file(host, host.recovery_file, access.url)
-        secret = new_secret(replace(access, recipient=recipient), time.time())
-    elif secret.archive.url != access.url or secret.restores:
+        access = replace(access, recipient=recipient)
+        secret = primary.secret_for(access) if primary else new_secret(access, time.time())
+    elif (
+        secret.archive.url != access.url
+        or secret.restores
+        or (primary and not primary.is_source_for(secret))
+    ):
         raise _already_set_up(host, secret)
     else:
         secret = _with_credentials(host, secret, access)
-    _found(host, secret, planned, lambda: _make_empty(planned.config))
+    make_data = partial(primary.copy_to, host, secret) if primary else _make_empty
+    _found(host, secret, planned, partial(make_data, planned.config))
     _conclude(host, planned.config, host.recovery_file)
 
 

@@ -157,12 +157,15 @@ def at_stage(secret: ClusterSecret, stage: Stage, now: float) -> ClusterSecret:
 
 def _adopted(secret: ClusterSecret, file: Path) -> ClusterSecret:
     given = read_secret(file)
-    if given.cluster_id != secret.cluster_id:
+    # A primary and its standby have different cluster ids, but share their label and keys.
+    if given.label != secret.label:
         raise SetupError(f"{file} belongs to another cluster", ExitCode.CONFIG)
     if given.stage is not Stage.BEGIN or given.presented != secret.presented:
         text = f"{file} contains no new keys for this machine; copy the file from the member that started the rotation"
         raise SetupError(text, ExitCode.CONFIG)
-    return replace(given, archive=secret.archive)
+    return replace(
+        secret, generations=given.generations, stage=given.stage, disk_keys=given.disk_keys
+    )
 
 
 def _require_one_rotation(wanted: ClusterSecret) -> None:

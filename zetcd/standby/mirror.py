@@ -6,10 +6,11 @@ respond, `NotConnected`.
 
 from __future__ import annotations
 
+import hashlib
 import secrets
 import struct
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from typing import IO, Final
 
@@ -45,7 +46,7 @@ GONE_TTL: Final = 1
 #: The maximum number of leases per log entry and per request to the source.
 _LEASES_MAX: Final = 2_000
 #: The snapshot timeout. It is long because a zetcd source builds the whole file before sending the first byte.
-_SNAPSHOT_SECONDS: Final = 600.0
+SNAPSHOT_SECONDS: Final = 600.0
 _USERS_SECONDS: Final = 30.0
 _USERS_DECODER: Final = decoder_of(ReplayedUsers)
 _AES_BLOCK_BYTES: Final = 16
@@ -199,13 +200,20 @@ def _users_of_zetcd(source: Source, status: StandbyStatus) -> ReplayedUsers | No
 
 
 def _users_in_snapshot(source: Source, scratch: str) -> ReplayedUsers:
-    # Log in again first. Changes to users may have invalidated the auth token, and streaming calls do not refresh it.
-    source.login()
     with tempfile.TemporaryFile(dir=scratch) as file:
-        return users_of(_downloaded(source, file))
+        return users_of(downloaded(source, file, SNAPSHOT_SECONDS, lambda _: None))
 
 
-def _downloaded(source: Source, file: IO[bytes]) -> BoltReader:
+def downloaded(
+    source: Source, file: IO[bytes], seconds: float, progress: Callable[[int], None]
+) -> BoltReader:
+    """Download a snapshot to ``file``, encrypted with a key that exists only in memory.
+
+    Each part may take up to ``seconds`` to arrive. ``progress`` is called with the number of remaining bytes.
+
+    Raises:
+        CorruptSnapshot: the snapshot does not match its digest.
+    """
     key = algorithms.AES(secrets.token_bytes(32))
 
     def cipher_at(offset: int) -> CipherContext:
@@ -218,7 +226,16 @@ def _downloaded(source: Source, file: IO[bytes]) -> BoltReader:
         file.seek(offset)
         return cipher_at(offset).update(file.read(count))
 
-    writing = cipher_at(0)
+    # Log in again first. Changes to users may have invalidated the auth token, and streaming calls do not refresh it.
+    source.login(_USERS_SECONDS)
+    writing, digest, tail = cipher_at(0), hashlib.sha256(), b""
     stream = source.stream("Maintenance/Snapshot", pb.SnapshotRequest(), pb.SnapshotResponse)
-    file.writelines(writing.update(each.blob) for each in stream.all(_SNAPSHOT_SECONDS))
-    return BoltReader(read, file.tell() - DIGEST_BYTES)
+    for each in stream.all(seconds):
+        data = tail + each.blob
+        data, tail = data[:-DIGEST_BYTES], data[-DIGEST_BYTES:]
+        digest.update(data)
+        file.write(writing.update(data))
+        progress(each.remaining_bytes)
+    if tail != digest.digest():
+        raise CorruptSnapshot("the downloaded snapshot does not match its digest")
+    return BoltReader(read, file.tell())

@@ -73,7 +73,7 @@ def with_source(command: Callable[..., None]) -> Callable[..., None]:
             stored = variables.read(config_file.parent) if urls is None else {}
             if not (urls := stored.get("from", urls)):
                 raise click.UsageError("Missing option '--from'.")
-            source = source_of(_endpoints(urls), completed(credentials, stored))
+            source = source_of(endpoints_of(urls), completed(credentials, stored))
             command(load_config(config_file), source, **given)
 
     return called
@@ -91,7 +91,8 @@ def completed(*places: Mapping[str, object]) -> dict[str, str]:
     return values
 
 
-def _endpoints(urls: str) -> tuple[str, ...]:
+def endpoints_of(urls: str) -> tuple[str, ...]:
+    """Parse the value of ``--from``."""
     from zetcd.client.web import parse_web_address  # noqa: PLC0415
 
     try:

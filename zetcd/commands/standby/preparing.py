@@ -8,10 +8,16 @@ from pathlib import Path
 import click
 
 from zetcd.commands.setup import DIR_OPTION, on_host
-from zetcd.commands.standby.options import completed, source_of, with_credentials
+from zetcd.commands.standby.options import completed, endpoints_of, source_of, with_credentials
 
 
 @click.command("prepare")
+@click.option(
+    "--from",
+    "urls",
+    metavar="URLS",
+    help="On a machine that was set up with init or join: the client URL of a member in the other region.",
+)
 @with_credentials
 @click.option(
     "--restart",
@@ -37,6 +43,7 @@ from zetcd.commands.standby.options import completed, source_of, with_credential
 )
 def prepare_command(
     *,
+    urls: str | None,
     restart: str,
     port_offset: int | None,
     pid: int | None,
@@ -44,17 +51,28 @@ def prepare_command(
     dry_run: bool,
     **given: Path | str | None,
 ) -> None:
-    """Set up a standby member alongside the local etcd member.
+    """Set up a standby member alongside the local etcd member, or a replicator alongside a zetcd member.
 
-    This command copies etcd's settings, lists any that cannot be carried over, and prints the next migration step. It
-    never modifies etcd's files and is safe to rerun at any time. If you do not specify credentials, it uses those from
-    the previous run, falling back to etcdctl's environment variables and then to etcd's own certificate.
+    With --from, this command installs the replicator on a machine that was set up with init or join. Run it on every
+    machine in both regions. To create the standby itself, use zetcd init --standby.
+
+    Without --from, this command copies etcd's settings, lists any that cannot be carried over, and prints the next
+    migration step. It never modifies etcd's files and is safe to rerun at any time. If you do not specify credentials,
+    it uses those from the previous run, falling back to etcdctl's environment variables and then to etcd's own
+    certificate.
     """
     from zetcd.commands.standby.etcd_process import find_etcd  # noqa: PLC0415
     from zetcd.setup.standby.prepare import Order, Preparation  # noqa: PLC0415
     from zetcd.standby import variables  # noqa: PLC0415
 
+    if urls is not None and (restart or port_offset or pid or any(given.values())):
+        raise click.UsageError("--from can only be combined with --dir and --dry-run")
     with on_host(directory, is_dry_run=dry_run) as host, host.locked():
+        if urls is not None:
+            from zetcd.setup.standby.region import prepare_replicator  # noqa: PLC0415
+
+            prepare_replicator(host, endpoints_of(urls))
+            return
         of_etcdctl = {name: os.environ.get(f"ETCDCTL_{name.upper()}", "") for name in given}
         values = completed(given, variables.read(host.directory), of_etcdctl)
         order = Order(source_of((), values), pid or 0, port_offset or 0, restart)

@@ -2,34 +2,24 @@
 
 from __future__ import annotations
 
-import hashlib
-import os
-import tempfile
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from functools import partial
-from pathlib import Path
-from typing import IO, Final
+from typing import Final
 
 from zetcd.client import Client, ClientOptions
 from zetcd.client.web import parse_web_address
 from zetcd.config import Config
-from zetcd.config.sections import MIB
-from zetcd.core.etcd_snapshot.bolt import BoltReader
-from zetcd.core.etcd_snapshot.buckets import DIGEST_BYTES
 from zetcd.errors import ExitCode
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.standby import SwitchRequest, SwitchResponse
-from zetcd.offline.restore import restore_standby
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.report import SetupError
 from zetcd.setup.standby.layout import Layout
+from zetcd.setup.standby.seeding import seed
 from zetcd.standby import probes
 from zetcd.standby.source import Source, SourceError, SourceOptions
 
 _CALL_SECONDS: Final = 30.0
-_PROGRESS_SECONDS: Final = 5.0
 _TOO_OLD: Final = ("3.0.", "3.1.", "3.2.", "3.3.", "3.4.")
 
 
@@ -138,35 +128,5 @@ class Clusters:
 
     def seed(self, config: Config) -> None:
         """Initialize the member's data from a fresh etcd snapshot."""
-        parent = Path(config.data_dir).parent
-        parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with tempfile.TemporaryFile(dir=parent) as file:
-            size = self._download(file)
-            say(f"  import the snapshot ({size / MIB:,.1f} MiB)")
-            state = restore_standby(config, BoltReader(partial(os.pread, file.fileno()), size))
-        say(f"  seeded at revision {state.current_revision}")
-
-    def _download(self, file: IO[bytes]) -> int:
-        """Download a snapshot to ``file``, verifying and stripping its trailing digest, and return its size."""
-        digest, tail, said_at = hashlib.sha256(), b"", time.monotonic()
         with self._etcd() as source:
-            source.login(_CALL_SECONDS)
-            stream = source.stream(
-                "Maintenance/Snapshot", pb.SnapshotRequest(), pb.SnapshotResponse
-            )
-            for each in stream.all(_CALL_SECONDS):
-                data = tail + each.blob
-                data, tail = data[:-DIGEST_BYTES], data[-DIGEST_BYTES:]
-                digest.update(data)
-                file.write(data)
-                if time.monotonic() - said_at >= _PROGRESS_SECONDS:
-                    said_at = time.monotonic()
-                    say(
-                        f"  downloading the snapshot: {each.remaining_bytes // MIB:,} MiB remaining"
-                    )
-        if tail != digest.digest():
-            raise SetupError(
-                "the downloaded etcd snapshot does not match its digest; run this command again"
-            )
-        file.flush()
-        return file.tell()
+            seed(source, config, _CALL_SECONDS)

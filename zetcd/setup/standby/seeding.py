@@ -1,0 +1,40 @@
+"""Creates the data of a standby's first member from a snapshot of the source cluster."""
+
+from __future__ import annotations
+
+import tempfile
+import time
+from pathlib import Path
+from typing import Final
+
+from zetcd.config import Config
+from zetcd.config.sections import MIB
+from zetcd.errors import CorruptSnapshot
+from zetcd.offline.restore import restore_standby
+from zetcd.setup.report import SetupError, say
+from zetcd.standby.mirror import downloaded
+from zetcd.standby.source import Source
+
+_PROGRESS_SECONDS: Final = 5.0
+
+
+def seed(source: Source, config: Config, seconds: float) -> None:
+    """Download a fresh snapshot, waiting up to ``seconds`` for each part, and import it. May raise `SourceError`."""
+    said_at = time.monotonic()
+
+    def report(remaining_bytes: int) -> None:
+        nonlocal said_at
+        if time.monotonic() - said_at >= _PROGRESS_SECONDS:
+            said_at = time.monotonic()
+            say(f"  downloading the snapshot: {remaining_bytes // MIB:,} MiB remaining")
+
+    parent = Path(config.data_dir).parent
+    parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with tempfile.TemporaryFile(dir=parent) as file:
+        try:
+            snapshot = downloaded(source, file, seconds, report)
+        except CorruptSnapshot as error:
+            raise SetupError(f"{error.detail}; run this command again") from None
+        say(f"  import the snapshot ({snapshot.data_bytes / MIB:,.1f} MiB)")
+        state = restore_standby(config, snapshot)
+    say(f"  seeded at revision {state.current_revision}")
