@@ -1,5 +1,6 @@
 """Runs the image's command ``etcd`` as a local process, and real etcd on the directories of zetcd."""
 
+import re
 import signal
 import socket
 import subprocess
@@ -16,6 +17,7 @@ from tests.integration.launcher.members import READY, ROOT, Member, cluster_argu
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run
 from zetcd.errors import UserEmpty
+from zetcd.runtime.files.etcd_files import has_data_of_etcd
 from zetcd.runtime.files.stamps import Parts, stamp_new
 
 pytestmark = pytest.mark.integration
@@ -71,12 +73,33 @@ def test_a_password_that_cannot_be_set_ends_the_start(tmp_path):
         assert READY not in member.messages()
 
 
-@pytest.mark.parametrize("flags", [(), ("--wal-dir", "disk")])
-def test_etcd_refuses_the_data_of_zetcd(tmp_path, flags, capsys):
+@pytest.fixture
+def etcd():
     try:
-        etcd = build_program("etcd")
+        return build_program("etcd")
     except BuildUnavailable as error:
         pytest.skip(str(error))
+
+
+def test_etcd_refuses_a_volume_whose_stale_files_were_deleted_as_documented(tmp_path, etcd):
+    (arguments,), _ = cluster_arguments(size=1, extra=("--data-dir", "etcd"))
+    with subprocess.Popen([etcd, *arguments], cwd=tmp_path, stderr=subprocess.DEVNULL) as first:
+        try:
+            wait_until(lambda: any(tmp_path.glob("etcd/member/wal/*.wal")), "etcd has a log")
+        finally:
+            first.kill()
+    page = (ROOT / "docs/compose.md").read_text()
+    (script,) = re.findall(r"sh -c 'cd /(etcd/member .*)'", page)
+    subprocess.run(["sh", "-c", f"cd {script}"], cwd=tmp_path, check=True)
+    assert not has_data_of_etcd(tmp_path / "etcd")
+    refused = subprocess.run(
+        [etcd, *arguments], cwd=tmp_path, capture_output=True, timeout=PATIENCE_SECONDS, check=False
+    )
+    assert b"wal: file not found" in refused.stderr
+
+
+@pytest.mark.parametrize("flags", [(), ("--wal-dir", "disk")])
+def test_etcd_refuses_the_data_of_zetcd(tmp_path, flags, capsys, etcd):
     (arguments,), (url,) = cluster_arguments(size=1, extra=("--data-dir", "data", *flags))
     with Member(tmp_path, arguments) as member, Client(url) as client:
         member.wait_for(READY)
