@@ -76,6 +76,7 @@ OF_TROUBLE = {
     "zetcd_archive_lag_seconds",
     *OF_ARCHIVES,
     "zetcd_backup_failing_tasks",
+    "zetcd_backup_proof_interval_seconds",
     "zetcd_auth_bcrypt_seconds",
     *OF_FULL_STORES,
 }
@@ -90,6 +91,7 @@ WITHOUT_SERIES = {
     "zetcd_archive_lag_seconds",
     *OF_ARCHIVES,
     "zetcd_backup_failing_tasks",
+    "zetcd_backup_proof_interval_seconds",
     "zetcd_audit_lines_total",
     "zetcd_certificate_expiry_time_seconds",
     "zetcd_certificate_info",
