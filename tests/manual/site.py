@@ -10,6 +10,7 @@ from pathlib import Path
 
 from tests.manual.blocks import Block, page_chapters
 from tests.manual.machines import HOME, Machine
+from tests.manual.procedures import SERVE_S3
 from tests.manual.systemd_machines import SystemdMachine
 from tests.manual.terminal import MEMBERS, ROOT, type_block
 
@@ -18,16 +19,6 @@ _ADDRESSES = {"vault": "10.0.0.9"} | {name: f"10.0.0.{name[-1]}" for name in _NO
 #: Exports the credentials for the bucket, which is served by ``vault``.
 BUCKET = """
 export AWS_ENDPOINT_URL=http://10.0.0.9:9000 AWS_REGION=test AWS_ACCESS_KEY_ID=one AWS_SECRET_ACCESS_KEY=secret
-"""
-_SERVE_BUCKET = """
-cat >serve.py <<END
-from s3_server import S3Server
-class Server(S3Server):
-    def server_bind(self):
-        self.socket.bind(("10.0.0.9", 9000))
-Server().serve_forever()
-END
-setsid python3 serve.py >/dev/null 2>&1 &
 """
 #: Preserves a shell's variables and working directory from one block to the next.
 _IN_OPEN_SHELL = """
@@ -63,7 +54,7 @@ class Site(dict[str, Machine]):
         machine.run("ip link add lan address 02:00:00:00:00:09 up type bridge")
         machine.run(f"ip addr add {_ADDRESSES[name]}/24 dev lan")
         machine.copy(ROOT / "tests/s3_server.py", f"{HOME}/s3_server.py")
-        machine.run(_SERVE_BUCKET)
+        machine.run(SERVE_S3)
 
     def install(self) -> None:
         """Install the wheel on the first machine as the manual describes, and copy the result to the others."""
