@@ -301,7 +301,7 @@ class Supervisor:
                 telemetry.say_as_etcd(self._config, (etcd_lines.closing(self._config),))
                 self._begin_stop(now, self._config.supervisor.drain_seconds)
             elif now >= self._stop_began + _SIGNAL_ECHO_SECONDS:
-                self._log.warning("stopping at once", signal=name)
+                self._log.warning("stopping immediately", signal=name)
                 self._begin_stop(now, 0.0)
 
     def _observe_silent(self, now: float) -> None:
@@ -351,7 +351,7 @@ class Supervisor:
             self._plan.exited(process.address)
         elif code == ExitCode.RESTORE:
             self._log.info(
-                "an actor restarts, as it has asked", restarted=str(process.address), pid=pid
+                "restarting an actor at its request", restarted=str(process.address), pid=pid
             )
         else:
             self._log.warning(
@@ -442,7 +442,7 @@ class Supervisor:
 
     def _give_up(self, stop: Stop, now: float) -> None:
         """Stop the member immediately, before the problem can get worse."""
-        self._log.error("the member stops", reason=stop.reason, exit_code=int(stop.exit_code))
+        self._log.error("stopping the member", reason=stop.reason, exit_code=int(stop.exit_code))
         self._exit_code = stop.exit_code
         if stop.exit_code is ExitCode.GIVE_UP:
             distrust_store(self._config)

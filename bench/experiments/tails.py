@@ -99,9 +99,9 @@ def _lengthen_log(cluster: LocalCluster, arguments: argparse.Namespace) -> None:
 
 
 def _await_checkpoints(cluster: LocalCluster) -> None:
-    if "checkpoint made" in (cluster.directory / "log").read_text():
+    if "checkpoint created" in (cluster.directory / "log").read_text():
         raise RuntimeError("a checkpoint was made in the quiet time")
-    _await_line(cluster, "checkpoint made")
+    _await_line(cluster, "checkpoint created")
 
 
 def _overwrite(cluster: LocalCluster, arguments: argparse.Namespace) -> None:

@@ -95,7 +95,10 @@ def test_a_second_founding_stops_at_the_first_contact_until_a_person_decides(
         assert run(command[1].split()) == 0
         survivor.start()
         first.start_serving()
-        wait_until(lambda: "ignores a member of another history" in first.log(), "they have met")
+        wait_until(
+            lambda: "ignoring a member with a different cluster history" in first.log(),
+            "they have met",
+        )
         assert keys(first) == {b"b"}
         with Client(survivor.endpoint, timeout=20.0) as client:
             assert client.get(b"a", serializable=True).count == 1

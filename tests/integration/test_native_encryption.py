@@ -204,7 +204,7 @@ def test_keys_change_while_a_client_writes(encrypted: Encrypted) -> None:
     finally:
         writer.end()
     log = encrypted.node.log()
-    assert "the key of this member has changed" in log
+    assert "this member's key has changed" in log
     assert "actor died" not in log
     for file in (*keys.glob("*.key"), *new.glob("*.key")):
         assert file.read_text().splitlines()[1].split()[1] not in log

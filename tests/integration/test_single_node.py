@@ -356,7 +356,7 @@ def test_initial_settings_that_were_edited_later_are_ignored(node: Node) -> None
         assert client.cluster_id == old.cluster_id()
         assert [each.id for each in client.member_list().members] == [old.member_id()]
     assert node.stop() == ExitCode.OK
-    assert "the data directory says who this member is" in node.log_path.read_text()
+    assert "using the member identity in the data directory" in node.log_path.read_text()
 
 
 def test_a_log_of_another_version_is_refused(node: Node) -> None:

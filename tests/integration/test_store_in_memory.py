@@ -162,7 +162,7 @@ def test_a_store_is_in_memory_after_a_snapshot_that_did_not_fit_beside_it(
 
         wait_until(lambda: all(map(has_released, others)), "the log is released")
         follower.start_serving()
-        assert "restarts from a snapshot" in follower.log()
+        assert "restarting from a snapshot" in follower.log()
         wait_until(lambda: place(follower) == "memory", "the store is in memory")
 
 

@@ -156,7 +156,7 @@ def lose_two_volumes(namespace):
     namespace.kubectl("scale", "statefulset/main", "--replicas=1")
     namespace.kubectl("delete", "pvc", "data-main-1", "data-main-2")
     namespace.kubectl("scale", "statefulset/main", "--replicas=3")
-    diagnosis = re.compile("lost its data|founds no second one")
+    diagnosis = re.compile("lost its data|not bootstrapping a cluster")
     log = ("logs", "main-1")
     until(lambda: diagnosis.search(namespace.kubectl(*log, check=False)), "the diagnosis")
     until(lambda: namespace.ready_pods() == [], "no member to be ready")

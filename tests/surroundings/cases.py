@@ -116,7 +116,7 @@ def a_distant_founder_that_lost_its_disk_joins(directory: Path) -> None:
         first.log_path.unlink()
         first.start()
         wait_until(lambda: "raft started" in first.log(), "the founder has decided")
-        assert "joins a running cluster" in first.log()
+        assert "joining a running cluster" in first.log()
 
 
 def a_quiet_watch_survives_a_firewall(directory: Path) -> None:

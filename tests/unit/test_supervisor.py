@@ -195,7 +195,7 @@ def test_gives_up_with_a_reason_when_an_actor_dies_again_and_again(node: SmallNo
     node.order("watch-0", "exit 1")
     node.start()
     assert node.wait() == ExitCode.GIVE_UP
-    reason = next(e["reason"] for e in node.events() if e["event"] == "the member stops")
+    reason = next(e["reason"] for e in node.events() if e["event"] == "stopping the member")
     assert mentions(reason, "watch-0", "1", "watch-0", "5", "30 s")
 
 
@@ -336,7 +336,7 @@ def test_a_data_directory_as_people_make_it_is_used(node: SmallNode) -> None:
     node.data_dir.symlink_to(disk)
     assert node.start_ready().state == "ready"
     assert disk.stat().st_mode & 0o777 == 0o700
-    assert "closed a directory to other users" in node.log_file.read_text()
+    assert "removed other users' access to a directory" in node.log_file.read_text()
 
 
 def test_the_data_of_an_etcd_is_refused(node: SmallNode) -> None:

@@ -380,7 +380,7 @@ class ApplyActor(Actor):
         if not self.is_running or snapshot.index <= applied:
             return
         structlog.get_logger().info(
-            "restarts from a snapshot", applied=applied, snapshot=snapshot.index
+            "restarting from a snapshot", applied=applied, snapshot=snapshot.index
         )
         directory = home_of(self._config)
         lmdb_trust.demand_checkpoint(directory, snapshot.index, self._files)

@@ -69,7 +69,7 @@ class AuditActor(Actor):
             return
         self._written_count += batch.count
         if self._is_failing:
-            self._log.warning("the audit log is written again", lost_lines=self._lost_now)
+            self._log.warning("audit logging resumed", lost_lines=self._lost_now)
             self._is_failing, self._lost_now = False, 0
 
     def advance(self, now: float) -> None:

@@ -104,7 +104,7 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
 
     def _end_for_restart(self, now: float) -> None:
         """Shut down gracefully for a restart, because ZeroMQ applies a new key only to new sockets."""
-        telemetry.get_logger().info("the key of this member has changed: clients connect again")
+        telemetry.get_logger().info("this member's key has changed; clients must reconnect")
         self.exit_code = ExitCode.RESTORE
         self.shut_down(Shutdown(self._config.supervisor.drain_seconds), now)
 

@@ -105,7 +105,7 @@ def _on_loop_failure(_loop: asyncio.AbstractEventLoop, context: dict[str, object
     failure = context.get("exception")
     if not isinstance(failure, OSError):
         structlog.get_logger().error(
-            "a connection of peers failed", error=repr(failure or context.get("message"))
+            "peer connection failed", error=repr(failure or context.get("message"))
         )
 
 

@@ -393,9 +393,10 @@ class Archiver:
     def _report_denial(self) -> None:
         if self.archive.denial and not self._has_reported_denial:
             self._log.warning(
-                "the archiver may not list all folders of the archive, so it may not notice a second cluster with "
-                "this id; archiving continues. Allow it to list and read the whole folder that its URL names",
+                "permission to list all archive folders was denied; archiving continues, but a second cluster with "
+                "this id may go undetected",
                 denied=self.archive.denial,
+                mend="allow the archiver to list and read the whole folder at the archive's URL",
             )
         self._has_reported_denial = bool(self.archive.denial)
 
@@ -532,7 +533,7 @@ class Archiver:
         try:
             self.archive.checked(segment)
         except CorruptArchive as error:
-            self._log.error("the archive is damaged, and repaired from the log", error=str(error))
+            self._log.error("repairing the damaged archive from the log", error=str(error))
             self.archive.remove(segment)
             return
         digest = digest_of(self._tail, segment.first, segment.last, self._digest)

@@ -74,7 +74,7 @@ class Joiner:
             pass
         except OSError as error:
             self._jobs.clear()
-            self._log.warning("small segments are not joined now", error=str(error))
+            self._log.warning("postponed merging small segments", error=str(error))
         return bool(self._jobs)
 
     def _scan(self) -> None:

@@ -127,7 +127,7 @@ class ArchiveMaintenance:
         if self._retention and jump > max(_CLOCK_SECONDS_MAX, self._retention.seconds / 10):
             self._paused_until = now + self._retention.seconds
             self._log.warning(
-                "the clock has jumped ahead; pruning pauses for the time of --keep, or until a restart",
+                "the clock has jumped ahead; pruning is paused for the --keep period or until a restart",
                 seconds=round(jump),
             )
 
@@ -201,7 +201,7 @@ class ArchiveMaintenance:
     def _prove(self, archiver: Archiver, name: CheckpointName) -> None:
         files = archiver.checkpoints
         proof = prove_with_checkpoint(archiver.archive, files, name, self._scratch, self._progress)
-        self._log.info("proof passed", revision=proof.revision, hash=proof.hash)
+        self._log.info("test restore passed", revision=proof.revision, hash=proof.hash)
 
     def _prune(self, archiver: Archiver, retention: Retention) -> None:
         done = prune(archiver.archive, retention, time.time(), self._progress, removes=True)

@@ -149,9 +149,9 @@ def archive_once(
     """
     if other := _other_destination(config, options):
         structlog.get_logger().warning(
-            "this is an extra copy: the member still keeps its log for another archive. To switch for good, remove "
-            "the file archived beside the log",
+            "writing an extra copy; the member still retains its log for another archive",
             archive=other,
+            mend="to switch archives permanently, delete the file 'archived' in the WAL directory",
         )
         return _archive_once(
             config,
@@ -189,7 +189,9 @@ def _archive_once(
                 raise OSError(
                     f"the changes were archived, but the base backup was not written: {reason}"
                 )
-            structlog.get_logger().warning("a base backup is due and not written", error=reason)
+            structlog.get_logger().warning(
+                "a base backup is due but has not been written", error=reason
+            )
         maintenance.raise_failure()
         return Archived(archiver.index, archiver.revision)
 

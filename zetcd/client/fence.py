@@ -75,7 +75,9 @@ class Fence:
             return self._asked.last_id == self._last_id
         if call.error is None or now >= call.deadline or not _is_final(call.error):
             return False
-        logger().warning("writes without an answer may still happen: no fence: %s", call.error)
+        logger().warning(
+            "fence request failed, so unacknowledged writes may still be applied: %s", call.error
+        )
         self.is_available = False
         self.unfenced_count += 1
         return True

@@ -60,7 +60,7 @@ def return_to_copy(paths: MemberPaths) -> None:
         else:
             _move_later_checkpoints(paths, log)
         structlog.get_logger().warning(
-            "an earlier copy was copied over the data directory: this member returns to that time",
+            "the data directory was overwritten with an older copy; rolling this member back to that copy",
             last_index=log.index.last_index,
             later_writes="come from the leader" if has_others else "are undone",
             unused_segments=aside,

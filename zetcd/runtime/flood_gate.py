@@ -86,7 +86,7 @@ class FloodGate:
         if is_closed and not self._has_warned:
             self._has_warned = True
             structlog.get_logger().warning(
-                "unread frames take much memory: new connections wait until they are read",
+                "unread frames are using too much memory; pausing new connections",
                 limit_bytes=self._growth_bytes_max,
             )
 

@@ -156,7 +156,7 @@ class JwtTokens:
                     f"one of the keys cannot be used with {self._method}: {error}"
                 ) from None
             if weakness:
-                structlog.get_logger().warning("tokens have a weak key", reason=weakness)
+                structlog.get_logger().warning("JWT key is weak", reason=weakness)
 
     def follow_files(self) -> None:
         """Reload the keys if the files have changed. This is called from a background thread."""
@@ -169,11 +169,11 @@ class JwtTokens:
         except (OSError, ValueError) as error:
             # A file may be partially written, or only one of the keys may have been replaced so far. Try again the next
             # time the files change.
-            log.warning("keys of tokens cannot be used, the old ones stay", error=str(error))
+            log.warning("failed to reload JWT keys; keeping the previous keys", error=str(error))
         else:
             self._keys = keys
             self._withdrawals += any(key not in self._keys.checking for key in before.checking)
-            log.info("keys of tokens were read again", files=self._files.paths)
+            log.info("reloaded JWT keys", files=self._files.paths)
 
     def issue(self, user: str, state: AuthState) -> str:
         if self._keys.signing is None:

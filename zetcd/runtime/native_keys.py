@@ -80,7 +80,7 @@ class NativeKeys:
             if self._client_files.have_changed():
                 previous, self._listed = self._listed, read_public(self._client_keys_file)
                 self._admit(previous | self._listed)
-                log.info("keys of clients were read again", keys=len(self._listed))
+                log.info("reloaded client keys", keys=len(self._listed))
             elif self._clients and self._clients is not self._listed:
                 self._admit(self._listed)
             if self._key_file.have_changed():
@@ -90,7 +90,7 @@ class NativeKeys:
             # may also have read a partial file, so do not revoke any keys based on that poll.
             if error.path == self._client_keys_file:
                 self._listed = self._clients or {}
-            log.warning("keys cannot be used, the old ones stay", error=str(error))
+            log.warning("failed to reload keys; keeping the previous keys", error=str(error))
 
     def _admit(self, clients: dict[bytes, str]) -> None:
         """Replace the allowed client keys, revoking any that were removed or reassigned to another user."""

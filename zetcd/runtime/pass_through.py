@@ -65,7 +65,9 @@ class PassThrough:
 
     def failed(self, reason: str) -> None:
         """Log why a connection could not be proxied."""
-        self._warnings.warn("cannot pass a client to standby.pass-to", reason, self.loop.time())
+        self._warnings.warn(
+            "cannot forward a client connection to standby.pass-to", reason, self.loop.time()
+        )
 
     def _listen(self, listener: socket.socket) -> None:
         if self.is_passing:

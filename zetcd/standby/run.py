@@ -155,7 +155,7 @@ class Replicator:
     def _succeeded(self, name: str) -> None:
         with self._changed:
             if self._core.succeeded(name):
-                self._log.info("working again", task=name)
+                self._log.info("replication task recovered", task=name)
 
     # --- events -------------------------------------------------------------------------------------
 
@@ -295,7 +295,7 @@ class Replicator:
     def _settle(self, source: Source, member: MemberSocket) -> None:
         if (status := self._core.status) is not None:
             for each in self._caretaker.poll(source, member, status):
-                self._log.info("settled a cutover", what=each)
+                self._log.info("resolved an unfinished cutover", what=each)
 
     def _is_due(self, since: float, spare_seconds: float) -> bool:
         now = monotonic()

@@ -91,7 +91,7 @@ def identified(config: Config, stop: int, ask: Ask | None = None) -> Config | No
 def _joined(config: Config, found: Found) -> Config:
     identity = MemberIdentity(*found)
     structlog.get_logger().info(
-        "joins a running cluster",
+        "joining a running cluster",
         cluster_id=f"{identity.cluster_id:016x}",
         member_id=f"{identity.member_id:016x}",
     )
@@ -114,7 +114,8 @@ def _is_too_late_to_found(config: Config) -> bool:
     if not is_over or config.initial_cluster_state == "existing" or holds_log(config.wal_dir):
         return False
     structlog.get_logger().warning(
-        "this member has no log, and raft.founding-until has passed: it joins a cluster and founds none",
+        "this member has no log, and raft.founding-until has passed; joining an existing cluster instead of "
+        "bootstrapping one",
         founding_until=until,
     )
     return True
@@ -150,8 +151,8 @@ def _founder(config: Config, stop: int) -> Config | None:
     if identity == configured:
         return config
     structlog.get_logger().warning(
-        "initial-cluster, initial-cluster-token and initial-advertise-peer-urls are ignored:"
-        " the data directory says who this member is",
+        "initial-cluster, initial-cluster-token and initial-advertise-peer-urls are ignored: using the "
+        "member identity in the data directory",
         cluster_id=f"{identity.cluster_id:016x}",
         member_id=f"{identity.member_id:016x}",
         configured_cluster_id=f"{configured.cluster_id:016x}",

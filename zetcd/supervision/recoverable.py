@@ -93,7 +93,7 @@ class RecoverableWatch:
             return _DECODER.decode(done.stdout)
         except (OSError, subprocess.CalledProcessError, msgspec.DecodeError) as error:
             structlog.get_logger().warning(
-                "cannot tell what this member could recover",
+                "cannot determine how much data this member could recover",
                 error=str(error),
                 mend="zetcd survivor",
             )

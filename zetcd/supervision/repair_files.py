@@ -95,7 +95,7 @@ class RepairFiles:
             files.rename(draft, path)
             files.sync_directory(directory)
         except OSError as error:
-            self._log.warning("cannot note a repair", file=path, error=str(error))
+            self._log.warning("cannot record a repair", file=path, error=str(error))
             return False
         return True
 
@@ -166,7 +166,9 @@ class RepairFiles:
     def _move_store(self, move: Move, target: str) -> bool:
         has_source = cache(lambda: move.has_peer_source or self._can_rebuild_store(move.last_index))
         if not move.found.is_certain and not has_source():
-            self._log.warning("a suspected store stays in use, because nothing could replace it")
+            self._log.warning(
+                "keeping a possibly corrupt store because no replacement is available"
+            )
             return True
         # ``suspect_from`` is only set after the store has been compared with a majority of members, so the data can be
         # restored from them.

@@ -21,7 +21,9 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
 FLAG = "--force-new-cluster"
 DONE = "forced a new cluster: this member is the only one now, and has kept its data"
-IGNORED = "--force-new-cluster has done its work and is ignored: members that were added since stay"
+IGNORED = (
+    "ignoring --force-new-cluster because it was already applied: members added since then are kept"
+)
 
 
 def put(url: str, key: bytes, lease: int = 0) -> int:

@@ -29,7 +29,7 @@ def new_operator(definitions, tmp_path):  # noqa: ARG001
         each.stop()
         log = each.log.read_text()
         print(log)
-        assert "a defect has ended" not in log
+        assert "reconciliation failed with an internal error" not in log
         assert "is forbidden: User" not in log
 
 

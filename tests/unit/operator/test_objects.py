@@ -259,7 +259,7 @@ def test_a_claim_reads_back_as_it_was_written_and_nonsense_as_nothing():
         (
             (
                 '{"level":"error","event":"actor stopped","error":"no key","detail":"no key 7"}\n'
-                '{"level":"error","event":"the member stops","reason":"apply has ended"}'
+                '{"level":"error","event":"stopping the member","reason":"apply has ended"}'
             ),
             "actor stopped: no key 7",
         ),

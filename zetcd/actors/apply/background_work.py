@@ -231,7 +231,9 @@ class BackgroundWork:
         counts = self._applier.key_counts
         is_done = counts.total is not None
         if now >= self._next_key_count_log or (is_done and self._next_key_count_log < _NEVER):
-            structlog.get_logger().info("counts keys", counted=counts.counted_keys, is_done=is_done)
+            structlog.get_logger().info(
+                "counting keys", counted=counts.counted_keys, is_done=is_done
+            )
             self._next_key_count_log = _NEVER if is_done else now + _KEY_COUNT_LOG_SECONDS
 
     def _log_compacted(self) -> None:

@@ -100,7 +100,7 @@ class LongEntry:
         if self._applier.executing:
             self._mark_entry()
             structlog.get_logger().error(
-                "an entry of the log could not be executed",
+                "failed to apply a log entry",
                 index=self._applier.executing,
                 revision_before=self._applier.revision_before,
                 error=type(error).__name__,

@@ -92,7 +92,7 @@ class Members:
         self._version = version
         if version.log_version != before.log_version:
             structlog.get_logger().info(
-                "version of the cluster",
+                "cluster version is set",
                 version=first_release_with(version.log_version),
                 is_downgrade=version.is_downgrade,
             )

@@ -142,7 +142,7 @@ class StandbyDuties:
         self._logged = record
         if (before.is_standby, before.phase) != (record.is_standby, record.phase):
             structlog.get_logger().info(
-                "role of the cluster",
+                "cluster role is set",
                 **role_facts(self.role()),
                 attempt=record.attempt,
                 revision=self._applier.state.current_revision,

@@ -61,7 +61,7 @@ class StoreConversion:
                 transaction.convert(has_checksums=self._wanted)
             self._converted()
         else:
-            self._log.info("converts the store", checksums=self._wanted)
+            self._log.info("converting the store", checksums=self._wanted)
             self._is_copying, self._store.next_has_checksums = True, self._wanted
             begin_copy()
 

@@ -160,7 +160,7 @@ class StoreEncryption:
         self._tables = [] if noted == (key_id,) else list(ENCRYPTED_TABLES)
         self._next_at = self._clock() if self._tables else float("inf")
         self.wants_new_file = self._is_replacing = False
-        self._log.info("encryption key", key=self._name(), is_store_complete=not self._tables)
+        self._log.info("using encryption key", key=self._name(), is_store_complete=not self._tables)
 
     def advance(self) -> None:
         """Re-encrypt the next slice of records."""
@@ -197,7 +197,7 @@ class StoreEncryption:
         with self._backend.write() as transaction:
             keep_only_key(transaction, self._keys.current, load_consistent_index(transaction))
         if self._keys.current == CLEAR:
-            self._log.warning("the store is now unencrypted, as the key file asks")
+            self._log.warning("the store is now unencrypted, as specified in the key file")
             return
         self._log.info(
             "everything in the store is encrypted",

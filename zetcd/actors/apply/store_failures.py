@@ -41,7 +41,7 @@ def retries_on_disk(config: Config, code: int) -> bool:
     """Return whether to restart with the store on disk, based on whether the exit code suggests a full tmpfs."""
     if code != ExitCode.DISK or not note_refusal(config):
         return False
-    structlog.get_logger().warning("the store in memory could not be written: it moves to the disk")
+    structlog.get_logger().warning("failed to write to the in-memory store; moving it to disk")
     return True
 
 

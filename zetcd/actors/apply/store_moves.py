@@ -173,7 +173,7 @@ class StoreMoves:
             self._next_copy = 0.0
             return
         self._log.warning(
-            "memory is short: writes wait while the store moves to the disk",
+            "low memory; pausing writes while the store moves to disk",
             bytes=held,
             budget=self.budget.soft_bytes,
         )

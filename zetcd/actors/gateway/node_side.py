@@ -182,7 +182,7 @@ class AuditFeed:
         self._send(audit.take(now, is_last=is_last))
         if audit.backlog.lost_count and not self._has_told:
             self._has_told = True
-            self._log.error("lines of the audit log are lost: they are not written fast enough")
+            self._log.error("dropping audit log lines because the writer cannot keep up")
 
     def again(self) -> None:
         """Resend any lines that the audit actor might not have written before it restarted."""

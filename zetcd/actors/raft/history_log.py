@@ -19,8 +19,8 @@ from zetcd.messages.raft import Greeting, History, HistoryOrigin
 _PATIENCE_SECONDS: Final = 2.0
 _INTERVAL_SECONDS: Final = 30.0
 _OUTDATED: Final = (
-    "this member's log is outdated: its disk was not mounted at an earlier start, or was set back to a copy. "
-    "It keeps its entries, and has no vote until a leader has sent it the rest"
+    "this member's log is outdated: its disk was not mounted at an earlier start, or was restored from "
+    "a copy. It keeps its entries, but cannot vote until it has caught up with a leader"
 )
 _BEGINNINGS: Final = {
     HistoryOrigin.FOUNDED: "founded empty",
@@ -93,7 +93,7 @@ class HistoryLog:
             )
         if state.history.id != self._logged_id:
             self._logged_id = state.history.id
-            self._log.info("belongs to a history", history=describe(state.history))
+            self._log.info("identified cluster history", history=describe(state.history))
         if state.is_outdated and not self._is_outdated:
             self._log.warning(_OUTDATED, commit_index=core.committed)
         self._is_outdated = state.is_outdated
@@ -112,8 +112,8 @@ class HistoryLog:
         is_left_behind = sender.history.id != core.history.history.id
         if is_left_behind and core.committed > sender.history.fork_index:
             self._log.warning(
-                "this member has continued after a new cluster was forced without it: "
-                "it may hold acknowledged writes that the new cluster lacks",
+                "this member kept running after a new cluster was forced without it, and may hold acknowledged "
+                "writes that the new cluster lacks",
                 commit_index=core.committed,
                 fork_index=sender.history.fork_index,
                 its_history=describe(sender.history),
@@ -123,8 +123,8 @@ class HistoryLog:
     def _warn(self, core: RawNode) -> None:
         if (found := core.history.divergence) is not None:
             self._log.error(
-                "the leader's log contradicts what this member has committed, so it serves nothing. "
-                "Another member was probably started from an old copy of its data directory",
+                "refusing requests because the leader's log conflicts with this member's committed entries. Another "
+                "member was probably started from an old copy of its data directory",
                 commit_index=found.commit,
                 differs_at=found.index,
                 leader=f"{found.leader:016x}",
@@ -134,7 +134,7 @@ class HistoryLog:
             )
         for each in core.foreign():
             self._log.warning(
-                "ignores a member of another history: the two have different data",
+                "ignoring a member with a different cluster history and different data",
                 member=f"{each.sender:016x}",
                 its_history=describe(each.history),
                 its_commit_index=each.commit,

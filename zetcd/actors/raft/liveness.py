@@ -88,9 +88,9 @@ class LivenessCheck:
             return
         self._was_fit = core.is_fit
         if self._was_fit:
-            self._log.info("fit to lead again")
+            self._log.info("eligible for leadership again")
         else:
-            self._log.warning("not fit to lead", reason=reason or core.unfit_reason())
+            self._log.warning("ineligible for leadership", reason=reason or core.unfit_reason())
 
     def _is_wal_stopped(self) -> bool:
         return self.wal_pid != 0 and is_stopped(self.wal_pid)

@@ -29,9 +29,7 @@ _PATIENCE_SECONDS: Final = 5.0
 _INTERVAL_SECONDS: Final = 30.0
 _TELLING_SECONDS: Final = 1.0
 
-_FOUNDERS_MISSING: Final = (
-    "waits for founding members: the first election begins when each of them has been heard"
-)
+_FOUNDERS_MISSING: Final = "waiting for all initial members to connect before the first election"
 _FOUNDERS_ADVICE: Final = (
     "start the missing members, and check that their peer URLs resolve and are reachable. If the cluster has "
     "been in service before, keep every data directory, because one of them may contain the only copy of the "
@@ -45,12 +43,12 @@ _JOIN_INSTEAD: Final = (
     "initial-cluster-state=existing"
 )
 _OLDER_HISTORY: Final = (
-    "this member's log is new, but a history that lists it exists already: it founds no second one. "
-    "It has no vote until a leader of that history has sent it everything, and there is no leader"
+    "not bootstrapping a cluster: this member has a new log, but already belongs to an existing "
+    "cluster. It cannot vote until it has caught up with that cluster's leader, and there is no leader"
 )
 _NO_LEADER: Final = (
-    "this member has lost its data directory: its log is new, but the cluster knows an older one. "
-    "It has no vote until a leader has sent it everything again, and there is no leader"
+    "this member has lost its data directory. It cannot vote until it has caught up with a leader, and "
+    "there is no leader"
 )
 _NO_LEADER_ADVICE: Final = (
     "start the missing members. If a majority of the members have lost their data directories, stop all members "
@@ -58,16 +56,16 @@ _NO_LEADER_ADVICE: Final = (
     "backup (zetcdutl snapshot restore)"
 )
 _OUTDATED: Final = (
-    "this member's log is outdated: another member knows of a newer one. "
-    "It has no vote until a leader has sent it the rest, and there is no leader"
+    "this member's log is outdated: another member knows of a newer one. It cannot vote until it has "
+    "caught up with a leader, and there is no leader"
 )
 _OUTDATED_ADVICE: Final = (
     "start the missing members. If the disks of a majority were restored from backups, keep the members running "
     "and run zetcd survivor, which prints the command that recovers the cluster"
 )
 _RESTORED_ALONE: Final = (
-    "this member was restored from a backup, and other members have other data, with which they have served. "
-    "This one takes no writes and no linearizable reads"
+    "refusing writes and linearizable reads: this member was restored from a backup, but other members "
+    "have been serving different data"
 )
 _RESTORED_ALONE_ADVICE: Final = (
     "to roll back to the backup, stop the other members and restore the same file on each of them, using the "
@@ -76,8 +74,8 @@ _RESTORED_ALONE_ADVICE: Final = (
     "member"
 )
 _RESTORED_DIFFERENTLY: Final = (
-    "the members were not all restored from the same backup: they found no cluster, and take no writes. "
-    "A restored member does not fill an empty one"
+    "cannot bootstrap the cluster or accept writes: the members were not all restored from the same "
+    "backup. Restored data is not replicated to empty members"
 )
 _RESTORED_DIFFERENTLY_ADVICE: Final = (
     "stop the members that are empty or were restored from the wrong backup. On each of them, restore or import "

@@ -204,7 +204,7 @@ class Peers:
         ):
             return None
         self._log.info(
-            "a member has sent its address",
+            "received a peer's address",
             member=f"{introduction.sender:016x}",
             peer_urls=self.table.urls_of(introduction.sender),
         )
@@ -283,7 +283,9 @@ class Peers:
         heard = self.connected(now)
         awaited = [each for each in core.awaited_appends() if each.peer in heard]
         for peer in self._stalls.overdue(awaited, now):
-            self._log.info("reconnecting to a peer that confirms no entries", peer=f"{peer:016x}")
+            self._log.info(
+                "reconnecting to a peer that is not acknowledging entries", peer=f"{peer:016x}"
+            )
             self._links.reconnect_entries(peer)
 
     def notify_removed(self, now: float) -> None:

@@ -90,7 +90,7 @@ class PeerVersions:
             self._next_reminder.pop(earliest, None)
         elif is_news:
             log = structlog.get_logger()
-            log.info("version of a member", member=f"{found.id:016x}", version=found.release)
+            log.info("detected member version", member=f"{found.id:016x}", version=found.release)
 
     def send(self, oldest: tuple[NodeID, ...] = ()) -> None:
         """Send all peer versions to the apply actor.

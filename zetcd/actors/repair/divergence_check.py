@@ -271,11 +271,13 @@ class DivergenceCheck:
         if result.comparison.outcome is Outcome.DIFFERENT:
             suspects = [f"{each:016x}" for each in result.comparison.suspects]
             self._log.error(
-                "members hold different histories", revision=result.revision, members=suspects
+                "found data inconsistency between members",
+                revision=result.revision,
+                members=suspects,
             )
         if not result.is_passed:
             self._log.warning(
-                "comparison of histories did not pass",
+                "consistency check between members did not pass",
                 revision=result.revision,
                 outcome=result.comparison.outcome.value,
                 failures=[f"{member_id:016x}: {why}" for member_id, why in result.failures],

@@ -156,7 +156,7 @@ class Scrubber:
                 if now >= began + _TURN_SECONDS:
                     return False
         except OSError as error:
-            structlog.get_logger().warning("a round of scrubbing was given up", error=str(error))
+            structlog.get_logger().warning("aborted a scrub pass", error=str(error))
         else:
             rounds.intact_at = rounds.began_at or rounds.intact_at
         return True

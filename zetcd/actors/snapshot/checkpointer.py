@@ -363,7 +363,7 @@ class Checkpointer:
         self._seconds_last = self._clock.now() - self._draft_began
         self.seconds.observe(self._seconds_last)
         self._log.info(
-            "checkpoint made",
+            "checkpoint created",
             index=info.snapshot.index,
             term=info.snapshot.term,
             bytes=info.trailer.file_bytes,
@@ -391,7 +391,7 @@ class Checkpointer:
         # Retry sooner if the directory was deleted, because the member then has no checkpoint at all.
         is_removed = isinstance(error, FileNotFoundError)
         self._next_poll = now + (self._pauses.poll if is_removed else self._pauses.after_failure)
-        self._log.error("no checkpoint could be made", error=str(error), errno=error.errno)
+        self._log.error("failed to create a checkpoint", error=str(error), errno=error.errno)
 
     def _step_verification(self, verification: Verification, now: float) -> None:
         self._next_step = now + self._pause_seconds

@@ -248,7 +248,7 @@ class Backups:
         file.pwrite(digest.digest(), size)
         backup.total_bytes = size + digest.digest_size
         self._made_count += 1
-        self._log.info("snapshot made for a client", bytes=backup.total_bytes)
+        self._log.info("created a snapshot for a client", bytes=backup.total_bytes)
 
     def _export(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, int]:
         """Export the store in etcd's bucket format and return the size. See `HistoryReader.step` for exceptions."""
@@ -288,7 +288,7 @@ class Backups:
 
     def _give_up(self, backup: _Backup, reason: str) -> None:
         self.failed_count += 1
-        self._log.error("no snapshot could be made for a client", error=reason)
+        self._log.error("failed to create a snapshot for a client", error=reason)
         for request in backup.waiting:
             self._refuse(backup.reader, request, reason)
         self._remove(backup)

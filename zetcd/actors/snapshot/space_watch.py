@@ -77,7 +77,9 @@ class SpaceWatch:
         """Propose disarming the NOSPACE alarm. The supervisor retries its request if the proposal is lost."""
         self._last_batch_id += 1
         batch = ProposalBatch(self._origin, self._last_batch_id, (request,), is_internal=True)
-        structlog.get_logger().info("every member has room", disarms=request.alarm.name)
+        structlog.get_logger().info(
+            "all members have enough free space; disarming the alarm", disarms=request.alarm.name
+        )
         self._send(Propose(self._last_batch_id, encode(batch)))
 
     def advance(self, backend: Backend | None, now: float) -> None:

@@ -288,7 +288,7 @@ class SnapshotTransfer:
         if error:
             self.failed_count += 1
             self._log.warning(
-                "snapshot not fetched", index=receiver.offer.snapshot.index, error=error
+                "failed to fetch a snapshot", index=receiver.offer.snapshot.index, error=error
             )
         self._send_to_raft(SnapshotFetched(receiver.offer, error))
         self._stop_fetch()

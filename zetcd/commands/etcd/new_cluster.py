@@ -40,7 +40,7 @@ def force_new_cluster(config: Config) -> None:
     done = Path(config.data_dir) / _DONE
     if done.exists():
         log.warning(
-            "--force-new-cluster has done its work and is ignored: members that were added since stay",
+            "ignoring --force-new-cluster because it was already applied: members added since then are kept",
             mend="remove the flag; if quorum is lost again, start the member once without the flag and then "
             "restart it with the flag",
         )

@@ -64,7 +64,7 @@ class Lease:
                 else:
                     log.warning("cannot renew the lease", error=str(error))
             if self.term and not was_held:
-                log.info("this operator holds the lease, and works", identity=self._identity)
+                log.info("acquired the operator's leader lease", identity=self._identity)
             await asyncio.sleep(_RENEW_SECONDS)
 
     async def _attempt(self) -> None:

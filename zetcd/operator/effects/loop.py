@@ -142,7 +142,9 @@ class Keeper:
             except KubeError as error:
                 self._log.warning("cannot check the cluster", error=str(error))
             except Exception:  # noqa: BLE001 - one cluster's defect must not stop the others
-                self._log.exception("a defect has ended this pass; other clusters are not affected")
+                self._log.exception(
+                    "reconciliation failed with an internal error; other clusters are not affected"
+                )
                 wait = self._operator.waits.resync
             if wait is None and not self.changed.is_set():
                 return

@@ -96,14 +96,14 @@ def _keep_others_out(path: Path, key: str) -> None:
         with suppress(OSError):
             path.chmod(mode & ~_OTHERS)
             log.warning(
-                "closed a directory to other users",
+                "removed other users' access to a directory",
                 setting=key,
                 directory=str(path),
                 mode=f"{mode:04o}",
             )
             return
     log.warning(
-        "other users may enter a directory; what the member creates in it is private",
+        "directory is accessible to other users; the files that the member creates in it are private",
         setting=key,
         directory=str(path),
         mode=f"{mode:04o}",

@@ -253,7 +253,7 @@ class DataDirectory:
         if is_number and int(content) <= INCARNATION_MAX - INCARNATIONS_RESERVED:
             return int(content)
         structlog.get_logger().warning(
-            "the counter of incarnations was damaged or used up, and starts again",
+            "resetting the incarnation counter, which was corrupt or exhausted",
             file=str(self.path / _INCARNATION_NAME),
             content=repr(content),
             mend="no action is required, but check the disk if the file was damaged",

@@ -337,4 +337,4 @@ def _can_overwrite(path: Path, size: int) -> bool:
 
 
 def _warn(error: OSError) -> None:
-    structlog.get_logger().warning("cannot stamp the data directory", error=str(error))
+    structlog.get_logger().warning("cannot write the data directory's stamp file", error=str(error))

@@ -99,7 +99,7 @@ def save_store(config: Config) -> None:
         log.info("store saved", seconds=round(time.monotonic() - began, 2))
     except OSError as error:
         log.warning(
-            "the store was not saved: the next start finds it in memory, or rebuilds it",
+            "failed to save the store; the next start will reuse the in-memory copy or rebuild it",
             directory=str(places.memory_dir),
             error=str(error),
         )

@@ -210,7 +210,7 @@ class MemoryPlacement(Placement):
         except OSError as error:
             if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                 raise
-            structlog.get_logger().warning("the store stays on the disk", reason=str(error))
+            structlog.get_logger().warning("keeping the store on disk", reason=str(error))
             self._drop_untied()
 
     def _drop_untied(self) -> None:

@@ -77,7 +77,7 @@ def raise_priority(nice: int) -> None:
     try:
         os.nice(nice)
     except PermissionError:
-        structlog.get_logger().debug("keeps the default scheduling priority", nice=nice)
+        structlog.get_logger().debug("keeping the default scheduling priority", nice=nice)
 
 
 def let_others_go_first() -> None:

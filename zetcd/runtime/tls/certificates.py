@@ -60,10 +60,11 @@ def _with_client_certificates(config: Config) -> Config:
     )
     if is_needed and has_port and not config.native_client_keys_file:
         log.warning(
-            "clients of the native protocol need no certificate: unless authentication is on, anyone who reaches its "
-            "port can read and write everything; native-client-keys-file lists who may connect, and "
-            "gateway.native-processes = 0 closes the port",
+            "clients of the native protocol need no certificate: unless authentication is on, anyone who "
+            "reaches its port can read and write everything",
             listen_native_client_urls=config.listen_native_client_urls,
+            mend="list the allowed clients in native-client-keys-file, or close the port with "
+            "gateway.native-processes = 0",
         )
     return config
 

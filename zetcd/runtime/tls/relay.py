@@ -201,7 +201,7 @@ class PeerRelay:
                 accepted = await _accepted(listener)
             except OSError as error:
                 pending.release()
-                self._warn("cannot accept connections of peers", error)
+                self._warn("cannot accept peer connections", error)
                 await asyncio.sleep(_ACCEPT_PAUSE_SECONDS)
                 continue
             carry = self._carry(accepted, is_inbound=is_inbound)

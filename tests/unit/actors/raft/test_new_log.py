@@ -32,7 +32,7 @@ def test_founders_that_have_not_come_are_named(tmp_path: Path) -> None:
         cluster.wait_for_leader()
         cluster.advance(0.5)
     assert [missing(each) for each in cluster.nodes] == [(), (), ()]
-    warned = [each for each in said if each["event"].startswith("waits for founding members")]
+    warned = [each for each in said if each["event"].startswith("waiting for all initial members")]
     assert warned[0]["missing"] == tuple(names[1:])
     cluster.close()
 

@@ -25,7 +25,7 @@ def test_it_acts_again_after_a_start_without_it(tmp_path: Path) -> None:
         force_new_cluster(config)
     assert [each["event"].partition(":")[0] for each in said] == [
         "forced a new cluster",
-        "--force-new-cluster has done its work and is ignored",
+        "ignoring --force-new-cluster because it was already applied",
     ]
     assert said[0]["removed-members"] == ("member (b2)", "member (c3)")
 

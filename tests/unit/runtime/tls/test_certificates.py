@@ -105,7 +105,7 @@ trusted-ca-file = "{authority.file}"
         with_certificates(config_of(tmp_path, text))
     warned = [each for each in logs if "listen_native_client_urls" in each]
     assert len(warned) == processes
-    assert all("gateway.native-processes = 0" in each["event"] for each in warned)
+    assert all("gateway.native-processes = 0" in each["mend"] for each in warned)
 
 
 def test_demanding_certificates_at_a_url_without_tls_is_warned_of() -> None:
