@@ -1,4 +1,4 @@
-"""Creates certificate authorities and issues certificates for the operator and ``zetcd init``.
+"""Creates certificate authorities and issues certificates for the operator, ``zetcd init`` and ``auto-tls``.
 
 All certificates pass strict verification, which is enabled by default in Python 3.13.
 """
@@ -62,6 +62,19 @@ def new_authority(common_name: str, now: float, expires: float) -> Pair:
         _builder(subject, subject, key, now, expires)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_SIGNS_CERTIFICATES, critical=True)
+    )
+    return Pair(builder.sign(key, hashes.SHA256()), key)
+
+
+def new_self_signed(hosts: Sequence[str], now: float, expires: float) -> Pair:
+    """Create a self-signed server and client certificate with the same subject as etcd's."""
+    key, subject = new_key(), x509.Name([x509.NameAttribute(NameOID.ORGANIZATION_NAME, "etcd")])
+    usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+    builder = (
+        _builder(subject, subject, key, now, expires)
+        .add_extension(x509.SubjectAlternativeName(map(_general_name, hosts)), critical=False)
+        .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
+        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
     )
     return Pair(builder.sign(key, hashes.SHA256()), key)
 

@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 import datetime as dt
-import ipaddress
 import os
+import time
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
 from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-_YEAR: Final = dt.timedelta(days=365)
-#: Certificates are backdated by this amount to allow for clients whose clocks are behind.
-_CLOCK_DIFFERENCE: Final = dt.timedelta(hours=1)
+from zetcd.common.keys.authority import certificate_pem, key_pem, new_self_signed
+
+_YEAR_SECONDS: Final = 365 * 24 * 3600
 
 
 def self_signed(directory: Path, hosts: Iterable[str], years: int) -> tuple[Path, Path]:
@@ -35,7 +32,10 @@ def self_signed(directory: Path, hosts: Iterable[str], years: int) -> tuple[Path
     certificate, key = directory / "cert.pem", directory / "key.pem"
     if not _is_valid(certificate) or not key.is_file():
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        _make(certificate, key, sorted(set(hosts)), years)
+        now = time.time()
+        pair = new_self_signed(sorted(set(hosts)), now, now + years * _YEAR_SECONDS)
+        _write(key, key_pem(pair.key))
+        _write(certificate, certificate_pem(pair.certificate))
     return certificate, key
 
 
@@ -46,42 +46,6 @@ def _is_valid(certificate: Path) -> bool:
         return False
     now = dt.datetime.now(dt.UTC)
     return found.not_valid_before_utc <= now < found.not_valid_after_utc
-
-
-def _make(certificate: Path, key: Path, hosts: list[str], years: int) -> None:
-    private = ec.generate_private_key(ec.SECP256R1())
-    now = dt.datetime.now(dt.UTC)
-    name = x509.Name([x509.NameAttribute(NameOID.ORGANIZATION_NAME, "etcd")])
-    usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
-    signed = (
-        x509.CertificateBuilder()
-        .subject_name(name)
-        .issuer_name(name)
-        .public_key(private.public_key())
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(now - _CLOCK_DIFFERENCE)
-        .not_valid_after(now + years * _YEAR)
-        .add_extension(x509.SubjectAlternativeName(list(map(_general_name, hosts))), critical=False)
-        .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
-        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-        .sign(private, hashes.SHA256())
-    )
-    _write(
-        key,
-        private.private_bytes(
-            serialization.Encoding.PEM,
-            serialization.PrivateFormat.PKCS8,
-            serialization.NoEncryption(),
-        ),
-    )
-    _write(certificate, signed.public_bytes(serialization.Encoding.PEM))
-
-
-def _general_name(host: str) -> x509.GeneralName:
-    try:
-        return x509.IPAddress(ipaddress.ip_address(host))
-    except ValueError:
-        return x509.DNSName(host)
 
 
 def _write(path: Path, content: bytes) -> None:
