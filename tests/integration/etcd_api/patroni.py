@@ -2,19 +2,26 @@
 
 import contextlib
 import json
+import os
 import shutil
 import subprocess
 import tempfile
 from pathlib import Path
+
+import pytest
 
 from tests.integration.cluster import wait_until
 from tests.ports import free_ports
 
 INITDB = max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
 LEADS = "the leader with the lock"
+NEEDS_PATRONI = pytest.mark.skipif(
+    not (shutil.which("patroni") and INITDB) or os.geteuid(),
+    reason="needs root, and the packages patroni, python3-etcd and postgresql",
+)
 
 
-def settings(hosts, timings, home):
+def settings(timings, home):
     api, database = (
         {"listen": f"127.0.0.1:{port}", "connect_address": f"127.0.0.1:{port}"}
         for port in free_ports(2)
@@ -24,7 +31,6 @@ def settings(hosts, timings, home):
         "name": "db1",
         "restapi": api,
         "watchdog": {"mode": "off"},
-        "etcd3": {"hosts": hosts},
         "bootstrap": {"dcs": timings, "initdb": ["no-sync"]},
         "postgresql": database
         | {
@@ -38,10 +44,20 @@ def settings(hosts, timings, home):
 
 @contextlib.contextmanager
 def running_patroni(hosts, log, timings, prefix=()):
+    """Run Patroni against members that require no credentials."""
+    section = f"etcd3: {json.dumps({'hosts': hosts})}\n"
+    with tempfile.TemporaryDirectory() as home, patroni_in(home, section, log, timings, prefix):
+        yield
+
+
+@contextlib.contextmanager
+def patroni_in(home, etcd_section, log, timings, prefix=()):
     """Run Patroni as an unprivileged user, because PostgreSQL refuses to run as root."""
-    with tempfile.TemporaryDirectory() as home, log.open("w") as output:
-        shutil.chown(home, "nobody")
-        Path(home, "patroni.yml").write_text(json.dumps(settings(hosts, timings, home)))
+    others = (f"{key}: {json.dumps(value)}\n" for key, value in settings(timings, home).items())
+    Path(home, "patroni.yml").write_text(etcd_section + "".join(others))
+    for each in (home, *Path(home).rglob("*")):
+        shutil.chown(each, "nobody")
+    with log.open("w") as output:
         options = {"cwd": home, "env": {"HOME": home}, "stdout": output, "stderr": output}
         nobody = ("setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups")
         command = [*prefix, *nobody, shutil.which("patroni"), "patroni.yml"]

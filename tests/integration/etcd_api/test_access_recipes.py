@@ -16,6 +16,7 @@ import pytest
 from bench.systems.apiserver import ALONE, Connection, Refusal, signing_key
 from tests.integration import test_setup
 from tests.integration.cluster import wait_until
+from tests.integration.etcd_api.patroni import LEADS, NEEDS_PATRONI, patroni_in
 from tests.manual.blocks import DOCS, chapters
 from tests.ports import free_ports
 from zetcd.errors import Compacted
@@ -29,55 +30,6 @@ pytestmark = [
 site = test_setup.site
 PAGE = (DOCS / "access.md").read_text()
 APISERVER = Path(os.environ.get("APISERVER", DOCS.parent / "build/apiserver/bin/kube-apiserver"))
-_INITDB = max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
-LEADS = "the leader with the lock"
-NEEDS_PATRONI = pytest.mark.skipif(
-    not (shutil.which("patroni") and _INITDB) or os.geteuid(),
-    reason="needs root, and the packages patroni, python3-etcd and postgresql",
-)
-
-
-def settings(home):
-    api, database = (
-        {"listen": f"127.0.0.1:{port}", "connect_address": f"127.0.0.1:{port}"}
-        for port in free_ports(2)
-    )
-    return {
-        "scope": "test",
-        "name": "db1",
-        "restapi": api,
-        "watchdog": {"mode": "off"},
-        "bootstrap": {"dcs": {"loop_wait": 5}, "initdb": ["no-sync"]},
-        "postgresql": database
-        | {
-            "bin_dir": str(_INITDB.parent),
-            "data_dir": f"{home}/data",
-            "parameters": {"unix_socket_directories": home},
-            "authentication": {each: {"username": each} for each in ("superuser", "replication")},
-        },
-    }
-
-
-@contextmanager
-def patroni_in(home, config, log):
-    """Run Patroni as an unprivileged user, because PostgreSQL refuses to run as root."""
-    Path(home, "patroni.yml").write_text(config)
-    for each in (home, *Path(home).rglob("*")):
-        shutil.chown(each, "nobody")
-    with log.open("w") as output:
-        options = {
-            "cwd": home,
-            "user": "nobody",
-            "env": {"HOME": home},
-            "stdout": output,
-            "stderr": output,
-        }
-        with subprocess.Popen([shutil.which("patroni"), "patroni.yml"], **options) as patroni:
-            try:
-                wait_until(lambda: LEADS in log.read_text(), "PostgreSQL is primary", 120)
-                yield
-            finally:
-                patroni.terminate()
 
 
 def recipe(site, title, language, directory):
@@ -105,8 +57,7 @@ def test_patroni_keeps_its_lock_while_its_tokens_expire(site, tmp_path):
         files = Path(home, "zetcd")
         section = recipe(site, "Patroni", "yaml", files)
         section = section.replace("PASSWORD", (files / "password").read_text())
-        others = "".join(f"{key}: {json.dumps(value)}\n" for key, value in settings(home).items())
-        with patroni_in(home, section + others, log), site.client("a") as root:
+        with patroni_in(home, section, log, {"loop_wait": 5}), site.client("a") as root:
             wait_until(lambda: log.read_text().count(LEADS) > 8, "Patroni keeps its lock", 180)
             assert root.get(b"/service/test/leader").kvs[0].value == b"db1"
             assert log.read_text().count("Trying to authenticate") > 2

@@ -1,13 +1,11 @@
 """Checks that Debian's Patroni keeps PostgreSQL primary while the member that it uses stalls or is repaired."""
 
 import contextlib
-import os
-import shutil
 
 import pytest
 
 from tests.integration.cluster import Cluster, assert_refuses_reads, wait_until
-from tests.integration.etcd_api.patroni import INITDB, LEADS, running_patroni
+from tests.integration.etcd_api.patroni import LEADS, NEEDS_PATRONI, running_patroni
 from tests.integration.stores import store_home
 from tests.integration.test_failure_policy import stopped
 from zetcd.client import Client
@@ -45,10 +43,7 @@ def repair(_cluster, node):
         yield
 
 
-@pytest.mark.skipif(
-    not (shutil.which("patroni") and INITDB) or os.geteuid(),
-    reason="needs root, and the packages patroni, python3-etcd and postgresql",
-)
+@NEEDS_PATRONI
 @pytest.mark.parametrize("fault", [stall, repair])
 def test_postgresql_stays_primary(tmp_path, fault):
     log = tmp_path / "patroni.log"
