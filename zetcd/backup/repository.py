@@ -560,8 +560,13 @@ class StoredArchive:
         if not base.is_sealed:
             return base
         copies = (each for each in contents.bases if replace(each, copy="") == base)
-        for copy, manifest in self.records.manifests(copies).items():
-            if manifest.keys and manifest.keys.recipients == self.keys.recipients:
+        for copy in copies:
+            manifest = self.records.manifest(copy)
+            if manifest is None:
+                # Its keys are unknown, so another upload is needed, but only once the store accepts a manifest.
+                times = self.time_of(copy.index, contents), time.time_ns() // 1_000_000
+                self.records.put_manifest(copy, Manifest(info.description.revision, *times))
+            elif manifest.keys and manifest.keys.recipients == self.keys.recipients:
                 return copy
         return replace(base, copy=secrets.token_hex(4))
 

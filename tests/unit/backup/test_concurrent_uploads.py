@@ -107,3 +107,22 @@ def test_copies_of_one_checkpoint_count_as_one_base():
     older = BaseName(5, 1, "a" * 16, is_sealed=True)
     copies = [BaseName(9, 1, "b" * 16, is_sealed=True, copy=each * 8) for each in "01"]
     assert dispensable(Contents((), (older, *copies)), 10).bases == ()
+
+
+def test_a_base_is_not_uploaded_again_while_its_manifest_fails(store, stored, history):
+    def refuse_manifests(name):
+        store.before.append(refuse_manifests)
+        if name.endswith(".json"):
+            raise PermissionError(name)
+
+    history.checkpoint()
+    store.before.append(refuse_manifests)
+    for _ in range(3):
+        with pytest.raises(PermissionError):
+            stored.put_base(history.checkpoints, *history.checkpoints.names())
+    (first,) = stored.contents().bases
+    store.before.clear()
+    for _ in range(2):
+        stored.put_base(history.checkpoints, *history.checkpoints.names())
+    (second,) = set(stored.contents().bases) - {first}
+    assert stored.records.manifest(second).keys.recipients == stored.keys.recipients
