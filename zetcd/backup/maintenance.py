@@ -40,7 +40,7 @@ _REPEAT_SECONDS_MAX: Final = 3600.0
 _PROOF_WAIT_SECONDS_MAX: Final = 900.0
 
 _LISTING: Final = "listing"
-_BASE: Final = "base backup"
+BASE_TASK: Final = "base backup"
 _PROOF: Final = "proof"
 _PRUNE: Final = "prune"
 
@@ -227,7 +227,7 @@ class ArchiveMaintenance:
     def _publish(self, archiver: Archiver) -> None:
         """Write the archive summary for the member, including any request for a checkpoint."""
         directory = archiver.paths.wal_dir
-        failing = (*self._failures, *([_BASE] if archiver.bases.failure else []))
+        failing = (*self._failures, *([BASE_TASK] if archiver.bases.failure else []))
         before = read_summary(directory) or Summary()
         summary = replace(
             self._summary or before,

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import re
 import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
 from zetcd.backup import catalog
+from zetcd.backup.maintenance import BASE_TASK
 from zetcd.config import Config
 from zetcd.config.installation import (
     CREDENTIALS_NAME,
@@ -16,6 +20,7 @@ from zetcd.config.installation import (
     URL_VARIABLE,
 )
 from zetcd.core.archive.hold import HOLD_NAME, NOTHING_ARCHIVED
+from zetcd.core.archive.summary import Summary
 from zetcd.errors import ExitCode
 from zetcd.offline.owner import as_owner_of
 from zetcd.runtime.files.archive_hold import read_hold, read_summary, update_summary
@@ -31,6 +36,10 @@ _FAILING_SECONDS: Final = 20.0
 _SUCCESS_SECONDS: Final = 900.0
 _PROGRESS_SECONDS: Final = 15.0
 _POLL_SECONDS: Final = 0.5
+#: A variable in an environment file. Its value has double quotes, single quotes or none.
+_ASSIGNMENT: Final = re.compile(
+    r"""(?m)^\s*(?:export )?(\w+) *= *(?:"((?:\\.|[^"\\])*)"|'([^']*)'|(.*))"""
+)
 
 
 def write_target(host: Host, access: ArchiveAccess) -> None:
@@ -46,6 +55,18 @@ def write_variables(host: Host, access: ArchiveAccess) -> None:
     host.write(host.directory / CREDENTIALS_NAME, credentials, Readers.ADMINISTRATOR)
 
 
+def with_edits(host: Host, secret: ClusterSecret) -> ClusterSecret:
+    """Return the secret with the credentials that the archiver uses, which an administrator may have edited."""
+    path = host.directory / CREDENTIALS_NAME
+    text = path.read_text() if path.exists() else ""
+    if text in ("", environment_text(secret.archive.variables)):
+        return secret
+    variables = {}
+    for name, double, single, bare in _ASSIGNMENT.findall(text):
+        variables[name] = single or re.sub(r'\\([\\"$`])', r"\1", double or bare.strip())
+    return replace(secret, archive=replace(secret.archive, variables=variables))
+
+
 def write_retention(host: Host, retention: str) -> None:
     """Create the file that contains the archiver's retention flags, unless it exists."""
     path = host.directory / units.RETENTION_NAME
@@ -53,12 +74,12 @@ def write_retention(host: Host, retention: str) -> None:
         host.write(path, environment_text({units.RETENTION_VARIABLE: retention}), Readers.MEMBER)
 
 
-def install_unit(host: Host) -> None:
-    """Install the archiver's unit. A unit that names an archive itself is set aside, and its retention is kept."""
+def install_unit(host: Host, recipient: str) -> None:
+    """Install the archiver's unit. A unit that names an archive itself is set aside, and its main flags are kept."""
     path = host.unit_file(units.ARCHIVER)
     text = path.read_text(errors="replace") if path.exists() else ""
     is_outdated = bool(text) and TARGET_NAME not in text
-    write_retention(host, units.retention_in(text) if is_outdated else units.RETENTION)
+    write_retention(host, units.carried_flags(text, recipient) if is_outdated else units.RETENTION)
     if is_outdated:
         host.write(path.with_name(f"{path.name}.old"), text, Readers.EVERYBODY)
         host.write(path, units.archiver_unit(host), Readers.EVERYBODY)
@@ -87,7 +108,12 @@ def restart(host: Host, config: Config) -> None:
     if not host.is_dry_run:
         with suppress(FileNotFoundError), as_owner_of(Path(config.wal_dir, HOLD_NAME)):
             update_summary(
-                Path(config.wal_dir), destination="", unrestorable="", error="", has_exited=False
+                Path(config.wal_dir),
+                destination="",
+                unrestorable="",
+                error="",
+                has_exited=False,
+                failing=(),
             )
     host.run("systemctl", "start", units.ARCHIVER)
 
@@ -104,17 +130,16 @@ def confirm(host: Host, secret: ClusterSecret, config: Config) -> None:
         committed = client.status().raft_index
     began = said_at = well_at = time.monotonic()
     while True:
-        summary, now = read_summary(Path(config.wal_dir)), time.monotonic()
-        if summary is not None and summary.unrestorable:
+        summary, now = read_summary(Path(config.wal_dir)) or Summary(), time.monotonic()
+        if summary.unrestorable:
             raise SetupError(
                 f"the recovery file cannot restore from the archive at {summary.destination}, because "
                 f'{summary.unrestorable}. See "The archive" in: zetcd manual setup'
             )
         is_running = host.is_active(units.ARCHIVER)
-        if is_running and not (summary and summary.error):
+        if is_running and not (summary.error or BASE_TASK in summary.failing):
             well_at = now
-            is_current = summary is not None and summary.destination == secret.archive.url
-            if is_current and archived_index(config) >= committed:
+            if is_restorable(summary, secret.archive.url) and archived_index(config) >= committed:
                 return
         if not is_running or now > min(well_at + _FAILING_SECONDS, began + _SUCCESS_SECONDS):
             raise _failure(host, secret.archive)
@@ -122,6 +147,11 @@ def confirm(host: Host, secret: ClusterSecret, config: Config) -> None:
             said_at = now
             say(f"  the archive has reached entry {archived_index(config)} of {committed}")
         time.sleep(_POLL_SECONDS)
+
+
+def is_restorable(summary: Summary, url: str) -> bool:
+    """Return whether the archiver writes to ``url`` and awaits no base backup, as it does after a change of keys."""
+    return summary.destination == url and not summary.checkpoint_wanted
 
 
 def _failure(host: Host, access: ArchiveAccess) -> SetupError:

@@ -171,7 +171,7 @@ def _found(
         secret = replace(secret, cluster_id=config.cluster_id(), endpoints=endpoints)
         secret.save(host)
     recovery.deposit(host, secret)
-    install.start(host)
+    install.start(host, secret)
     archiving.confirm(host, secret, config)
 
 

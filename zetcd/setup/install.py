@@ -45,7 +45,7 @@ def earlier_secret(host: Host) -> ClusterSecret | None:
     Raise `SetupError` if the machine was set up by some other means.
     """
     if host.secret_file.exists():
-        return read_secret(host.secret_file)
+        return archiving.with_edits(host, read_secret(host.secret_file))
     present = [path for pattern in _OWN_FILES for path in host.directory.glob(pattern)]
     if present:
         text = f"{present[0]} was not created by zetcd init or zetcd join and will not be overwritten; move it aside"
@@ -147,14 +147,14 @@ def write_files(host: Host, secret: ClusterSecret, planned: Plan) -> None:
     archiving.write_variables(host, secret.archive)
 
 
-def start(host: Host) -> None:
+def start(host: Host, secret: ClusterSecret) -> None:
     """Start the member, the archiver and the certificate renewal timer.
 
     With ``--dir``, print the commands for running them manually instead.
     """
     if host.is_system:
         host.open_state_directory()
-        archiving.install_unit(host)
+        archiving.install_unit(host, secret.archive.recipient)
         host.install_units(units.units_of(host))
         if not host.is_dry_run:
             archiving.restart(host, load_config(host.config_file))

@@ -58,7 +58,7 @@ def join(host: Host, place: Place, secret_file: Path, replaced: str) -> None:
         _take_over(host, config, seen)
         has_started = bool(install.data_files(config))
         if host.is_system or not has_started:
-            install.start(host)
+            install.start(host, secret)
         if not (host.is_system or has_started):
             again = host.command("join", str(host.secret_file))
             say(

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 import pyrage  # type: ignore[import-untyped]
 from msgspec.structs import replace
 
-from zetcd.backup.stores.age_keys import Identities, sealing_for
+from zetcd.backup.stores.age_keys import Identities, identity_lines, sealing_for
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.backup.stores.opening import destination_of, open_store
 from zetcd.config.installation import KEYS_FOLDER, MOVED_SUFFIX
@@ -115,12 +115,8 @@ def move(host: Host, old: ArchiveAccess, secret: ClusterSecret) -> None:
     """Store the cluster's keys in ``secret.archive``, and leave a note in the old archive if it is reachable."""
     if not host.will(f"copy {FOLDER} from {old.url}"):
         return
-    store, files = opened(secret.archive), {}
-    for each in store.listed(FOLDER):
-        # A copy of the old archive contains the old URL and possibly the old note.
-        if each.name.endswith(MOVED_SUFFIX) or each.name == str(Deposit.of(secret)):
-            store.delete(each.name)
     deposit(host, secret)
+    files = {}
     try:
         source = opened(old)
         files = {e.name: source.read(e.name, FILE_BYTES_MAX) for e in source.listed(FOLDER)}
@@ -130,6 +126,10 @@ def move(host: Host, old: ArchiveAccess, secret: ClusterSecret) -> None:
     except (OSError, InvalidArgument) as error:
         say(f"Warning: cannot leave a note in the old archive, so do not restore from it: {error}")
     store = opened(secret.archive)
+    for each in store.listed(FOLDER):
+        # The folder may be a copy of the old archive, or the old archive itself under another URL.
+        if each.name.endswith(MOVED_SUFFIX):
+            store.delete(each.name)
     for name, content in files.items():
         # Copy only encrypted files, because the member's user could have linked a name to one of root's files.
         if content.startswith(_AGE_HEADER) and not name.endswith(MOVED_SUFFIX):
@@ -203,10 +203,9 @@ def _decrypted(store: ObjectStore, suffix: str, recovery_file: Path) -> dict[str
 
 def archive_named_in(recovery_file: Path) -> str:
     """Return the archive's URL from a recovery file."""
-    with recovery_file.open(errors="replace") as file:
-        for line in file.read(FILE_BYTES_MAX).splitlines():
-            if line.startswith(_ARCHIVE_LINE):
-                return line.removeprefix(_ARCHIVE_LINE)
+    for line in identity_lines(recovery_file):
+        if line.startswith(_ARCHIVE_LINE):
+            return line.removeprefix(_ARCHIVE_LINE)
     raise SetupError(
         f"{recovery_file} is not a recovery file created by zetcd init", ExitCode.CONFIG
     )

@@ -68,7 +68,7 @@ def change_archive(host: Host, url: str = "", *, only_credentials: bool = False)
 
     Credentials in the environment replace the stored ones.
     """
-    secret, config = own_secret(host), load_config(host.config_file)
+    secret, config = archiving.with_edits(host, own_secret(host)), load_config(host.config_file)
     old = access = secret.archive
     if url or only_credentials or recovery.variables_for(old.url):
         access = recovery.access_from_environment(url or old.url, old.recipient)
@@ -87,7 +87,7 @@ def change_archive(host: Host, url: str = "", *, only_credentials: bool = False)
     archiving.write_variables(host, access)
     if host.is_system:
         if not only_credentials:
-            archiving.install_unit(host)
+            archiving.install_unit(host, access.recipient)
         archiving.restart(host, config)
         if host.is_active("zetcd"):
             archiving.confirm(host, secret, config)

@@ -206,8 +206,18 @@ def archiver_script(host: Host) -> str:
 
 def retention_in(text: str) -> str:
     """Return the retention flags in a unit, ignoring comments."""
-    lines = (each for each in text.splitlines() if not each.lstrip().startswith("#"))
-    return " ".join(re.findall(r"--keep(?:-daily|-weekly)?[ =][\w.]+", " ".join(lines)))
+    return " ".join(re.findall(r"--keep(?:-daily|-weekly)?[ =][\w.]+", _without_comments(text)))
+
+
+def carried_flags(text: str, recipient: str) -> str:
+    """Return a unit's retention flags and, unless it belongs to another cluster, its additional recipients."""
+    keys = re.findall(r"--recipient[\s=\\\"']+(age1\w+)", _without_comments(text))
+    others = [each for each in keys if each != recipient] if recipient in keys else []
+    return " --recipient ".join([retention_in(text), *others])
+
+
+def _without_comments(text: str) -> str:
+    return re.sub(r"(?m)^\s*[#;].*", "", text)
 
 
 def units_of(host: Host) -> dict[str, str]:

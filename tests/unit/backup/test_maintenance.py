@@ -249,6 +249,21 @@ def test_a_proof_after_a_change_of_keys_waits_for_the_new_base_backup(
     assert read_summary(history.paths.wal_dir).proved_revision == history.revision
 
 
+def test_setup_waits_for_a_base_backup_for_a_new_recipient(tmp_path: Path, history) -> None:
+    days_of(history, in_folder(tmp_path, sealing(tmp_path, "old")), 1)
+    is_restorable = pytest.importorskip("zetcd.setup.archiving").is_restorable
+    history.add_entries(3)
+    stored = in_folder(tmp_path, sealing(tmp_path, "new"))
+    archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)
+    with closing(archiver), closing(ArchiveMaintenance(0, None, None, "/url")) as maintenance:
+        archiver.step(1.0)
+        maintenance.step(archiver, 1.0, waits=True)
+        assert archiver.index == archiver.committed
+        assert not is_restorable(read_summary(history.paths.wal_dir), "/url")
+        settle(history, archiver, maintenance, 2.0)
+    assert is_restorable(read_summary(history.paths.wal_dir), "/url")
+
+
 def test_a_clock_that_jumps_ahead_expires_nothing(tmp_path: Path, history, monkeypatch) -> None:
     stored = archive_of(tmp_path / "archive")
     days_of(history, stored, 5)

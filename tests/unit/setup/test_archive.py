@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import socket
 import time
+from pathlib import Path
 
 import pytest
 
 from tests.unit.setup.test_files import host, init, state, verifies, zetcd  # noqa: F401 - fixtures
 from zetcd.backup.continuity import NotYet
 from zetcd.backup.recoverable import mounted_archive, why_unrestorable
+from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
+from zetcd.commands.backup.options import Source
 from zetcd.config import config_from_table
 from zetcd.config.installation import archive_target, setup_directory
 from zetcd.config.shared import changed_settings
@@ -88,7 +92,7 @@ def test_a_moved_archive_has_the_keys_and_each_old_one_names_its_successor(host,
     move(host, third)
     store = DirectoryStore(third)
     kept = recovery.withdraw(store, recovery.deposits(store)[-1], host.recovery_file)
-    assert kept.archive.url == str(third)
+    assert kept.disk_keys == state(host)[0].disk_keys
     assert f"--archive '{second}'" in restore(host).output
     assert f"--archive {third}" in restore(host, "--archive", second).output
     move(host, first)
@@ -139,3 +143,40 @@ def test_renew_keeps_credentials_that_were_edited_under_an_earlier_release(host)
     path.write_text(edited)
     zetcd("renew", "--dir", host.directory)
     assert path.read_text() == edited
+
+
+def test_edited_credentials_are_adopted_when_none_are_exported(init, host, monkeypatch):
+    monkeypatch.setattr(os, "environ", os.environ.copy())
+    path = host.directory / "archive.env"
+    runs = {"rotate": lambda: zetcd("rotate", "archive", "--dir", host.directory), "init": init}
+    for name, run in runs.items():
+        path.write_text(f"""# A="old"\nA="a\\$\n"\nB=b#c \nexport C='{name}'\n""")
+        assert run().exit_code == 0
+        assert state(host)[0].archive.variables == {"A": "a$\n", "B": "b#c", "C": name}
+        assert 'B="b#c"' in path.read_text()
+
+
+def test_additional_recipients_are_carried_over_only_from_this_clusters_unit():
+    unit = (
+        '# --recipient age1x\nExecStart=zetcd --recipient="age1ann" --recipient age1own --keep 9d'
+    )
+    assert units.carried_flags(unit, "age1own") == "--keep 9d --recipient age1ann"
+    assert units.carried_flags(unit, "age1new") == "--keep 9d"
+
+
+def test_a_move_to_another_name_of_the_same_folder_leaves_it_restorable(host, tmp_path):
+    renamed = (tmp_path / "archive").rename(tmp_path / "renamed")
+    (tmp_path / "archive").symlink_to(renamed)
+    assert move(host, renamed).exit_code == 0
+    assert problem(host, renamed) == ""
+
+
+def test_a_recovery_file_in_a_pipe_selects_the_archived_keys(host):
+    secret, (reading, writing) = state(host)[0], os.pipe()
+    with os.fdopen(reading):
+        os.write(writing, host.recovery_file.read_bytes())
+        os.close(writing)
+        source = Source(secret.archive.url, identity=Path(f"/dev/fd/{reading}"))
+        archive = StoredArchive(source.store(), secret.cluster_id, source.keys())
+        assert source.use_archived_keys(archive) == secret.archive.url
+    assert Path(archive.keys.disk_key_file).read_text().split() == list(secret.disk_keys)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from functools import cache
 from pathlib import Path
 
 import pyrage  # type: ignore[import-untyped]
@@ -15,6 +16,7 @@ from zetcd.core.archive.segment import Cipher
 from zetcd.errors import ArchiveMismatch, InvalidArgument
 
 _COMMENT = "#"
+_FILE_CHARACTERS_MAX = 1024 * 1024
 
 
 def sealing_for(recipients: Sequence[str]) -> Cipher:
@@ -38,6 +40,19 @@ def sealing_for(recipients: Sequence[str]) -> Cipher:
     return seal
 
 
+def identity_lines(file: Path) -> list[str]:
+    """Return the lines of an identity file. A pipe can be read only once, so its contents are remembered."""
+    return (_read if file.is_file() else _read_once)(file).splitlines()
+
+
+def _read(file: Path) -> str:
+    with file.open(errors="replace") as opened:
+        return opened.read(_FILE_CHARACTERS_MAX)
+
+
+_read_once = cache(_read)
+
+
 class Identities:
     """The secret keys loaded from an identity file."""
 
@@ -49,7 +64,7 @@ class Identities:
             OSError: the file cannot be read.
         """
         self._file = file
-        lines = (each.strip() for each in file.read_text(errors="replace").splitlines())
+        lines = (each.strip() for each in identity_lines(file))
         try:
             self._keys = [
                 pyrage.x25519.Identity.from_str(each)
