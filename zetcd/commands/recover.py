@@ -97,13 +97,15 @@ def _recover(config: Config, choice: Choice, bump: int | None, *, is_confirmed: 
         click.echo("This command has already been run for this member. No changes were made.")
         return
     click.echo(
-        f"The cluster will continue from the data of member {choice.survivor:x}, which has entries up to index "
-        f"{choice.min_index}.\nAll later writes will be lost, even if they were acknowledged. If there is an archive, "
+        f"The cluster will continue from the data of member {choice.survivor:x}.\n"
+        "All writes that it lacks will be lost, even if they were acknowledged. If there is an archive, "
         "it may have them: see zetcd backup list.\n"
         f"The revision will increase by {bump}, so clients with watches will list their keys again."
     )
     if task is Task.SURVIVE:
-        click.echo("This member is the survivor, and keeps its data.")
+        click.echo(
+            f"This member is the survivor, and keeps its data, which ends at index {end.index}."
+        )
     else:
         has = f", which ends at index {end.index}," if end.index else ""
         click.echo(f"This member's data{has} will be moved aside. It will rejoin with a new id.")

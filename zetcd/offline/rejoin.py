@@ -89,6 +89,13 @@ def task_of(config: Config, choice: Choice, progress: Progress) -> tuple[Task, R
         raise ForceRefused(
             f"--survivor is {choice.survivor:x}, but the members are {', '.join(ids)}. No changes were made"
         )
+    # A longer log proves nothing, since it may end with entries of a deposed leader.
+    if end.committed > choice.min_index and not is_forced:
+        raise ForceRefused(
+            f"--min-index is {choice.min_index}, but this member has committed entries up to {end.committed}. Run "
+            f"zetcd survivor again. To keep the chosen survivor and lose any writes that it lacks, use --min-index "
+            f"{end.committed} on this machine. No changes were made"
+        )
     return (Task.SURVIVE if is_survivor else Task.REJOIN), end
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from pathlib import Path
 
@@ -109,3 +110,11 @@ def test_a_survivor_refuses_a_later_choice_of_another_survivor(files):
     before, result = segments(files.paths.wal_dir), recover(files, survivor=0xB2)
     assert (result.exit_code != 0, "two clusters" in result.output) == (True, True)
     assert segments(files.paths.wal_dir) == before
+
+
+@pytest.mark.parametrize("survivor", [MEMBER_ID, 0xB2])
+def test_a_member_that_committed_entries_after_the_survey_refuses_it(files, survivor):
+    before, result = segments(files.paths.wal_dir), recover(files, survivor, index=5)
+    assert (result.exit_code != 0, segments(files.paths.wal_dir)) == (True, before)
+    (advised,) = re.findall(r"--min-index (\d+)", result.output)
+    assert recover(files, survivor, index=advised).exit_code == 0
