@@ -77,6 +77,12 @@ def peer_urls_of(arguments: Sequence[str], config: Config) -> dict[str, str]:
         if not is_valid or name in urls or url in urls.values() or not _is_peer_url(url):
             text = f"invalid argument {argument!r}: expected NAME=ADDRESS, with each name and each address used once"
             raise SetupError(text, ExitCode.USAGE)
+        if name == config.name and not re.fullmatch(rf"{scheme}://.*:{port}/?", url):
+            text = (
+                f"invalid argument {argument!r}: this member uses {scheme} and port {port} for its peers. To change "
+                "those, edit the URLs in config.toml, and then run this command again"
+            )
+            raise SetupError(text, ExitCode.USAGE)
         urls[name] = url
     return urls
 

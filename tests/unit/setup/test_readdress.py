@@ -61,6 +61,8 @@ def test_only_the_addresses_change(config_file):
         "a=127.0.1.1 a=127.0.1.2",
         'a=x"y',
         "a=192.0.2.1",
+        "a=http://127.0.1.1:8380",
+        "a=https://127.0.1.1:7380",
     ],
 )
 def test_wrong_addresses_change_nothing(config_file, addresses):
@@ -72,3 +74,9 @@ def test_wrong_addresses_change_nothing(config_file, addresses):
 def test_an_address_of_another_machine_is_lost():
     assert lost_address(["http://127.0.0.1:2380", "http://name.invalid:2380"]) == ""
     assert lost_address(["http://127.0.0.1:2380", "http://192.0.2.1:2380"]) == "192.0.2.1"
+
+
+def test_a_new_port_is_accepted_once_it_is_configured(config_file):
+    config_file.write_text(config_file.read_text().replace("5:7380", "5:8380"))
+    assert readdress(config_file, "a=http://127.0.1.1:8380").exit_code == 0
+    assert load_config(config_file).listen_peer_urls == ("http://127.0.1.1:8380",)
