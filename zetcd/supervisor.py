@@ -55,6 +55,7 @@ from zetcd.messages.node import (
 from zetcd.messages.standby import ReplicatorPresent
 from zetcd.messages.top import GatewayTraffic, TopQuery
 from zetcd.runtime.clock import Clock
+from zetcd.runtime.files.background import LatestResult
 from zetcd.runtime.files.runtime_directory import DataDirectory, make_private_directory
 from zetcd.runtime.mailbox import Address, ZmqMailbox, socket_path
 from zetcd.runtime.processes.service_notify import notify
@@ -164,8 +165,9 @@ class Supervisor:
         self._control = ControlServer(context, Path(config.runtime_dir), self._asked)
         self._entry_mark = EntryMark(config.memory_dir or config.runtime_dir)
         self._entry_mark.clear()
-        self._start_progress = StartProgress(config.memory_dir or config.runtime_dir, clock.now)
-        self._start_progress.end()
+        progress = StartProgress(config.memory_dir or config.runtime_dir, clock.now)
+        progress.end()
+        self._start_progress, self._last_progress = LatestResult(progress.read, ""), ""
         self._repairs = Repairs(config)
         self._store_watch = StoreWatch(config)
         self._repairing = Repairing(None)
@@ -309,7 +311,8 @@ class Supervisor:
         for key in self._policy.suspects(now):
             if (activity := self._processes.activity(key)) is not None:
                 self._policy.observed(key, activity, now)
-            if key == APPLY and self._store_watch.has_loaded_more():
+            if key == APPLY and (progress := self._start_progress()) != self._last_progress:
+                self._last_progress = progress
                 self._policy.progressed(key)
 
     def _take_report(self, sender: Address, report: ActorReport, now: float) -> None:
@@ -522,8 +525,7 @@ class Supervisor:
 
     def status(self) -> NodeStatus:
         if (apply := self._processes.get(APPLY)) is not None and apply.state is None:
-            self._start_progress.read()
-            apply.facts = self._start_progress.facts()
+            apply.facts = (("progress", text),) if (text := self._start_progress()) else ()
         now, config, leader = self._clock.now(), self._config, self._leader.leader
         return NodeStatus(
             name=config.name,

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from zetcd.config import Config
-from zetcd.core.checkpoint.checkpoint_format import PARTIAL_SUFFIX
 from zetcd.messages.damage import DamageFound, Part
 from zetcd.runtime.files.checkpoints import TABLES_NAME
-from zetcd.runtime.lmdb.places import home_of
 
 _STORE_FILES: Final = (TABLES_NAME, "lock.mdb")
 _INTERVAL_SECONDS: Final = 1.0
@@ -23,7 +20,6 @@ class StoreWatch:
         self._config = config
         self._next_check = 0.0
         self._was_missing = False
-        self._loaded_at = 0
 
     def removal(self, now: float) -> DamageFound | None:
         """Check whether a store file has been deleted, since processes that have it open would not notice.
@@ -39,10 +35,3 @@ class StoreWatch:
         is_confirmed = missing is not None and self._was_missing
         self._was_missing = missing is not None and not is_confirmed
         return DamageFound(Part.STORE, f"{missing} was removed") if is_confirmed else None
-
-    def has_loaded_more(self) -> bool:
-        """Return whether the apply actor has loaded more of a checkpoint into its store since the last call."""
-        path, before = Path(home_of(self._config), TABLES_NAME + PARTIAL_SUFFIX), self._loaded_at
-        with suppress(OSError):
-            self._loaded_at = path.stat().st_mtime_ns
-        return self._loaded_at != before

@@ -65,8 +65,8 @@ class StartProgress(ProgressLog):
         with suppress(OSError):
             self._path.unlink()
 
-    def read(self) -> None:
-        """Adopt the progress that another process has noted."""
-        self.text = ""
+    def read(self) -> str:
+        """Return the progress that another process has noted, or an empty string."""
         with suppress(OSError, UnicodeDecodeError):
-            self.text = self._path.read_text()
+            return self._path.read_text()
+        return ""

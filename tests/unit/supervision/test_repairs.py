@@ -13,7 +13,6 @@ import pytest
 from tests.waiting import wait_until
 from zetcd.config import Config
 from zetcd.core.apply import Identity, initialise
-from zetcd.core.checkpoint.checkpoint_format import PARTIAL_SUFFIX
 from zetcd.core.repair.policy import Found, Seen
 from zetcd.messages.damage import DamageFound, LogDamage, Part
 from zetcd.messages.raft import EntryType, HardState, LogEntry
@@ -23,7 +22,6 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 from zetcd.runtime.lmdb.checkpoint import LmdbSource, store_maker
 from zetcd.supervision.repairs import Machine, Repairs
-from zetcd.supervision.store_watch import StoreWatch
 
 WELL = Seen(applied=9, other_voters=0, serves_from=9, log_counts=True)
 STORE = Found(DamageFound(Part.STORE, "a record has no entry"))
@@ -188,10 +186,3 @@ def test_a_checkpoint_is_moved_only_if_it_is_damaged_and_is_repaired_by_another(
     make_checkpoint(config)
     settle(repairs, WELL, 5.0)
     assert not repairs.policy.is_open(Part.CHECKPOINT)
-
-
-def test_a_write_to_the_new_store_is_progress_once(config):
-    watch = StoreWatch(config)
-    assert not watch.has_loaded_more()
-    Path(config.store_dir(), "data.mdb" + PARTIAL_SUFFIX).write_bytes(b"rows")
-    assert [watch.has_loaded_more(), watch.has_loaded_more()] == [True, False]

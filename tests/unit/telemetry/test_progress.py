@@ -27,8 +27,6 @@ def test_only_long_work_is_logged_and_only_now_and_then() -> None:
 def test_the_supervisor_sees_how_far_a_start_has_got_until_it_ends(tmp_path) -> None:
     actor, supervisor = (StartProgress(str(tmp_path), ManualClock().now) for _ in range(2))
     actor.note("loading", 1, 4)
-    supervisor.read()
-    assert supervisor.facts() == (("progress", "loading: 25%"),)
+    assert supervisor.read() == "loading: 25%"
     actor.end()
-    supervisor.read()
-    assert (supervisor.facts(), list(tmp_path.iterdir())) == ((), [])
+    assert (supervisor.read(), list(tmp_path.iterdir())) == ("", [])
