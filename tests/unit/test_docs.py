@@ -118,7 +118,7 @@ def test_tests_that_documents_name_exist() -> None:
 
 def test_the_table_of_compatibility_names_every_rpc() -> None:
     text = (DOCS / "etcd-compatibility.md").read_text()
-    table = text[text.index("## RPCs") : text.index("## Single answers")]
+    table = text[text.index("## RPCs") : text.index("## Differences in responses")]
     words = set(re.findall(r"\w+", table))
     by_service = {"Auth", "Lock", "Election", "Health"}
     missing = []
