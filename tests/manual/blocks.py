@@ -29,7 +29,6 @@ RUNBOOKS = (
 TYPED_ELSEWHERE = {
     ("operations.md", "Install"): "site.py",
     ("upgrade.md", "Roll back"): "test_roll_back.py",
-    ("upgrade.md", "Roll back to 0.3.0"): "on_call.sh",
 }
 _BLOCK = re.compile(r"^ *```sh *(?P<where>\S*)\n(?P<script>.*?)^ *```$", re.MULTILINE | re.DOTALL)
 _CHAPTER = re.compile(r"^##+ (?P<title>.+)$", re.MULTILINE)
@@ -72,6 +71,6 @@ def standby_chapters() -> dict[str, list[Block]]:
     move, region = (chapters((DOCS / page).read_text()) for page in ("migrate.md", "standby.md"))
     order = [*move][: [*move].index("Go back to etcd")]
     # Going back to etcd shuts down the primary, which simulates the disaster in the last chapter.
-    order += ["Add a standby", "Exchange the roles", "Go back to etcd", "After a disaster"]
+    order += ["Add a standby", "Planned switchover", "Go back to etcd", "After a disaster"]
     region["Add a standby"] = page_chapters("own-authority.md")["Add a standby"]
     return {title: (move | region)[title] for title in order}

@@ -92,7 +92,7 @@ def assert_restored(site: Site) -> None:
     """Assert that the restore has discarded the writes after the mark, and has kept the credentials valid."""
     assert_members(site, MEMBERS)
     last = site["node1"].run("zetcdctl get after --print-value-only")
-    assert last == "Take back a mistake\n"
+    assert last == "Undo a mistake\n"
     site.type([Block("vault", 'test "$(zetcdctl get greeting --print-value-only)" = hello')])
 
 

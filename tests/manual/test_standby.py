@@ -56,7 +56,7 @@ def test_the_keys_are_replaced_in_both_regions(site):
 
 
 def test_the_roles_are_exchanged_and_exchanged_again(site):
-    there, back = CHAPTERS["Exchange the roles"]
+    there, back = CHAPTERS["Planned switchover"]
     site.type([there])
     assert_replicates(site, "node4", "node1", "there")
     site.type([back])

@@ -133,7 +133,7 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
             f"The latest test restore (proof) of the archive failed on {listed(failed)}, so a real restore may "
             "also fail."
         )
-        step = Step('Save a snapshot. Then see "Prove it" in `zetcd manual backups`.')
+        step = Step('Save a snapshot. Then see "Run a trial restore" in `zetcd manual backups`.')
         ids = tuple(each.id for each in failed)
         yield Finding("backup-proof-failed", Severity.WARNING, text, (step,), ids)
 

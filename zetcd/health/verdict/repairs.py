@@ -15,7 +15,7 @@ from zetcd.messages.request_text import printable
 
 REPAIRING: Final = "member-repairing"
 _RUNBOOK: Final = '"Damaged data" in `zetcd manual troubleshooting`'
-_SHARED_DAMAGE: Final = '"Damage in every member" in `zetcd manual upgrade`'
+_SHARED_DAMAGE: Final = '"Damage in every member" in `zetcd manual earlier-releases`'
 #: Leaders running these versions do not send a snapshot to a member whose log is intact.
 _WITHOUT_REFILL: Final = ("0.1.0", "0.2.0", "0.3.0")
 
@@ -84,7 +84,7 @@ def _repairing(member: MemberHealth, report: MemberReport, roster: Roster) -> Fi
             "will not send one."
         )
         step = Step(
-            'Leave the member running. See "Damage during an upgrade" in `zetcd manual upgrade`.'
+            'Leave the member running. See "Damage during an upgrade" in `zetcd manual earlier-releases`.'
         )
         return Finding(REPAIRING, Severity.WARNING, text, (step,), (member.id,))
     if repair.wants_snapshot:
