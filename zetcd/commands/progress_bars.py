@@ -1,4 +1,4 @@
-"""Progress bars for operations on a member's files."""
+"""Shows the progress of long-running commands on a terminal."""
 
 from __future__ import annotations
 
@@ -37,3 +37,10 @@ class ProgressBars:
         if what not in self._tasks:
             self._tasks[what] = self._bar.add_task(what)
         self._bar.update(self._tasks[what], completed=done, total=total)
+
+
+def show_progress(text: str) -> None:
+    """Update the progress line if stderr is a terminal."""
+    if sys.stderr.isatty():
+        sys.stderr.write(f"\r{text}\x1b[K")
+        sys.stderr.flush()

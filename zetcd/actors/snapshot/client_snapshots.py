@@ -33,6 +33,7 @@ from zetcd.runtime.files.durable import File
 from zetcd.runtime.files.secret_file import SecretFile
 from zetcd.runtime.files.write_behind import WriteBehind
 from zetcd.runtime.mailbox import Address
+from zetcd.telemetry.progress import ProgressLog
 
 #: The size of each part of a snapshot download. This is also how much data a gateway buffers for a slow client.
 PART_BYTES: Final = 256 * 1024
@@ -121,6 +122,7 @@ class Backups:
         self._send = send
         self._backups: dict[int, _Backup] = {}
         self._made_count = 0
+        self._progress = ProgressLog(clock.now)
         #: The number of snapshots that were abandoned because the disk was full or the store was replaced.
         self.failed_count = 0
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
@@ -244,6 +246,7 @@ class Backups:
         digest = hashlib.sha256()
         for offset in range(0, size, SLICE_BYTES):
             digest.update(file.pread(min(SLICE_BYTES, size - offset), offset))
+            self._progress.note("hashing a snapshot", offset, size)
             yield
         file.pwrite(digest.digest(), size)
         backup.total_bytes = size + digest.digest_size
@@ -262,6 +265,7 @@ class Backups:
             export = Export(transaction, file.pwrite, history.state, _slices(history, source))
         while (size := export.step()) is None:
             self._files.require_room()
+            self._progress.note("writing a snapshot", *history.progress)
             yield
         return size
 
@@ -280,6 +284,7 @@ class Backups:
             backup.reader,
             SnapshotPart(request.request_id, backup.id, backup.total_bytes, blob),
         )
+        self._progress.note("sending a snapshot", request.offset, backup.total_bytes)
         if request.offset + size == backup.total_bytes:
             self._remove(backup)
 
@@ -301,6 +306,7 @@ class Backups:
         if backup.steps is not None:
             backup.steps.close()
         backup.steps = backup.history = None
+        self._progress.end()
         self._remove_file(backup)
 
     def _remove_file(self, backup: _Backup) -> None:
@@ -317,6 +323,7 @@ class Backups:
         return (
             ("backups_made", str(self._made_count)),
             ("backups_open", str(len(self._backups))),
+            *self._progress.facts(),
         )
 
     def close(self) -> None:

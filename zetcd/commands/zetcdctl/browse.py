@@ -5,7 +5,6 @@ These are ``overview``, ``children``, ``history`` and ``du``.
 
 from __future__ import annotations
 
-import sys
 import time
 from collections.abc import Iterator
 from typing import Final, TypeVar
@@ -15,6 +14,7 @@ import msgspec
 from msgspec.structs import asdict, replace
 
 from zetcd.api.sizes import Largest
+from zetcd.commands.progress_bars import show_progress
 from zetcd.commands.zetcdctl.cli import Cli, command, emit, raw_bytes
 from zetcd.commands.zetcdctl.du_text import du_lines, key_text, progress_text
 from zetcd.commands.zetcdctl.printer import unsupported
@@ -221,9 +221,9 @@ def du(cli: Cli, *, prefix: bytes, separator: bytes, limit: int, consistency: st
         while largest.request is not None:
             page = _call(cli, largest.request, browse.SizesResponse, "0.4.0")
             largest.add(page)
-            _show_progress(progress_text(largest.total, page.keys_left) if page.next else "")
+            show_progress(progress_text(largest.total, page.keys_left) if page.next else "")
     finally:
-        _show_progress("")
+        show_progress("")
     if is_json:
         found = {
             "total": asdict(largest.total),
@@ -233,10 +233,3 @@ def du(cli: Cli, *, prefix: bytes, separator: bytes, limit: int, consistency: st
         emit(msgspec.json.encode(found) + b"\n")
     else:
         emit(_lines(du_lines(largest, separator, program_of(cli))))
-
-
-def _show_progress(text: str) -> None:
-    """Update the progress line if stderr is a terminal."""
-    if sys.stderr.isatty():
-        sys.stderr.write(f"\r{text}\x1b[K")
-        sys.stderr.flush()

@@ -6,9 +6,11 @@ import os
 import sys
 from contextlib import suppress
 from pathlib import Path
+from typing import BinaryIO
 
 import click
 
+from zetcd.commands.progress_bars import show_progress
 from zetcd.commands.zetcdctl.cli import Cli, command
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
 from zetcd.commands.zetcdctl.groups import CtlGroup
@@ -48,8 +50,7 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
         raise CtlError(f"could not open {partial} ({reason})", Exit.INTERRUPTED) from None
     try:
         with os.fdopen(descriptor, "wb") as file:
-            # Use the long timeout, because the member builds the entire snapshot before it starts sending data.
-            version = cli.client.save_snapshot(file.write, timeout=cli.timeout_of_long_call())
+            version = _download(cli, file)
             file.flush()
             os.fsync(file.fileno())
         partial.rename(path)
@@ -64,6 +65,19 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
             "include acknowledged writes. To save them too, stop the member and run: "
             "zetcdutl export --data-dir DIRECTORY FILE\n"
         )
+
+
+def _download(cli: Cli, file: BinaryIO) -> str:
+    def write(blob: bytes) -> None:
+        file.write(blob)
+        show_progress(f"Received {file.tell() >> 20:,} MiB")
+
+    show_progress("Waiting for the member to write the snapshot")
+    try:
+        # Use the long timeout, because the member builds the entire snapshot before it starts sending data.
+        return cli.client.save_snapshot(write, timeout=cli.timeout_of_long_call())
+    finally:
+        show_progress("")
 
 
 def _log_holds_more(cli: Cli) -> bool:

@@ -233,3 +233,13 @@ def test_an_encrypted_member_sends_clear_text_and_has_none_on_its_disk(tmp_path:
         stage.backups.close()
         stage.backend.close()
     assert contents[0] == contents[1]
+
+
+def test_each_phase_shows_its_progress(stage: Stage) -> None:
+    stage.read(0, 0)
+    seen = []
+    while not stage.parts:
+        stage.backups.advance(stage.source, stage.now)
+        seen.append(dict(stage.backups.facts())["progress"])
+    assert {each.split()[0] for each in seen} == {"writing", "hashing", "sending"}
+    assert "writing a snapshot: 100%" in seen
