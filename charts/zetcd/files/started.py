@@ -33,7 +33,7 @@ def page(address, path, *, must_succeed=False):
     if must_succeed and response.status != 200:
         sys.exit(
             "The member is not serving yet. If this persists, run `zetcdctl status` in this pod, "
-            f'and see "A roll-out that waits" in `zetcd manual kubernetes`.\n{text}'
+            f'and see "A stalled rollout" in `zetcd manual kubernetes`.\n{text}'
         )
     return text
 

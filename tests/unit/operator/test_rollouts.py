@@ -53,7 +53,7 @@ def test_damage_that_all_members_share_stops_the_upgrade():
     run.follow_advice()
     assert actions_within(run, DAY, (a.EvictPod, a.DeletePod, a.MoveLeader, *LOSSES)) == []
     assert (run.status["state"], serving(run)) == ("Stuck", 1)
-    assert "zetcd manual operator" in run.status["next"]
+    assert "zetcd manual earlier-releases" in run.status["next"]
 
 
 @pytest.mark.parametrize(("damaged", "replicas"), [("main-1", 3), ("main-2", 5)])

@@ -16,7 +16,7 @@ from zetcd.operator.rules.versions import (
 )
 from zetcd.operator.spec import release_of
 
-_SHARED_DAMAGE: Final = '"Damage during an upgrade" in `zetcd manual operator`'
+_SHARED_DAMAGE: Final = '"On Kubernetes" in `zetcd manual earlier-releases`'
 
 
 def _upgraded(cluster: Cluster) -> list[Replica]:
