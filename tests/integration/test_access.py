@@ -5,15 +5,19 @@ from __future__ import annotations
 import http.client
 import json
 import os
+import re
 import shutil
 import ssl
 import subprocess
 import sys
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 
 from tests.integration import test_setup
+from tests.integration.cluster import wait_until
+from zetcd.core.archive.summary import last_proof
 from zetcd.errors import AuthFailed, ExitCode, UserEmpty
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
@@ -96,14 +100,25 @@ def assert_administrators_can_log_in(site):
 def assert_a_proof_needs_the_archived_keys(site):
     site.archive("a")
     shutil.copytree("archive", "copy")
-    prove = "backup prove copy --identity recovery.secret"
-    done = run(site, ZETCD, prove)
+    done = run(site, ZETCD, "backup prove copy --identity recovery.secret")
     assert (done.returncode, "--archive copy" in done.stderr) == (0, True), done.stderr
     get = [*ZETCD, "backup", "get", "copy", "/shop/1", "--identity", "recovery.secret"]
     assert b"/shop/1" in subprocess.run(get, capture_output=True, check=True).stdout
     shutil.rmtree("copy/setup")
-    done = run(site, ZETCD, f"{prove} --encryption-key-file a/disk.keys")
+    piped = "backup prove copy --identity /dev/stdin --encryption-key-file a/disk.keys"
+    done = run(site, ZETCD, piped, Path("recovery.secret").read_text())
     assert (done.returncode, "setup/" in done.stderr) == (ExitCode.FAILED, True), done.stderr
+    assert last_proof(f"proofs/{e.name}" for e in Path("copy").glob("*/proofs/*"))[1] == 0
+
+
+def assert_a_proof_is_due_now_and_then_every_90_days(site):
+    def metric(name):
+        with urlopen(f"http://127.0.0.1:{site.ports['a'] + 2}/metrics") as response:
+            found = re.search(rf"(?m)^zetcd_backup_{name}\S* (\S+)", response.read().decode())
+        return found and float(found[1])
+
+    wait_until(lambda: metric("proof_interval_seconds") == 90 * 86_400, "the interval is reported")
+    assert metric("proved_time_seconds") == 0
 
 
 def test_credentials_and_proofs_on_one_member(site):
@@ -111,3 +126,4 @@ def test_credentials_and_proofs_on_one_member(site):
     assert_json_clients_need_the_password(site)
     assert_administrators_can_log_in(site)
     assert_a_proof_needs_the_archived_keys(site)
+    assert_a_proof_is_due_now_and_then_every_90_days(site)

@@ -206,6 +206,8 @@ def test_members_join_and_one_is_replaced(site, tmp_path):
     site.stop("a")
     site.start("a")
     assert "not carried over: audit.file, the archive's retention." in site.join("b")
+    both = ",".join(f"https://127.0.0.1:{site.ports[name]}" for name in "ba")
+    assert f'ZETCD_ENDPOINTS="{both}"' in (tmp_path / "b/root.env").read_text()
     assert load_config("b/config.toml").quota_bytes() == 5 << 30
     with site.client("a") as client:
         assert "backup-missing" in {each.code for each in client.health().findings}
