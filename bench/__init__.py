@@ -25,8 +25,8 @@ How it works
 
 Other programs
     `experiments` contains the standalone benchmarks, such as ``python -m bench tails``. Run ``python -m bench --help``
-    to list them. Most of them start a `local_cluster` and drive it with the closed-loop clients in `load`. `micro`
-    measures individual components without a cluster.
+    to list them. Most of them start a cluster from `systems` and drive it with the closed-loop clients in `load`.
+    `micro` measures the gRPC transport without a cluster.
 
 Files
     scenarios, sweep     other `__main__` commands: background workloads and a range of disk speeds

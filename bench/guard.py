@@ -53,7 +53,7 @@ class Directory:
     """A cluster's working directory, which also records the processes started for that cluster."""
 
     def __init__(self, name: str, parent: Path = RUNS_DIR) -> None:
-        """Create the directory. The parent directory must already be locked with `only_one`."""
+        """Create the directory. If `clean` manages the parent directory, lock it with `only_one` first."""
         self.path = parent / f"{name}-{os.getpid()}-{time.monotonic_ns()}"
         self.path.mkdir(mode=0o700, parents=True)
 

@@ -1,4 +1,4 @@
-"""The gRPC requests measured by `python -m bench large_store`.
+"""The gRPC requests measured by `python -m bench large_requests`.
 
 Responses are only decoded when their contents are needed.
 """

@@ -26,7 +26,7 @@ from rich.table import Table
 from bench.drivers import run_native
 from bench.histogram import Histogram
 from bench.load import run_load
-from bench.local_cluster import LocalCluster
+from bench.systems.zetcd import ZetcdCluster, temporary_cluster
 from bench.workloads import chosen
 from zetcd.client import Client
 from zetcd.messages.codec import encode
@@ -49,15 +49,15 @@ class Stretch(NamedTuple):
     open_ms: float
 
 
-def stretch(cluster: LocalCluster, seconds: float) -> Stretch:
+def stretch(cluster: ZetcdCluster, seconds: float) -> Stretch:
     """Send puts as fast as possible, and then at a fixed rate."""
 
     def body(_: int, number: int) -> bytes:
         return encode(PutRequest(b"bench/%010d" % (number % 100_000), b"v" * 256))
 
-    result = run_load(cluster.endpoints, clients=100, seconds=seconds, make_body=body)
+    result = run_load(cluster.native, clients=100, seconds=seconds, make_body=body)
     (workload,) = chosen(["put-open-500"])
-    report = run_native(workload.spec(cluster.endpoints, seconds=seconds, warmup=0.5))
+    report = run_native(workload.spec(cluster.native, seconds=seconds, warmup=0.5))
     slow = Histogram(report.latencies["all"]).percentile(0.99)
     assert slow is not None
     return Stretch(result.rate, result.percentile(0.99), slow / 1000)
@@ -75,11 +75,11 @@ def archiving(member: Path, archive: Path) -> Iterator[psutil.Process]:
         process.wait()
 
 
-def wait_for(cluster: LocalCluster) -> None:
+def wait_for(cluster: ZetcdCluster) -> None:
     """Wait until all committed entries have been archived."""
-    committed = max(int(node.fact("raft", "committed")) for node in cluster.status())
+    committed = max(int(node.fact("raft", "committed")) for node in cluster.statuses())
     until = time.monotonic() + _PATIENCE_SECONDS
-    path = str(cluster.directory / "node0" / "data" / "wal" / "archived")
+    path = str(cluster.directory.path / "node0" / "data" / "wal" / "archived")
     while (hold := read_hold(path)) is None or hold.archived < committed:
         assert time.monotonic() < until, "the archive does not catch up"
         time.sleep(0.2)
@@ -94,9 +94,13 @@ def main() -> int:
     options = parser.parse_args()
     pairs: list[tuple[Stretch, Stretch]] = []
     with tempfile.TemporaryDirectory(prefix="zetcd-bench-") as directory:
-        plain = LocalCluster(nodes=3, base_port=options.base_port)
-        archived = LocalCluster(nodes=3, base_port=options.base_port + 40)
-        with plain, archived, archiving(archived.directory / "node0", Path(directory)) as process:
+        plain = temporary_cluster(options.base_port)
+        archived = temporary_cluster(options.base_port + 40)
+        with (
+            plain,
+            archived,
+            archiving(archived.directory.path / "node0", Path(directory)) as process,
+        ):
             for number in range(options.rounds + 1):
                 found = {}
                 for each in (plain, archived) if number % 2 else (archived, plain):
@@ -106,7 +110,7 @@ def main() -> int:
                     # Discard the first round, which is a warm-up.
                     pairs.append((found[plain], found[archived]))
             used, memory = process.cpu_times(), process.memory_info().rss
-            with Client(archived.endpoints[0]) as client:
+            with Client(archived.native[0]) as client:
                 revision = client.get(b"\0").header.revision
     show(pairs)
     print(

@@ -26,7 +26,7 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.load import MakeBody, run_load
-from bench.local_cluster import LocalCluster
+from bench.systems.zetcd import ZetcdCluster, temporary_cluster
 from zetcd.common.keys.curve import KeyPair, read_pair, write_keys
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest, RangeRequest
@@ -47,14 +47,14 @@ class Stretch(NamedTuple):
     microseconds: float
 
 
-def encrypt(cluster: LocalCluster, directory: Path) -> Callable[[zmq.Socket[bytes]], None]:
+def encrypt(cluster: ZetcdCluster, directory: Path) -> Callable[[zmq.Socket[bytes]], None]:
     """Configure the member with a key, and return a function that enables encryption on a client socket."""
     secret, clients = write_keys(directory, "bench")
     member, client = read_pair(str(secret)), KeyPair.new()
     settings = {"native-key-file": str(secret), "native-client-keys-file": str(clients)}
     lines = "".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items())
     clients.write_text(f"curve-public {client.public.decode()} bench\n")
-    cluster.change_configs(lambda _, text: lines + text)
+    cluster.change_configs(lambda text: lines + text)
 
     def prepare(socket: zmq.Socket[bytes]) -> None:
         socket.setsockopt(zmq.CURVE_SERVERKEY, member.public)
@@ -64,26 +64,26 @@ def encrypt(cluster: LocalCluster, directory: Path) -> Callable[[zmq.Socket[byte
     return prepare
 
 
-def encrypt_disk(cluster: LocalCluster, directory: Path) -> None:
+def encrypt_disk(cluster: ZetcdCluster, directory: Path) -> None:
     """Configure the member to encrypt its log and store."""
     file = directory / "disk.keys"
     file.write_bytes(base64.b64encode(os.urandom(32)))
     setting = f"encryption-key-file = {json.dumps(str(file))}\n"
-    cluster.change_configs(lambda _, text: setting + text)
+    cluster.change_configs(lambda text: setting + text)
 
 
-def cpu_seconds(cluster: LocalCluster, *, of_member: bool) -> float:
+def cpu_seconds(cluster: ZetcdCluster, *, of_member: bool) -> float:
     """Return the CPU time used by the gateway, or by the whole member if `of_member` is true."""
-    actors = [each for node in cluster.status() for each in node.actors]
+    actors = [each for node in cluster.statuses() for each in node.actors]
     pids = [each.pid for each in actors if of_member or each.actor == "gateway-0"]
     times = [psutil.Process(pid).cpu_times() for pid in pids]
     return float(sum(each.user + each.system for each in times))
 
 
-def stretch(cluster: LocalCluster, *, of_member: bool, **load: Any) -> Stretch:
+def stretch(cluster: ZetcdCluster, *, of_member: bool, **load: Any) -> Stretch:
     """Generate load, and return the throughput and the CPU time per request."""
     before = cpu_seconds(cluster, of_member=of_member)
-    result = run_load(cluster.endpoints, **load)
+    result = run_load(cluster.native, **load)
     used = cpu_seconds(cluster, of_member=of_member) - before
     return Stretch(result.rate, used / result.operations * 1e6)
 
@@ -100,10 +100,8 @@ def main() -> int:
     table = Table("requests", "clients", "figure", "clear", "keys", "ratio [least to most]")
     table.title = "the cost of encrypted " + ("disks" if options.disk else "native clients")
     with tempfile.TemporaryDirectory(prefix="zetcd-bench-") as directory:
-        clear = LocalCluster(nodes=1, base_port=options.base_port)
-        members = Path(directory, "members")
-        members.mkdir()
-        secure = LocalCluster(nodes=1, base_port=options.base_port + 20, directory=members)
+        clear = temporary_cluster(options.base_port, members=1)
+        secure = temporary_cluster(options.base_port + 20, members=1)
         prepare = None
         if options.disk:
             encrypt_disk(secure, Path(directory))

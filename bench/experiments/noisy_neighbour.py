@@ -19,7 +19,7 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.load import LoadResult, run_load
-from bench.local_cluster import LocalCluster
+from bench.systems.zetcd import ZetcdCluster, temporary_cluster
 from zetcd.client import Client
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest
@@ -54,20 +54,20 @@ def make_noise(endpoints: Sequence[str], clients: int, seconds: float) -> LoadRe
     )
 
 
-def limit(cluster: LocalCluster, requests: int) -> None:
+def limit(cluster: ZetcdCluster, requests: int) -> None:
     """Set the noisy team's rate limit, or remove it if `requests` is 0."""
-    with Client(cluster.endpoints[0]) as client:
+    with Client(cluster.native[0]) as client:
         wanted = Limit(prefix=b"/noisy/", requests=requests)
         client.call(LimitSetRequest(wanted), LimitSetResponse)
 
 
 def stretch(
-    cluster: LocalCluster, others: ProcessPoolExecutor, noisy_clients: int, seconds: float
+    cluster: ZetcdCluster, others: ProcessPoolExecutor, noisy_clients: int, seconds: float
 ) -> Stretch:
     """Measure the quiet team, with the noisy team's load running throughout the measurement."""
-    noise = others.submit(make_noise, cluster.endpoints, noisy_clients, seconds + 0.2)
+    noise = others.submit(make_noise, cluster.native, noisy_clients, seconds + 0.2)
     quiet = run_load(
-        cluster.endpoints,
+        cluster.native,
         clients=_QUIET_CLIENTS,
         seconds=seconds,
         make_body=quiet_body,
@@ -89,7 +89,7 @@ def main() -> int:
     alone: list[Stretch] = []
     limited: list[Stretch] = []
     with (
-        LocalCluster(nodes=options.nodes, base_port=options.base_port) as cluster,
+        temporary_cluster(options.base_port, members=options.nodes) as cluster,
         ProcessPoolExecutor(1, get_context("spawn")) as others,
     ):
         # Do a warm-up run to start the worker process and create the keys.

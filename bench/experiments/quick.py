@@ -2,7 +2,7 @@
 
 This benchmark does not require etcd or Go. It measures puts of 256-byte values with 1, 100 and 1,000 clients,
 linearizable gets with 1 and 100 clients, and heartbeat delays under each load. Each actor's CPU time per operation is
-summed across all nodes. To measure the impact of slow disks, use `python -m bench slow_disk`.
+summed across all nodes. To measure the impact of slow disks, use `python -m bench sweep`.
 """
 
 from __future__ import annotations
@@ -12,11 +12,12 @@ import json
 import os
 import platform
 import sys
+import time
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from bench.load import LoadResult, MakeBody, put_body, run_load
-from bench.local_cluster import LocalCluster
+from bench.systems.zetcd import ZetcdCluster, temporary_cluster
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import RangeRequest
 
@@ -62,21 +63,21 @@ WORKLOADS = (
 )
 
 
-def _cpu_seconds(cluster: LocalCluster) -> dict[str, float]:
+def _cpu_seconds(cluster: ZetcdCluster) -> dict[str, float]:
     """Return the CPU time in seconds that each type of actor has used so far."""
     seconds: dict[str, float] = {}
-    for node in cluster.status():
+    for node in cluster.statuses():
         for actor in node.actors:
             kind = actor.actor.rpartition("-")[0]
             seconds[kind] = seconds.get(kind, 0.0) + actor.cpu_seconds
     return seconds
 
 
-def measure(cluster: LocalCluster, workload: Workload, seconds: float) -> Row:
+def measure(cluster: ZetcdCluster, workload: Workload, seconds: float) -> Row:
     """Run one workload."""
     before = _cpu_seconds(cluster)
     result: LoadResult = run_load(
-        [cluster.endpoints[cluster.leader()]] if workload.at_leader else cluster.endpoints,
+        [cluster.native[cluster.leader()]] if workload.at_leader else cluster.native,
         clients=workload.clients,
         seconds=seconds,
         make_body=workload.make_body,
@@ -94,7 +95,7 @@ def measure(cluster: LocalCluster, workload: Workload, seconds: float) -> Row:
         result.percentile(0.999),
         result.errors,
         {kind: round(us, 1) for kind, us in sorted(cpu.items()) if us >= 0.05},
-        cluster.tick_late_ms(),
+        max(float(node.fact("raft", "tick_late_ms_p999") or 0) for node in cluster.statuses()),
     )
 
 
@@ -127,12 +128,14 @@ def main() -> None:
         f"{'tick p99.9':>11}   CPU"
     )
     rows: list[Row] = []
-    with LocalCluster(nodes=3, base_port=arguments.base_port) as cluster:
+    began = time.monotonic()
+    with temporary_cluster(arguments.base_port) as cluster:
+        start_seconds = time.monotonic() - began
         for workload in WORKLOADS:
             if not wanted or f"{workload.name}-{workload.clients}" in wanted:
                 rows.append(measure(cluster, workload, arguments.seconds))
                 print_row(rows[-1])
-        print(f"started in {cluster.start_seconds:.2f} s")
+        print(f"started in {start_seconds:.2f} s")
     if arguments.json is not None:
         arguments.json.write_text(json.dumps([asdict(row) for row in rows], indent=2))
     sys.exit(1 if any(row.errors for row in rows) else 0)

@@ -12,12 +12,11 @@ import re
 import resource
 import subprocess
 import sys
-import tempfile
 import time
 from pathlib import Path
 from typing import Final
 
-from bench.local_cluster import LocalCluster
+from bench.systems.zetcd import temporary_cluster
 from zetcd.client import Client, put
 
 _ZETCD: Final = (sys.executable, "-m", "zetcd")
@@ -61,24 +60,25 @@ def main() -> int:
     parser.add_argument("--value-bytes", type=int, default=1024)
     parser.add_argument("--base-port", type=int, default=23_900)
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="zetcd-bench-") as name:
-        archive, members = Path(name, "archive"), Path(name, "members")
+    cluster = temporary_cluster(options.base_port, members=1)
+    cluster.change_configs(lambda text: f"quota-backend-bytes = {_QUOTA_BYTES}\n{text}")
+    archive, home = cluster.directory.path / "archive", cluster.directory.path / "node0"
+    config = home / "config.toml"
+    with cluster:
         archive.mkdir()
-        members.mkdir()
-        cluster = LocalCluster(nodes=1, base_port=options.base_port, directory=members)
-        cluster.change_configs(lambda _, text: f"quota-backend-bytes = {_QUOTA_BYTES}\n{text}")
-        with cluster:
-            fill(cluster.endpoints[0], options.keys, options.value_bytes)
-            config = members / "node0" / "config.toml"
-            print("archived:", run("backup", "run", config, "--to", archive, "--once"))
-        (members / "node0" / "data").rename(Path(name, "lost"))
-        where = ("--data-dir", members / "node0" / "data", "--initial-cluster-token", "restored")
+        fill(cluster.native[0], options.keys, options.value_bytes)
+        print("archived:", run("backup", "run", config, "--to", archive, "--once"))
+        cluster.members[0].stop()
+        (home / "data").rename(home / "lost")
+        where = ("--data-dir", home / "data", "--initial-cluster-token", "restored")
         url = f"tcp://127.0.0.1:{options.base_port + 1}"
         member = ("--name", "node0", "--initial-advertise-peer-urls", url)
         print("restored:", run("backup", "restore", "--from", archive, *where, *member))
         config.write_text(f'initial-cluster-token = "restored"\n{config.read_text()}')
         begun = time.monotonic()
-        with cluster, Client(cluster.endpoints[0], timeout=60.0) as client:
+        cluster.members[0].start()
+        cluster.wait_ready()
+        with Client(cluster.native[0], timeout=60.0) as client:
             count = client.get(b"\0", range_end=b"\0", count_only=True).count
             print(f"served after {time.monotonic() - begun:.1f} s more: {count} keys")
     return 0

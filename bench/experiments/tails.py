@@ -12,20 +12,18 @@ from __future__ import annotations
 import argparse
 import os
 import re
-import tempfile
 import time
 import urllib.request
 from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from pathlib import Path
 from random import Random
 from statistics import median
 
 from bench.drivers import run_native
 from bench.histogram import Histogram
-from bench.local_cluster import LocalCluster
+from bench.systems.zetcd import ZetcdCluster, temporary_cluster
 from bench.workloads import chosen
 from zetcd.client import Client
 from zetcd.client.requests import put
@@ -60,13 +58,13 @@ class Work:
     """A long-running background task that members perform while serving puts."""
 
     name: str
-    prepare: Callable[[LocalCluster, argparse.Namespace], None]
-    do: Callable[[LocalCluster], None]
+    prepare: Callable[[ZetcdCluster, argparse.Namespace], None]
+    do: Callable[[ZetcdCluster], None]
 
 
-def fill(cluster: LocalCluster, numbers: Sequence[int]) -> None:
+def fill(cluster: ZetcdCluster, numbers: Sequence[int]) -> None:
     """Write one key for each of the given numbers."""
-    with Client(cluster.endpoints) as client:
+    with Client(cluster.native) as client:
         for at in range(0, len(numbers), _PUTS):
             # Remove duplicates, because a transaction cannot put the same key twice.
             once = dict.fromkeys(numbers[at : at + _PUTS])
@@ -79,53 +77,53 @@ def _log_bytes(arguments: argparse.Namespace) -> int:
     return int(arguments.keys * 2 * len(_VALUE) + 3 * arguments.seconds * _LOG_BYTES_PER_SECOND)
 
 
-def _await_line(cluster: LocalCluster, line: str) -> None:
+def _await_line(cluster: ZetcdCluster, line: str) -> None:
     """Wait until every member has logged the given line."""
     deadline = time.monotonic() + _WORK_SECONDS_MAX
-    while (cluster.directory / "log").read_text().count(line) < cluster.nodes:
+    while not all(line in member.log.read_text() for member in cluster.members):
         if time.monotonic() > deadline:
             raise RuntimeError(f'not every member has said "{line}"')
         time.sleep(0.25)
 
 
-def _lengthen_log(cluster: LocalCluster, arguments: argparse.Namespace) -> None:
+def _lengthen_log(cluster: ZetcdCluster, arguments: argparse.Namespace) -> None:
     """Write enough data that every member creates a checkpoint shortly after the quiet period."""
     wanted = _log_bytes(arguments) - int((arguments.seconds + 1) * _LOG_BYTES_PER_SECOND)
     time.sleep(_STATUS_SECONDS)
-    written = int(cluster.status()[0].fact("snapshot", "log_bytes_since_mark") or "0")
-    with Client(cluster.endpoints) as client:
+    written = int(cluster.statuses()[0].fact("snapshot", "log_bytes_since_mark") or "0")
+    with Client(cluster.native) as client:
         for _ in range((wanted - written) // len(_FILLER)):
             client.put(b"filler", _FILLER)
 
 
-def _await_checkpoints(cluster: LocalCluster) -> None:
-    if "checkpoint created" in (cluster.directory / "log").read_text():
+def _await_checkpoints(cluster: ZetcdCluster) -> None:
+    if any("checkpoint created" in member.log.read_text() for member in cluster.members):
         raise RuntimeError("a checkpoint was made in the quiet time")
     _await_line(cluster, "checkpoint created")
 
 
-def _overwrite(cluster: LocalCluster, arguments: argparse.Namespace) -> None:
+def _overwrite(cluster: ZetcdCluster, arguments: argparse.Namespace) -> None:
     """Build up history by overwriting random keys, with two puts for every three keys in the store."""
     keys = arguments.keys
     rng = Random(keys)
     fill(cluster, [rng.randrange(keys) for _ in range(keys * 2 // 3)])
 
 
-def _compact(cluster: LocalCluster) -> None:
+def _compact(cluster: ZetcdCluster) -> None:
     """Compact the way Kubernetes does, so that the members delete the history after responding."""
-    with Client(cluster.endpoints) as client:
+    with Client(cluster.native) as client:
         client.compact(client.get(b"tails/").header.revision)
     _await_line(cluster, "finished scheduled compaction")
 
 
-def _defragment(cluster: LocalCluster) -> None:
-    for endpoint in cluster.endpoints:
+def _defragment(cluster: ZetcdCluster) -> None:
+    for endpoint in cluster.native:
         with Client([endpoint], timeout=_WORK_SECONDS_MAX) as client:
             client.defragment()
 
 
-def _save_snapshots(cluster: LocalCluster) -> None:
-    for endpoint in cluster.endpoints:
+def _save_snapshots(cluster: ZetcdCluster) -> None:
+    for endpoint in cluster.native:
         with Client([endpoint], timeout=_WORK_SECONDS_MAX) as client:
             client.save_snapshot(len)
 
@@ -180,21 +178,21 @@ def waits_of(text: str) -> Waits:
     return found
 
 
-def _waits(cluster: LocalCluster) -> Waits:
+def _waits(cluster: ZetcdCluster) -> Waits:
     total: Waits = {metric: Counter() for metric in WAITS.values()}
-    for node in range(cluster.nodes):
-        url = f"http://127.0.0.1:{cluster.base_port + 10 * node}/metrics"
+    for endpoint in cluster.endpoints:
+        url = f"http://{endpoint}/metrics"
         with urllib.request.urlopen(url, timeout=10) as page:
             for metric, counts in waits_of(page.read().decode()).items():
                 total[metric].update(counts)
     return total
 
 
-def _put_steadily(cluster: LocalCluster, seconds: float) -> Side:
+def _put_steadily(cluster: ZetcdCluster, seconds: float) -> Side:
     """Send 500 puts per second and return the measurements."""
     (workload,) = chosen(["put-open-500"])
     before = _waits(cluster)
-    report = run_native(workload.spec(cluster.endpoints, seconds=seconds, warmup=0.5))
+    report = run_native(workload.spec(cluster.native, seconds=seconds, warmup=0.5))
     # Wait for the metrics to update. Members publish them twice per second.
     time.sleep(1.0)
     waits = _waits(cluster)
@@ -208,21 +206,20 @@ def measure(work: Work, arguments: argparse.Namespace) -> tuple[Side, Side, floa
 
     Both periods are measured on the same newly started cluster.
     """
-    with tempfile.TemporaryDirectory(prefix="zetcd-bench-", dir=arguments.dir) as directory:
-        cluster = LocalCluster(nodes=3, base_port=arguments.base_port, directory=Path(directory))
-        limits = f"[snapshot]\nlog-bytes-min = {_log_bytes(arguments)}\n"
-        cluster.change_configs(lambda _, config: f"snapshot-count = 100\n{config}\n{limits}")
-        with cluster, ThreadPoolExecutor(1) as others:
-            fill(cluster, range(arguments.keys))
-            work.prepare(cluster, arguments)
-            # Flush the setup data now, so that the kernel does not write it back during the quiet period.
-            os.sync()
-            quiet = _put_steadily(cluster, arguments.seconds)
-            done = others.submit(_timed, work, cluster)
-            return quiet, _put_steadily(cluster, arguments.seconds), done.result()
+    cluster = temporary_cluster(arguments.base_port, parent=arguments.dir)
+    limits = f"[snapshot]\nlog-bytes-min = {_log_bytes(arguments)}\n"
+    cluster.change_configs(lambda config: f"snapshot-count = 100\n{config}\n{limits}")
+    with cluster, ThreadPoolExecutor(1) as others:
+        fill(cluster, range(arguments.keys))
+        work.prepare(cluster, arguments)
+        # Flush the setup data now, so that the kernel does not write it back during the quiet period.
+        os.sync()
+        quiet = _put_steadily(cluster, arguments.seconds)
+        done = others.submit(_timed, work, cluster)
+        return quiet, _put_steadily(cluster, arguments.seconds), done.result()
 
 
-def _timed(work: Work, cluster: LocalCluster) -> float:
+def _timed(work: Work, cluster: ZetcdCluster) -> float:
     time.sleep(_LEAD_SECONDS)
     began = time.monotonic()
     work.do(cluster)

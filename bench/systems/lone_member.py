@@ -5,14 +5,15 @@ from __future__ import annotations
 import contextlib
 import http.client
 import os
-import signal
-import subprocess
 import sys
 import time
 from pathlib import Path
 from typing import Final, Self
 
 import psutil
+
+from bench.guard import Directory
+from bench.systems.member import Member, MemberPlan
 
 #: Maximum number of operations per transaction. Large transactions fill a store quickly.
 TXN_OPS_MAX: Final = 1_000
@@ -32,8 +33,9 @@ class LoneMember:
         self._data = data
         self._port = port
         self._etcd = etcd
-        self._heap_bytes = heap_bytes
-        self._process: subprocess.Popen[bytes]
+        self._directory = Directory("lone", data.parent)
+        command = ("prlimit", f"--data={heap_bytes}", *self._command())
+        self._member = Member(MemberPlan("lone", command, self.address), self._directory)
         #: The amount by which summing over all processes overstates memory usage, because forked processes share pages.
         self._shared_bytes = 0
 
@@ -56,21 +58,18 @@ class LoneMember:
         lines = [
             f"{key} = {[it] if key.endswith('urls') else it!r}" for key, it in settings.items()
         ]
-        file = self._data.with_name(f"{self._data.name}.toml")
+        file = self._directory.path / "config.toml"
         # Allow enough time to sync the store on shutdown, or every copy of it would be rebuilt from the log.
         file.write_text("\n".join([*lines, "[supervisor]", "drain-seconds = 300"]))
         return [sys.executable, "-m", "zetcd", "supervise", str(file)]
 
     def __enter__(self) -> Self:
-        log = self._data.with_name(f"{self._data.name}.log")
-        capped = ["prlimit", f"--data={self._heap_bytes}", *self._command()]
-        with log.open("wb") as file:
-            self._process = subprocess.Popen(capped, stdout=file, stderr=file)
         try:
+            self._member.start()
             self.wait_until_healthy()
-        except RuntimeError as error:
+        except BaseException:
             self.__exit__()
-            raise RuntimeError(f"{error}:\n{log.read_text()[-3000:]}") from None
+            raise
         self._shared_bytes = self.memory_bytes() - self._proportional_bytes()
         return self
 
@@ -82,19 +81,16 @@ class LoneMember:
                 self.check_health()
                 return
             time.sleep(0.1)
-        raise RuntimeError("the member does not become healthy")
+        raise RuntimeError(f"the member did not become healthy:\n{self._member.log_tail()}")
 
     def __exit__(self, *_: object) -> None:
-        self._process.send_signal(signal.SIGTERM)
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            self._process.wait(_PATIENCE_SECONDS)
-        self._process.kill()
-        self._process.wait()
+        self._member.stop(_PATIENCE_SECONDS)
+        self._directory.remove()
 
     @property
     def is_running(self) -> bool:
         """Whether the member is still running."""
-        return self._process.poll() is None
+        return bool(self._member.pid) and not self._member.has_ended()
 
     def check_health(self) -> None:
         """Request `/health`, and raise OSError if the member is not healthy."""
@@ -107,8 +103,8 @@ class LoneMember:
         """Return the PIDs of all of the member's processes."""
         if not self.is_running:
             return set()
-        children = psutil.Process(self._process.pid).children(recursive=True)
-        return {self._process.pid, *[each.pid for each in children]}
+        children = psutil.Process(self._member.pid).children(recursive=True)
+        return {self._member.pid, *[each.pid for each in children]}
 
     def memory_bytes(self) -> int:
         """Return the total anonymous memory of the member's processes."""

@@ -1,4 +1,4 @@
-"""`python -m bench large_store`: the cost of requests on a large store, and their impact on other clients.
+"""`python -m bench large_requests`: the cost of requests on a large store, and their impact on other clients.
 
 The keys are stored on a single zetcd member, and also on a single etcd member if ``--etcd`` specifies the etcd binary.
 Each member process has a heap limit. Every request is sent over gRPC while two other clients are active. One sends ten
@@ -148,7 +148,7 @@ def results(options: argparse.Namespace, system: str, keys: int) -> Iterator[tup
 
 def arguments() -> argparse.Namespace:
     """Parse the command-line arguments."""
-    parser = argparse.ArgumentParser(prog="python -m bench large_store", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m bench large_requests", description=__doc__)
     parser.add_argument("--keys", type=int, nargs="+", default=[500_000, 5_000_000])
     parser.add_argument("--calls", nargs="+", choices=[each.name for each in CALLS], metavar="CALL")
     parser.add_argument("--etcd", type=Path, help="the program etcd, to measure it too")
