@@ -10,7 +10,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from zetcd.backup import catalog
 from zetcd.backup.maintenance import BASE_TASK
 from zetcd.config import Config
 from zetcd.config.installation import (
@@ -21,10 +20,9 @@ from zetcd.config.installation import (
 )
 from zetcd.core.archive.hold import HOLD_NAME, NOTHING_ARCHIVED
 from zetcd.core.archive.summary import Summary
-from zetcd.errors import ExitCode
 from zetcd.offline.owner import as_owner_of
 from zetcd.runtime.files.archive_hold import read_hold, read_summary, update_summary
-from zetcd.setup import admin, recovery, units
+from zetcd.setup import admin, units
 from zetcd.setup.credentials import environment_text
 from zetcd.setup.host import Host, Readers
 from zetcd.setup.report import SetupError, say
@@ -89,17 +87,6 @@ def install_unit(host: Host, recipient: str) -> None:
 def archived_index(config: Config) -> int:
     """Return the index of the last entry that this member's archiver has archived, or 0 if there is none."""
     return (read_hold(f"{config.wal_dir}/{HOLD_NAME}") or NOTHING_ARCHIVED).archived
-
-
-def require_mounted(access: ArchiveAccess) -> None:
-    """Raise `SetupError` if an archive that has been used is empty, as a bare mount point is."""
-    store = recovery.opened(access)
-    if not (recovery.deposits(store) or catalog.archives_in(store)):
-        raise SetupError(
-            f"the archive at {access.url} is empty. Mount its disk or, if the archive is lost, start a new one "
-            "with: zetcd rotate archive --to URL",
-            ExitCode.DATA_DIR,
-        )
 
 
 def restart(host: Host, config: Config) -> None:

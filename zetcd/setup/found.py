@@ -160,7 +160,7 @@ def _found(
             ExitCode.DATA_DIR,
         )
     if archiving.archived_index(config):
-        archiving.require_mounted(secret.archive)
+        recovery.require_mounted(secret.archive)
     install.write_files(host, secret, planned)
     if not secret.cluster_id and host.will(f"initialize the data directory {config.data_dir}"):
         with host.filling(Path(config.data_dir)):

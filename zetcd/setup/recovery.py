@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 import pyrage  # type: ignore[import-untyped]
 from msgspec.structs import replace
 
+from zetcd.backup import catalog
 from zetcd.backup.stores.age_keys import Identities, identity_lines, sealing_for
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.backup.stores.opening import destination_of, open_store
@@ -134,6 +135,17 @@ def move(host: Host, old: ArchiveAccess, secret: ClusterSecret) -> None:
         # Copy only encrypted files, because the member's user could have linked a name to one of root's files.
         if content.startswith(_AGE_HEADER) and not name.endswith(MOVED_SUFFIX):
             store.put(name, [content])
+
+
+def require_mounted(access: ArchiveAccess) -> None:
+    """Raise `SetupError` if an archive that has been used is empty, as a bare mount point is."""
+    store = opened(access)
+    if not (deposits(store) or catalog.archives_in(store)):
+        raise SetupError(
+            f"the archive at {access.url} is empty. Mount its disk or, if the archive is lost, start a new one "
+            "with: zetcd rotate archive --to URL",
+            ExitCode.DATA_DIR,
+        )
 
 
 def has_moved(store: ObjectStore) -> bool:

@@ -75,7 +75,7 @@ def change_archive(host: Host, url: str = "", *, only_credentials: bool = False)
     if url:
         _require_no_other_cluster(access, secret)
     else:
-        archiving.require_mounted(access)
+        recovery.require_mounted(access)
     install.prepare_user(host, access)
     recovery.opened(access).check(f"{recovery.FOLDER}write-check")
     secret = replace(secret, archive=access)
@@ -117,7 +117,7 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
     """
     secret, config = own_secret(host), load_config(host.config_file)
     wanted = _adopted(secret, secret_file) if secret_file else at_stage(secret, stage, time.time())
-    archiving.require_mounted(wanted.archive)
+    recovery.require_mounted(wanted.archive)
     _require_one_rotation(wanted)
     if host.is_system and secret.stage is stage:
         # An interrupted run may have left the member stopped.

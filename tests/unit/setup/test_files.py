@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import socket
 import subprocess
+import sys
 import time
 from pathlib import Path
 
@@ -227,3 +228,8 @@ def test_make_certificates_is_strict_and_never_replaces_an_authority(tmp_path):
     before = files(tmp_path)
     assert (make("node4"), make("ca")) == (1, 2)
     assert files(tmp_path) == before
+
+
+def test_a_migration_from_etcd_needs_no_backup_extra():
+    script = "import sys; sys.modules.update(pyrage=None, obstore=None); import zetcd.setup.standby.prepare"
+    subprocess.run([sys.executable, "-c", script], check=True)
