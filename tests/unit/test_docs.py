@@ -133,9 +133,12 @@ def test_the_table_of_compatibility_names_every_rpc() -> None:
 def test_the_index_of_decisions_names_every_record_once() -> None:
     records = sorted(file.name for file in (DOCS / "decisions").glob("[0-9]*.md"))
     assert len(records) > 30
-    assert sorted(LINK.findall(PAGES["docs/decisions/README.md"])) == sorted(
-        [*records, "../architecture.md"]
-    )
+    index = [
+        each
+        for each in PAGES["docs/decisions/README.md"].split("\n## ")[1:]
+        if not each.startswith("Ten")
+    ]
+    assert sorted(LINK.findall("".join(index))) == records
 
 
 def test_paths_that_pages_and_essays_cite_exist() -> None:
