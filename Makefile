@@ -268,7 +268,7 @@ test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run the relevant tests ag
 	  tests/unit/common/test_compiled.py tests/unit/{actors,api/http2,gateway,runtime} tests/unit/core/{apply,etcd_snapshot,lease,mvcc,raft,wal,watch} tests/datadriven \
 	  tests/integration/test_single_node.py tests/integration/test_cluster_faults.py tests/integration/grpc_transport \
 	  tests/unit/test_supervisor.py tests/integration/test_{actor_faults,large_reads,slow_disk}.py \
-	  tests/integration/etcd_api/test_{http,kv,metrics,services,watch}.py $(PYTEST)
+	  tests/integration/etcd_api/test_{http,kv,metrics,services,watch}.py tests/compatibility/test_imports.py $(PYTEST)
 	$(COMPILED) ZETCD_IS_COMPILED=1 ZETCD_EXTENSION=0 exec $(BIN)/python -m pytest -o pythonpath= \
 	  tests/unit/common/test_compiled.py tests/unit/runtime/{sockets,test_mailbox.py} tests/integration/test_single_node.py $(PYTEST)
 

@@ -12,6 +12,7 @@ import pytest
 
 from tests.compatibility.record import RELEASES, recorded
 from tests.compatibility.surface import surface
+from zetcd.compat.names import RENAMED
 
 
 @cache
@@ -21,6 +22,14 @@ def surface_of(release: str) -> list[dict[str, Any]]:
 
 RELEASED: Final = [each for release in RELEASES for each in surface_of(release)]
 SECTIONS: Final = list(dict.fromkeys(each["section"] for each in RELEASED))
+#: The modules whose field names are public, or travel in maps.
+NAMED_MESSAGES: Final = ("auth.", "cluster.", "kv.", "lease.", "watch.", "state.", "recovery.")
+RENAMED_MESSAGES: Final = dict(
+    pair.split("=")
+    for module, pairs in RENAMED.items()
+    if module.startswith("zetcd.messages.")
+    for pair in pairs.split()
+)
 LIMITS: Final = ("low", "high")
 #: The exact text of each intentional difference, mapped to the reason why it does not break compatibility.
 CORRECTED: Final[dict[str, str]] = {
@@ -95,12 +104,36 @@ def unordered(section: str, old: Any, new: Any, place: str) -> Iterator[str]:
                 )
 
 
+def with_current_classes(text):
+    return re.sub(r"\w+", lambda word: RENAMED_MESSAGES.get(word[0], word[0]), text)
+
+
+def with_current_fields(old, new):
+    """Give the renamed fields of an internal message their current names, which an array does not carry."""
+    if "tag" not in old or len(new) < len(old):
+        return old
+    return {
+        after if before not in new and after not in old else before: old[before]
+        for before, after in zip(old, new, strict=False)
+    }
+
+
+def test_a_renamed_field_is_accepted_but_a_moved_one_is_not():
+    old = {"tag": "1", "a": "int", "b": "int"}
+    renamed, moved = {"tag": "1", "a": "int", "c": "int"}, {"tag": "1", "b": "int", "a": "int"}
+    assert with_current_fields(old, renamed) == renamed
+    assert list(misplaced(with_current_fields(old, moved), moved, "place"))
+
+
 @pytest.mark.parametrize("section", SECTIONS)
 def test_nothing_released_is_gone_or_means_something_else(section: str) -> None:
     today = surface()[section]
     differences = []
     for each in (each for each in RELEASED if each["section"] == section):
         old, new, place = each["is"], today.get(each["name"], {}), each["name"]
+        if section == "messages" and not place.startswith(NAMED_MESSAGES):
+            new = today.get(with_current_classes(place), {})
+            old = with_current_fields(json.loads(with_current_classes(json.dumps(old))), new)
         found = list(lost(old, new, place))
         differences += found or list(unordered(section, old, new, place))
     assert [each for each in differences if each not in CORRECTED] == []

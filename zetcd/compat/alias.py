@@ -12,7 +12,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
     from types import CodeType, ModuleType
     from typing import Any
 
@@ -35,27 +35,37 @@ def _find_without_import(name: str) -> ModuleSpec | None:
     return PathFinder.find_spec(name, path) if path else None
 
 
-def split_spec(name: str, path: Sequence[str] | None, heirs: Sequence[str]) -> ModuleSpec | None:
-    """Return a module's regular spec, patched to look up missing attributes in the ``heirs`` modules."""
-    spec = PathFinder.find_spec(name, path)
-    if spec is None:
-        return None
+def call_after_import(spec: ModuleSpec, callback: Callable[[], None]) -> None:
+    """Patch a module's loader so that it calls ``callback`` after executing the module."""
     loader: Any = spec.loader
     execute = loader.exec_module
+
+    def exec_module(module: ModuleType) -> None:
+        execute(module)
+        callback()
+
+    loader.exec_module = exec_module
+
+
+def add_old_names(module: ModuleType, heirs: Sequence[str], renamed: str) -> bool:
+    """Give a module the names that it no longer defines. Return False if it is too early because it is still loading.
+
+    Missing attributes are looked up in the ``heirs`` modules. ``renamed`` holds ``old=new`` pairs.
+    """
 
     def find(attribute: str) -> object:
         for heir in () if attribute.startswith("_") else heirs:
             if attribute in (names := vars(import_module(heir))):
                 return names[attribute]
-        raise AttributeError(f"module {name!r} has no attribute {attribute!r}")
+        raise AttributeError(f"module {module.__name__!r} has no attribute {attribute!r}")
 
-    def exec_module(module: ModuleType) -> None:
-        execute(module)
-        if module.__name__ == name:
-            vars(module)["__getattr__"] = find
-
-    loader.exec_module = exec_module
-    return spec
+    for old, new in (pair.split("=") for pair in renamed.split()):
+        if not hasattr(module, new):
+            return False
+        setattr(module, old, getattr(module, new))
+    if heirs:
+        vars(module)["__getattr__"] = find
+    return True
 
 
 class _Alias:

@@ -1,17 +1,18 @@
-"""Keeps the 0.4.0 module paths importable, so that programs written for that release continue to work.
+"""Keeps released module paths and names importable, so that programs written for a release continue to work.
 
 Importing a module by its old path returns the same module object as importing it by its new path. Every program imports
 this file, so it must load quickly.
 """
 
 import sys
+from importlib.machinery import ExtensionFileLoader, ModuleSpec, PathFinder
 
-from zetcd.compat.alias import alias_spec, split_spec
+from zetcd.compat.alias import add_old_names, alias_spec, call_after_import
+from zetcd.compat.names import RENAMED
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
-    from importlib.machinery import ModuleSpec
 
 #: Maps old module paths to new ones. An entry for a package also applies to its submodules, and the resulting path may
 #: itself be remapped.
@@ -94,13 +95,32 @@ def current_name(name: str) -> str:
 
 
 class _Finder:
+    def __init__(self) -> None:
+        #: The modules that have not been given their old names yet.
+        self._pending = {*SPLIT, *RENAMED}
+
     def find_spec(
         self, name: str, path: "Sequence[str] | None" = None, target: object = None
     ) -> "ModuleSpec | None":
-        current = current_name(name) if name.startswith("zetcd.") else name
-        if current == name and name not in SPLIT:
+        if not name.startswith("zetcd."):
             return None
-        return split_spec(name, path, SPLIT[name]) if current == name else alias_spec(name, current)
+        if (current := current_name(name)) != name:
+            return alias_spec(name, current)
+        spec = PathFinder.find_spec(name, path)
+        if spec and isinstance(spec.loader, ExtensionFileLoader):
+            # A compiled module loads other compiled modules without consulting any finder.
+            call_after_import(spec, lambda: self._add_old_names(*self._pending))
+        elif spec and (name in SPLIT or name in RENAMED):
+            call_after_import(spec, lambda: self._add_old_names(name))
+        else:
+            return None
+        return spec
+
+    def _add_old_names(self, *names: str) -> None:
+        for name in names:
+            module = sys.modules.get(name)
+            if module and add_old_names(module, SPLIT.get(name, ()), RENAMED.get(name, "")):
+                self._pending.discard(name)
 
 
 def install() -> None:
