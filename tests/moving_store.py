@@ -18,7 +18,7 @@ from zetcd.runtime.clock import SystemClock
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.memory_directory import default_bases, with_memory_directory
 from zetcd.runtime.lmdb.placement import MemoryPlacement
-from zetcd.runtime.lmdb.places import Places
+from zetcd.runtime.lmdb.places import StoreDirectories
 from zetcd.runtime.processes.memory import Memory
 
 
@@ -33,7 +33,9 @@ class Member:
 
     def start(self):
         config = self.config
-        self.placement = MemoryPlacement(config, Places.of(config), Memory(self._proc, self._proc))
+        self.placement = MemoryPlacement(
+            config, StoreDirectories.of(config), Memory(self._proc, self._proc)
+        )
         self.store = DefragmentableStore(
             open_store(config), Path(config.store_dir()), 64 * MIB, placement=self.placement
         )
@@ -44,7 +46,7 @@ class Member:
             open_applier(config, self.store),
             ApplyMetrics(),
             on_compacted=lambda: None,
-            on_defragmented=lambda failure: self.moves.file_ended(failure, self.now),
+            on_defragmented=lambda failure: self.moves.defragmentation_ended(failure, self.now),
         )
         self.moves = StoreMoves(self.store, self.placement, self.background, lambda: None)
 
@@ -64,7 +66,7 @@ class Member:
         self.moves.advance(self.now)
         while self.store.is_defragmenting:
             self.background.advance(float("inf"))
-        return self.placement.places.is_in_memory()
+        return self.placement.directories.is_in_memory()
 
     def stays_on_disk(self, seconds):
         return not any(self.is_in_memory_after(0.25) for _ in range(int(4 * seconds)))

@@ -33,22 +33,22 @@ from zetcd.actors.apply.entry_mark import EntryMark
 from zetcd.actors.apply.store_failures import distrust_store, retries_on_disk, take_report
 from zetcd.actors.parts import Part, Parts, ignore, plain, timed
 from zetcd.config import Config
-from zetcd.core.repair.policy import Found
+from zetcd.core.repair.policy import DamageReport
 from zetcd.errors import ExitCode
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
-from zetcd.messages.damage import AdmitterHeard, DamageFound, Repairing
+from zetcd.messages.damage import DamageFound, PeerActive, Repairing
 from zetcd.messages.health import ClusterView
 from zetcd.messages.node import (
     ActorGone,
     ActorReport,
     ActorRole,
     Drained,
-    FiguresRequest,
     Hello,
     LeaderInfo,
-    NamesWanted,
+    MetricsRequest,
     OverviewQuery,
+    ResolveNames,
     Role,
     Shutdown,
 )
@@ -60,16 +60,16 @@ from zetcd.runtime.files.runtime_directory import DataDirectory, make_private_di
 from zetcd.runtime.mailbox import Address, ZmqMailbox, socket_path
 from zetcd.runtime.processes.service_notify import notify
 from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerEvent
-from zetcd.runtime.processes.stop_signals import arrived
+from zetcd.runtime.processes.stop_signals import received_signals
 from zetcd.supervision.control import ControlServer
-from zetcd.supervision.monitoring import Monitoring, Supervised
+from zetcd.supervision.monitoring import Monitoring, SupervisorView
 from zetcd.supervision.node_status import ControlRequest, NodeStatus
 from zetcd.supervision.peer_names import PeerNames
 from zetcd.supervision.processes import ProcessTable
-from zetcd.supervision.repairs import Repairs, seen_of
+from zetcd.supervision.repairs import Repairs, observation_of
 from zetcd.supervision.restart_policy import ActorKey, RestartPolicy, Stop
 from zetcd.supervision.shutdown_plan import ShutdownPlan
-from zetcd.supervision.store_watch import StoreWatch
+from zetcd.supervision.store_watch import StoreMonitor
 from zetcd.telemetry import etcd_lines
 from zetcd.telemetry import log as telemetry
 from zetcd.telemetry.progress import StartProgress
@@ -78,11 +78,11 @@ _Inbox = (
     Hello
     | ActorReport
     | DamageFound
-    | AdmitterHeard
+    | PeerActive
     | Drained
     | LeaderInfo
-    | FiguresRequest
-    | NamesWanted
+    | MetricsRequest
+    | ResolveNames
     | ClusterView
     | OverviewQuery
     | TopQuery
@@ -92,9 +92,9 @@ _Inbox = (
 INBOX: Final = UnionDecoder(_Inbox)
 
 #: The maximum number of messages to handle per event loop iteration.
-_MESSAGES_PER_TURN_MAX: Final = 1_024
+_MESSAGES_PER_ITERATION_MAX: Final = 1_024
 #: The maximum poll timeout, which determines how quickly an unresponsive actor is detected.
-_TURN_SECONDS_MAX: Final = 0.5
+_ITERATION_SECONDS_MAX: Final = 0.5
 #: The maximum poll timeout while a background repair job is running.
 _JOB_POLL_SECONDS: Final = 0.02
 #: The maximum window over which CPU usage is measured.
@@ -103,7 +103,7 @@ _SAMPLE_SECONDS: Final = 5.0
 #: signal twice: once directly and once through its parent.
 _SIGNAL_ECHO_SECONDS: Final = 0.3
 #: How long to wait for a killed process to exit.
-_KILL_PATIENCE_SECONDS: Final = 1.0
+_KILL_TIMEOUT_SECONDS: Final = 1.0
 
 
 def actor_addresses(config: Config) -> tuple[Address, ...]:
@@ -162,20 +162,20 @@ class Supervisor:
         self._context = context
         self._poller = zmq.Poller()
         self._mailbox = self._open_mailbox()
-        self._control = ControlServer(context, Path(config.runtime_dir), self._asked)
+        self._control = ControlServer(context, Path(config.runtime_dir), self._on_control_request)
         self._entry_mark = EntryMark(config.memory_dir or config.runtime_dir)
         self._entry_mark.clear()
         progress = StartProgress(config.memory_dir or config.runtime_dir, clock.now)
         progress.end()
         self._start_progress, self._last_progress = LatestResult(progress.read, ""), ""
         self._repairs = Repairs(config)
-        self._store_watch = StoreWatch(config)
+        self._store_monitor = StoreMonitor(config)
         self._repairing = Repairing(None)
         #: The latest cluster view from the currently running raft actor.
         self._view: ClusterView | None = None
         self._names = PeerNames(self._send)
         monitoring = Monitoring(
-            config, self._supervised(), self._send, notifies=bool(notify_socket)
+            config, self._supervisor_view(), self._send, notifies=bool(notify_socket)
         )
         self._health = monitoring.health
         self._parts = Parts(self._own_part(), monitoring.as_part(), self._names.as_part())
@@ -189,12 +189,12 @@ class Supervisor:
         #: The shutdown plan, or None until shutdown begins.
         self._plan: ShutdownPlan | None = None
         self._stop_began = 0.0
-        self._is_over = False
+        self._is_done = False
         self._give_up_at = 0.0
         self._exit_code = ExitCode.OK
 
-    def _supervised(self) -> Supervised:
-        return Supervised(
+    def _supervisor_view(self) -> SupervisorView:
+        return SupervisorView(
             self._addresses,
             self._policy,
             self._processes,
@@ -206,12 +206,12 @@ class Supervisor:
     def _own_part(self) -> Part:
         return Part(
             {
-                ActorReport: self._take_report,
-                Hello: self._take_hello,
-                LeaderInfo: plain(self._take_leader),
-                ClusterView: plain(self._take_view),
+                ActorReport: self._on_report,
+                Hello: self._on_hello,
+                LeaderInfo: plain(self._on_leader),
+                ClusterView: plain(self._on_view),
                 DamageFound: timed(self._repairs.take),
-                AdmitterHeard: timed(self._repairs.take),
+                PeerActive: timed(self._repairs.take),
                 Drained: ignore,
             }
         )
@@ -245,8 +245,8 @@ class Supervisor:
         poller.register(self._signals, zmq.POLLIN)
         poller.register(self._names.fileno(), zmq.POLLIN)
         try:
-            while not self._is_over:
-                self.turn()
+            while not self._is_done:
+                self.run_once()
                 # Round up, because waking a fraction of a millisecond early would cause a busy loop until the timer
                 # fires.
                 poller.poll(int(self._wait_seconds() * 1000 + 0.999))
@@ -255,13 +255,13 @@ class Supervisor:
             self._mailbox.close()
         return self._exit_code
 
-    def turn(self) -> None:
+    def run_once(self) -> None:
         """Handle the pending messages, and carry out the policy's decisions."""
         now = self._clock.now()
-        self._take_signals(now)
+        self._handle_signals(now)
         for event in self._spawner.events():
-            self._take_process_event(event, now)
-        for sender, incarnation, message in self._mailbox.receive(_MESSAGES_PER_TURN_MAX):
+            self._on_process_event(event, now)
+        for sender, incarnation, message in self._mailbox.receive(_MESSAGES_PER_ITERATION_MAX):
             process = self._processes.get(sender)
             if process is None or process.incarnation != incarnation:
                 # Ignore late reports from dead processes, because the files may have been replaced in the meantime.
@@ -276,7 +276,7 @@ class Supervisor:
             self._repair(now)
         self._perform(now)
         self._advance_stop(now)
-        self._note_readiness(now)
+        self._record_readiness(now)
         self._mailbox.flush()
         self._control.serve()
         if now >= self._next_sample:
@@ -285,22 +285,22 @@ class Supervisor:
 
     def _wait_seconds(self) -> float:
         now = self._clock.now()
-        due = min(now + _TURN_SECONDS_MAX, self._policy.next_timer())
+        due = min(now + _ITERATION_SECONDS_MAX, self._policy.next_timer())
         if self._plan is not None:
-            due = min(now + _TURN_SECONDS_MAX, max(now + 0.001, self._plan.next_timer()))
+            due = min(now + _ITERATION_SECONDS_MAX, max(now + 0.001, self._plan.next_timer()))
         elif self._repairs.is_busy:
             due = min(due, now + _JOB_POLL_SECONDS)
-        return 0.0 if self._is_over else max(0.0, due - now)
+        return 0.0 if self._is_done else max(0.0, due - now)
 
     # --- incoming events ------------------------------------------------------------------------
 
-    def _take_signals(self, now: float) -> None:
-        for number in arrived(self._signals):
+    def _handle_signals(self, now: float) -> None:
+        for number in received_signals(self._signals):
             name = number.name
             if self._plan is None:
                 self.stop_signal = number
                 self._log.info("stopping", signal=name)
-                telemetry.say_as_etcd(self._config, (etcd_lines.closing(self._config),))
+                telemetry.log_as_etcd(self._config, (etcd_lines.closing(self._config),))
                 self._begin_stop(now, self._config.supervisor.drain_seconds)
             elif now >= self._stop_began + _SIGNAL_ECHO_SECONDS:
                 self._log.warning("stopping immediately", signal=name)
@@ -308,33 +308,33 @@ class Supervisor:
 
     def _observe_silent(self, now: float) -> None:
         """Ask the kernel for the state of any actor whose report is overdue."""
-        for key in self._policy.suspects(now):
+        for key in self._policy.overdue_actors(now):
             if (activity := self._processes.activity(key)) is not None:
-                self._policy.observed(key, activity, now)
+                self._policy.record_activity(key, activity, now)
             if key == APPLY and (progress := self._start_progress()) != self._last_progress:
                 self._last_progress = progress
-                self._policy.progressed(key)
+                self._policy.record_progress(key)
 
-    def _take_report(self, sender: Address, report: ActorReport, now: float) -> None:
-        self._policy.reported(sender, now, is_ready=report.is_ready)
-        self._processes.reported(sender, report)
+    def _on_report(self, sender: Address, report: ActorReport, now: float) -> None:
+        self._policy.record_report(sender, now, is_ready=report.is_ready)
+        self._processes.record_report(sender, report)
         self._repairs.take(report, now)
 
-    def _take_hello(self, sender: Address, hello: Hello, now: float) -> None:
+    def _on_hello(self, sender: Address, hello: Hello, now: float) -> None:
         # The actor still has to open its files, which may be slow. It counts as running only after its first report.
         if self._repairing.part:
-            self._tell_repairing(sender)
+            self._send_repair_state(sender)
 
-    def _take_leader(self, info: LeaderInfo) -> None:
+    def _on_leader(self, info: LeaderInfo) -> None:
         self._leader = info
         telemetry.set_term(info.term)
 
-    def _take_view(self, view: ClusterView) -> None:
+    def _on_view(self, view: ClusterView) -> None:
         self._view = view
 
-    def _take_process_event(self, event: SpawnerEvent, now: float) -> None:
+    def _on_process_event(self, event: SpawnerEvent, now: float) -> None:
         if event.kind is EventKind.EXITED:
-            self._take_exit(event.key, event.value, now)
+            self._on_exit(event.key, event.value, now)
             return
         process = self._processes.forked(event.key, event.value, now)
         if event.value == 0:
@@ -344,10 +344,10 @@ class Supervisor:
         elif process.is_unwanted:
             self._spawner.kill(process.pid)
 
-    def _take_exit(self, pid: int, code: int, now: float) -> None:
+    def _on_exit(self, pid: int, code: int, now: float) -> None:
         process = self._processes.exited(pid)
         # Record any damage before the apply actor is restarted or notified of this exit.
-        code = self._note_damage(process.address, pid, code)
+        code = self._record_damage(process.address, pid, code)
         entry = self._entry_mark.read() if process.address == APPLY else 0
         self._policy.exited(process.address, code, now, entry)
         if self._plan is not None:
@@ -367,16 +367,16 @@ class Supervisor:
             self._leader = LeaderInfo(self._leader.term, 0, Role.FOLLOWER)
             self._view = None
 
-    def _note_damage(self, address: Address, pid: int, code: int) -> int:
+    def _record_damage(self, address: Address, pid: int, code: int) -> int:
         """Record any file damage indicated by an actor's exit, and return the code to pass to the restart policy."""
         repairs = self._repairs
         if (damage := take_report(self._config, pid)) is not None:
-            repairs.report(Found(damage))
+            repairs.report(DamageReport(damage))
             return ExitCode.RESTORE
         if address == APPLY and retries_on_disk(self._config, code):
             return ExitCode.RESTORE
         hung = self._policy.has_hung(address)
-        if found := repairs.policy.suspicion(address.role, code, time.time(), hung=hung):
+        if found := repairs.policy.suspected_damage(address.role, code, time.time(), hung=hung):
             repairs.report(found)
         return code
 
@@ -405,20 +405,20 @@ class Supervisor:
         if self._plan is not None:
             return
         repairs = self._repairs
-        seen = seen_of(self._processes.states(), self._view)
-        if seen.applied is not None and (removal := self._store_watch.removal(now)):
-            repairs.report(Found(removal))
+        seen = observation_of(self._processes.states(), self._view)
+        if seen.applied is not None and (removal := self._store_monitor.removal(now)):
+            repairs.report(DamageReport(removal))
         running = frozenset(each.address.role for each in self._processes.all())
         if reason := repairs.advance(seen, running, now):
-            self._give_up(Stop(ExitCode.CORRUPTION, reason), now)
+            self._abort(Stop(ExitCode.CORRUPTION, reason), now)
             return
-        self._policy.hold(repairs.policy.held())
+        self._policy.hold(repairs.policy.held_actors())
         if repairs.repairing != self._repairing:
             self._repairing = repairs.repairing
             for each in self._addresses:
-                self._tell_repairing(each)
+                self._send_repair_state(each)
 
-    def _tell_repairing(self, address: Address) -> None:
+    def _send_repair_state(self, address: Address) -> None:
         if address == RAFT or address.role in GATEWAY_ROLES:
             self._mailbox.send(address, self._repairing)
 
@@ -433,7 +433,7 @@ class Supervisor:
             self._processes.add(address, incarnation, now)
             self._spawner.spawn(str(address), incarnation)
         if actions.stop is not None:
-            self._give_up(actions.stop, now)
+            self._abort(actions.stop, now)
 
     def _kill(self, key: ActorKey) -> None:
         process = self._processes.get(Address(*key))
@@ -443,7 +443,7 @@ class Supervisor:
         if process.pid:
             self._spawner.kill(process.pid)
 
-    def _give_up(self, stop: Stop, now: float) -> None:
+    def _abort(self, stop: Stop, now: float) -> None:
         """Stop the member immediately, before the problem can get worse."""
         self._log.error("stopping the member", reason=stop.reason, exit_code=int(stop.exit_code))
         self._exit_code = stop.exit_code
@@ -457,7 +457,7 @@ class Supervisor:
         self._stop_began = now
         running = [process.address for process in self._processes.all()]
         self._plan = ShutdownPlan(running, now, drain_seconds)
-        self._give_up_at = now + drain_seconds + _KILL_PATIENCE_SECONDS
+        self._give_up_at = now + drain_seconds + _KILL_TIMEOUT_SECONDS
 
     def _advance_stop(self, now: float) -> None:
         plan = self._plan
@@ -476,11 +476,11 @@ class Supervisor:
                     )
                 self._kill(key)
         if plan.is_done() or now >= self._give_up_at:
-            self._is_over = True
+            self._is_done = True
 
     # --- readiness and status -------------------------------------------------------------------
 
-    def _note_readiness(self, now: float) -> None:
+    def _record_readiness(self, now: float) -> None:
         is_ready = self._plan is None and self._leader.leader != 0 and self._policy.is_ready()
         if is_ready and not self._is_ready:
             fields = {
@@ -494,7 +494,7 @@ class Supervisor:
                 if url := self._config.console_url():
                     fields["console"] = url
                 self._log.info("ready", seconds=round(now - self._began, 2), **fields)
-                telemetry.say_as_etcd(self._config, etcd_lines.ready(self._config))
+                telemetry.log_as_etcd(self._config, etcd_lines.ready(self._config))
             notify(self._notify_socket, "READY=1")
             self._was_ready = True
         self._is_ready = is_ready
@@ -511,13 +511,13 @@ class Supervisor:
             return "ready"
         return "not ready" if self._was_ready else "starting"
 
-    def _asked(self, request: ControlRequest) -> NodeStatus:
+    def _on_control_request(self, request: ControlRequest) -> NodeStatus:
         if request.archives_every > 0:
-            self._health.archiver.polled(request.archives_every, self._clock.now())
+            self._health.archiver.record_poll(request.archives_every, self._clock.now())
         if request.ends_archiving:
             self._health.archive.end()
         if request.replicator is not None:
-            self._health.replicator.reported(request.replicator, self._clock.now())
+            self._health.replicator.record_report(request.replicator, self._clock.now())
             apply = self._processes.states().apply
             if apply is not None and apply.role is None:
                 self._mailbox.send(APPLY, ReplicatorPresent())

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from zetcd.api.sizes import Largest
+from zetcd.api.sizes import LargestChildren
 from zetcd.config.sections import GatewayConfig
 from zetcd.core.mvcc.budget import Meter
 from zetcd.core.mvcc.state import StoreState, save_state
@@ -23,7 +23,7 @@ from zetcd.core.mvcc.store import StoreWriter
 from zetcd.core.mvcc.view import View
 from zetcd.gateway.reads.search import search_keys
 from zetcd.gateway.reads.sizes import measure_children
-from zetcd.gateway.reads.turn import Turn
+from zetcd.gateway.reads.turn import ReadIteration
 from zetcd.messages.browse import SearchRequest, SizesRequest
 from zetcd.messages.limits import Budget
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -47,7 +47,7 @@ def fill(backend, count):
 
 def page_of(backend, read, request, times):
     """Return one page of results, and append the CPU time of each step to `times`."""
-    turn = Turn(GatewayConfig())
+    turn = ReadIteration(GatewayConfig())
     steps = read(turn, request, Meter(Budget()), [(b"\0", None)])
     while True:
         began = time.process_time()
@@ -60,7 +60,7 @@ def page_of(backend, read, request, times):
 
 
 def du(backend, separator, times):
-    largest = Largest(SizesRequest(b"tree/", separator), 20)
+    largest = LargestChildren(SizesRequest(b"tree/", separator), 20)
     while largest.request:
         largest.add(page_of(backend, measure_children, largest.request, times))
     return f"du of {largest.child_count:,} children"

@@ -43,7 +43,7 @@ class Stub:
         self.turns += 1
         for event in events:
             if type(event) is Call:
-                self._transport.answer(event.token, event.message)
+                self._transport.respond_unary(event.token, event.message)
             elif type(event) is StreamMessage:
                 self._transport.send(event.token, event.message)
 

@@ -20,7 +20,7 @@ from bench.systems.network import Line, Machine, Network, network_missing
 from zetcd.client import Client
 from zetcd.config import load_config
 from zetcd.health import Verdict
-from zetcd.supervision.status_query import ask
+from zetcd.supervision.status_query import query_status
 
 PATIENCE_SECONDS: Final = 120.0
 ROUND_TRIP_MS: Final = 80
@@ -93,7 +93,7 @@ class Region(Cluster):
 
     def verdict(self) -> Verdict | None:
         """Return the first member's health verdict."""
-        status = ask(self.configs[0]).status
+        status = query_status(self.configs[0]).status
         return status.verdict if status else None
 
     def findings(self) -> set[str]:

@@ -17,7 +17,7 @@ from zetcd.commands.local import LocalOptions, node_config
 from zetcd.commands.status import local_configs
 from zetcd.errors import ZetcdError
 from zetcd.supervision.node_status import NodeStatus
-from zetcd.supervision.status_query import NodeReply, ask
+from zetcd.supervision.status_query import NodeReply, query_status
 
 PORTS_PER_MEMBER = 10
 #: The counters to collect, as (actor, counter name, name of the total that it is added to).
@@ -52,7 +52,7 @@ class ZetcdCluster(Cluster):
 
     def replies(self) -> list[NodeReply]:
         """Request the status from every supervisor."""
-        return [ask(config) for config in local_configs(self.directory.path)]
+        return [query_status(config) for config in local_configs(self.directory.path)]
 
     def statuses(self) -> list[NodeStatus]:
         """Return the status of every member that responds."""

@@ -13,7 +13,7 @@ import yaml
 from zetcd import __version__
 from zetcd.commands.operator import operator_command
 from zetcd.operator.effects.kube import KINDS
-from zetcd.operator.world import Waits
+from zetcd.operator.world import Timeouts
 
 pytestmark = pytest.mark.charts
 
@@ -48,7 +48,7 @@ def test_chart_command_and_rules_have_the_same_waits():
     (container,) = deployment["spec"]["template"]["spec"]["containers"]
     given = operator_command.make_context("operator", container["command"][2:]).params
     assert given == operator_command.make_context("operator", []).params
-    assert Waits(*(given[each] for each in Waits.__struct_fields__)) == Waits()
+    assert Timeouts(*(given[each] for each in Timeouts.__struct_fields__)) == Timeouts()
 
 
 def test_the_roles_name_only_kinds_that_the_operator_uses():

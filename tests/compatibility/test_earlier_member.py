@@ -12,7 +12,7 @@ from tests.compatibility.record import RELEASES, REVISION
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
 from tests.integration.stores import store_to_open
 from zetcd.client import Client
-from zetcd.core.apply.tables import Abilities, load_abilities
+from zetcd.core.apply.tables import Capabilities, load_capabilities
 from zetcd.errors import NotCapable
 from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -34,7 +34,9 @@ def stored_version(node: Node, other: Node) -> int:
         store_to_open(node.config), map_bytes=node.config.map_bytes(), readonly=True
     )
     with closing(store), store.read() as transaction:
-        return load_abilities(transaction).get(other.config.member_id(), Abilities()).log_version
+        return (
+            load_capabilities(transaction).get(other.config.member_id(), Capabilities()).log_version
+        )
 
 
 def refusal_of(client: Client) -> str:

@@ -80,7 +80,7 @@ def test_every_name_is_still_in_its_module(rewrite):
     )
     if rewrite:
         DELETED.write_text("".join(f"{each}\n" for each in missing))
-    assert missing == DELETED.read_text().split(), "a name that has moved belongs in SPLIT"
+    assert missing == DELETED.read_text().split(), "add the name to SPLIT or RENAMED"
     assert [each for each in missing if each.startswith(PUBLIC)] == []
 
 
@@ -89,6 +89,8 @@ def test_every_name_is_still_in_its_module(rewrite):
     [
         "import zetcd.raft.log; zetcd.raft.log.RaftLog",
         "from zetcd import version, mvcc",
+        "import zetcd.actors.raft_actor; from zetcd.raft.recovery import Answers",
+        "from zetcd.messages.raft import Life, LogIdentity; assert Life is LogIdentity",
         "from zetcd.membership import cutover",
         "from zetcd.health import text",
         "from zetcd.ctl import go_text",

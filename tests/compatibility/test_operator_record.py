@@ -12,7 +12,7 @@ from tests.compatibility.record import recorded
 from zetcd.operator.actions import DropAnnotation, Save
 from zetcd.operator.decide import decide
 from zetcd.operator.effects import facts
-from zetcd.operator.world import World
+from zetcd.operator.world import ObservedState
 
 
 @pytest.mark.parametrize("release", ["0.3.0", "0.4.0", "0.5.0"])
@@ -24,7 +24,7 @@ def test_the_record_of_a_released_operator_is_read_whole_and_moved_to_the_status
     record = facts.annotated_record_of({"metadata": {"uid": "uid", "annotations": annotations}})
     assert record == RECORD
     assert record.applied.digest == released["digest"]
-    world = World(
+    world = ObservedState(
         now=1, name="main", namespace="prod", uid="uid", spec=record.accepted, annotation=record
     )
     assert [each.actions for each in decide(world).steps] == [(Save(RECORD),)]

@@ -17,7 +17,7 @@ def heard(versions: PeerVersions, message, release: str, now: float = 0.0) -> No
     name = f".{type(message).__name__}"
     (fields,) = [each["is"] for each in surface_of(release) if each["name"].endswith(name)]
     body = memoryview(encode([0] * len(fields)))
-    versions.heard(PeerFrame(2, KIND_RAFT, body, 0), message, now)
+    versions.record_version(PeerFrame(2, KIND_RAFT, body, 0), message, now)
 
 
 @pytest.mark.parametrize(("release", "log_version"), [("0.1.0", 0), ("0.2.0", 2)])
@@ -35,7 +35,7 @@ def test_a_roll_back_shows_in_the_first_frame(message, release: str, log_version
     sent: list[RunningVersions] = []
     versions = PeerVersions(sent.append, 1)
     greeting = PeerIntroduction(2, (), release="0.3.7")
-    versions.heard(PeerFrame(2, KIND_RAFT, memoryview(encode(greeting)), 3), greeting, 0.0)
+    versions.record_version(PeerFrame(2, KIND_RAFT, memoryview(encode(greeting)), 3), greeting, 0.0)
     assert MemberVersion(2, 3, "0.3.7") in sent[-1].versions
     heard(versions, message, release)
     assert MemberVersion(2, log_version, release) in sent[-1].versions

@@ -27,15 +27,22 @@ def expected(tmp_path, monkeypatch):
 
 def test_a_join_secret_is_read_whole_and_written_back_unchanged():
     secret = read_secret(JOIN_SECRET)
-    assert (secret.stage, secret.presented.number, secret.newest.number) == (Stage.BEGIN, 1, 2)
+    assert (secret.stage, secret.active_generation.number, secret.newest.number) == (
+        Stage.BEGIN,
+        1,
+        2,
+    )
     assert json.loads(secret.text()) == json.loads(JOIN_SECRET.read_text())
 
 
 def test_a_recovery_file_names_the_archive_and_decrypts_its_keys_and_endpoints(expected):
     secret = read_secret(JOIN_SECRET)
     assert recovery.archive_named_in(RECOVERY_FILE) == secret.archive.url
-    store = recovery.opened(recovery.access_from_environment("archive"))
-    first, last = (recovery.withdraw(store, e, RECOVERY_FILE) for e in recovery.deposits(store))
+    store = recovery.open_archive(recovery.access_from_environment("archive"))
+    first, last = (
+        recovery.read_archived_secret(store, e, RECOVERY_FILE)
+        for e in recovery.list_archived_secrets(store)
+    )
     assert (first.generations, last) == (secret.generations[1:], secret)
     assert recovery.known_endpoints(store, last, RECOVERY_FILE) == expected["endpoints"]
 

@@ -16,7 +16,7 @@ from tests.integration.cluster import PATIENCE_SECONDS, Cluster
 from tests.integration.test_restart_paths import last_opened
 from zetcd.client import Client
 from zetcd.runtime.lmdb import trust
-from zetcd.runtime.lmdb.places import Places
+from zetcd.runtime.lmdb.places import StoreDirectories
 
 
 def test_a_recorded_marker_whose_memory_is_gone_trusts_no_store(tmp_path: Path) -> None:
@@ -24,8 +24,8 @@ def test_a_recorded_marker_whose_memory_is_gone_trusts_no_store(tmp_path: Path) 
     unpack(recorded("0.5.0", "directories"), "three-killed", tmp_path)
     store = min(tmp_path.glob("three-killed/*/data/db"))
     assert (store / "trust").read_text().startswith("memory /")
-    assert Places.left_by_kill(store, store.with_name("wal")) is None
-    assert not trust.is_trusted(store, trust.witness(store))
+    assert StoreDirectories.left_by_kill(store, store.with_name("wal")) is None
+    assert not trust.is_trusted(store, trust.trust_token(store))
 
 
 @pytest.mark.integration

@@ -15,7 +15,7 @@ from tests.datadriven.health_text import NOW, described, view_of
 from tests.datadriven.runner import run
 from tests.datadriven.test_health import SCENARIOS, handle
 from zetcd.health import assess
-from zetcd.health.overview import Archive, MemberDetails, Overview, Process
+from zetcd.health.overview import ArchiveStatus, MemberDetails, Overview, ProcessInfo
 from zetcd.health.verdict import Standby
 from zetcd.health.verdict.text import verdict_text
 
@@ -110,8 +110,8 @@ def test_the_slow_process_and_the_archive_are_shown_and_names_stay_text(page, no
         memory_bytes=0,
         connections=0,
         fsync_ms=None,
-        processes=(Process("apply-0", "ready", problem="apply-0 is slow."),),
-        archive=Archive(3, NOW, 2, "proof FAILED", True, ("prune",)),
+        processes=(ProcessInfo("apply-0", "ready", problem="apply-0 is slow."),),
+        archive=ArchiveStatus(3, NOW, 2, "proof FAILED", True, ("prune",)),
     )
     verdict = assess(view_of(described("<u>a\\u202e leader")), NOW)
     open_with(page, node, [Overview(time=NOW, verdict=verdict, details=(details,))])
@@ -148,7 +148,7 @@ def test_an_archive_is_listed_once_with_all_of_its_members(page, node):
             connections=0,
             fsync_ms=None,
             processes=(),
-            archive=Archive(lag, NOW, 0, "never proved", False, (), archive),
+            archive=ArchiveStatus(lag, NOW, 0, "never proved", False, (), archive),
         )
 
     members = (details("x", 300, "one"), details("y", 3, "one"), details("z", 5, "other"))

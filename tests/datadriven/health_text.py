@@ -67,7 +67,7 @@ class Described:
         return Follower(
             self.id,
             is_learner=self.has("learner"),
-            is_heard=not self.has("down", "unstarted", "unheard", "foreign"),
+            is_active=not self.has("down", "unstarted", "unheard", "foreign"),
             is_recovering=self.has("recovering"),
             is_fit=not self.has("unfit"),
             lag=self.number("lag"),

@@ -9,7 +9,7 @@ import pytest
 from tests.datadriven.health_text import NOW, described, view_of
 from tests.datadriven.runner import run
 from zetcd.health import assess
-from zetcd.health.replacement import Order, next_move
+from zetcd.health.replacement import ReplaceRequest, next_step
 from zetcd.health.verdict.text import verdict_text
 
 SCENARIOS = sorted((Path(__file__).parents[1] / "testdata" / "health").glob("*.txt"))
@@ -21,9 +21,9 @@ def handle(command):
     verdict = assess(view, NOW)
     if command.verb == "replace":
         urls = tuple(filter(None, command.options.get("urls", "").split(",")))
-        order = Order(command.words[0], urls, "running" in command.words)
+        order = ReplaceRequest(command.words[0], urls, "running" in command.words)
         removed = [each.member() for each in lines if each.has("removed")]
-        action, member, text = next_move(order, verdict, view.members, removed)
+        action, member, text = next_step(order, verdict, view.members, removed)
         about = f" {member.id:x} {member.name} {','.join(member.peer_urls)}" if member.name else ""
         return f"{action.value}{about}\n{text}"
     parts = verdict_text(verdict).split("\n\n")

@@ -14,11 +14,11 @@ class ManualClock:
         """Return the current simulated time, in seconds."""
         return self.seconds
 
-    def worked(self) -> float:
+    def cpu_seconds(self) -> float:
         """Return the work time that the caller last set. Simulated work takes no time by itself."""
         return self.worked_seconds
 
-    def waited(self) -> float:
+    def run_queue_seconds(self) -> float:
         """Return the wait time that the caller last set."""
         return self.waited_seconds
 

@@ -227,7 +227,7 @@ class MemoryFileSystem:
                 self._durable_names[changed] = node
         self._changes = left
 
-    def room(self, path: str) -> int:
+    def free_bytes(self, path: str) -> int:
         """Return `room_bytes`, regardless of ``path``."""
         return self.room_bytes
 

@@ -7,7 +7,7 @@ from collections import deque
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import Hello
-from zetcd.runtime.mailbox import Address, Received
+from zetcd.runtime.mailbox import Address, ReceivedMessage
 
 
 class MemoryMailbox:
@@ -42,9 +42,9 @@ class MemoryMailbox:
         """Send `Hello`, as every actor does at startup."""
         self._post.deliver(self, to, self._known.get(to, 0), Hello())
 
-    def receive(self, limit: int) -> list[Received]:
+    def receive(self, limit: int) -> list[ReceivedMessage]:
         """Return at most ``limit`` messages."""
-        received: list[Received] = []
+        received: list[ReceivedMessage] = []
         while self.inbox and len(received) < limit:
             sender, incarnation, meant_for, message = self.inbox.popleft()
             known = self._known.get(sender, 0)
@@ -53,9 +53,9 @@ class MemoryMailbox:
             if incarnation > known:
                 self._known[sender] = incarnation
                 self.greet(sender)
-                received.append(Received(sender, incarnation, Hello()))
+                received.append(ReceivedMessage(sender, incarnation, Hello()))
             if meant_for == self.incarnation and type(message) is not Hello:
-                received.append(Received(sender, incarnation, message))
+                received.append(ReceivedMessage(sender, incarnation, message))
         self.has_more = bool(self.inbox)
         return received
 

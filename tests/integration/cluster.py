@@ -23,7 +23,7 @@ from zetcd.config import Config, load_config
 from zetcd.errors import Unhealthy, ZetcdError
 from zetcd.runtime.files.runtime_directory import remove_runtime_dir
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
-from zetcd.supervision.status_query import ask
+from zetcd.supervision.status_query import query_status
 
 if TYPE_CHECKING:
     from bench.systems.network import Machine
@@ -200,7 +200,7 @@ initial-cluster = "{initial_cluster}"
         """Return the status that the supervisor reports, or None if it does not respond."""
         config = self.config
         for _ in range(_STATUS_ATTEMPTS):
-            if (status := ask(config).status) is not None or not self._is_active():
+            if (status := query_status(config).status) is not None or not self._is_active():
                 break
         return status
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from zetcd.config import Config
 from zetcd.runtime.lmdb.memory_directory import default_bases, memory_directories
-from zetcd.runtime.lmdb.places import home_of
+from zetcd.runtime.lmdb.places import active_dir_of
 
 
 def as_running(config: Config) -> Config:
@@ -25,4 +25,4 @@ def store_to_open(config: Config) -> Path:
 
 def store_home(config: Config) -> Path:
     """Return the directory that contains the store file and its marker."""
-    return home_of(as_running(config))
+    return active_dir_of(as_running(config))

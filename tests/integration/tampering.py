@@ -39,7 +39,7 @@ def change_entry(node: Node, value: bytes) -> None:
     for segment in Path(node.config.wal_dir).glob("*.wal"):
         segment.unlink()
     with closing(open_wal(node)) as log:
-        log.append([StorageAppend((), life=state.life)])
+        log.append([StorageAppend((), log_identity=state.log_identity)])
         log.append([StorageAppend(changed, state.hard_state, history=state.history)])
 
 

@@ -23,8 +23,8 @@ from zetcd.config import load_config
 from zetcd.core.archive.memory import MEMORY_DECODER, MEMORY_NAME
 from zetcd.core.archive.object_names import parse_segment_name
 from zetcd.runtime.files.archive_hold import read_hold
-from zetcd.runtime.files.remembered import read_remembered
-from zetcd.supervision.status_query import ask
+from zetcd.runtime.files.remembered import read_persisted
+from zetcd.supervision.status_query import query_status
 
 pytestmark = pytest.mark.integration
 
@@ -152,7 +152,7 @@ def check_that_the_lag_outlives_a_restart(node: Node) -> None:
 
 def check_that_the_member_shows_the_proof(node: Node) -> None:
     backup("run", node.config_path, "--to", node.directory / "backups", "--once")
-    status = ask(load_config(node.config_path), PATIENCE_SECONDS).status
+    status = query_status(load_config(node.config_path), PATIENCE_SECONDS).status
     assert status is not None
     assert "gaps 0  revision 2 proved at " in str(node_table(status).title)
     with urlopen(
@@ -255,7 +255,7 @@ def test_an_encrypted_archive_outlives_machines_and_its_last_archiver_is_missed(
             put_and_archive(b"by the new machine", first)
             memory = third.data_dir / "wal" / MEMORY_NAME
             wait_until(
-                lambda: read_remembered(memory, MEMORY_DECODER).cluster.is_archived,
+                lambda: read_persisted(memory, MEMORY_DECODER).cluster.is_archived,
                 "the others know",
             )
         replace_disk(first)

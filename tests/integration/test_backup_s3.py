@@ -24,7 +24,7 @@ from tests.unit.backup.test_maintenance import DAY, MONDAY, days_of
 from tests.unit.backup.test_restore import at, history_hash, ignored
 from tests.unit.commands.backup.test_commands import run
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.points import Target
+from zetcd.backup.points import RestoreTarget
 from zetcd.backup.prune import prune
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.opening import open_store
@@ -110,7 +110,7 @@ def test_objects_are_written_once_and_found(url: str, monkeypatch, checksum: str
     for name, content in (("c1/log/01-a", b"12345"), ("c1/log/02-b", large)):
         assert [store.put(name, [content]), store.put(name, [content[::-1]])] == [True, False]
         assert store.read(name, len(content) + 9, 2) == content[2:]
-    assert store.listed("c1/log/02-") == [("c1/log/02-b", len(large))]
+    assert store.list_objects("c1/log/02-") == [("c1/log/02-b", len(large))]
     assert store.folders() == ["c1"]
     store.delete("c1/log/01-a")
     with pytest.raises(FileNotFoundError):
@@ -121,7 +121,7 @@ def test_more_objects_than_one_page_are_listed(url: str) -> None:
     store, names = open_store(url, "--to"), [f"c1/log/{each:04}" for each in range(1010)]
     for each in names:
         store.put(each, [b"1"])
-    assert [each.name for each in store.listed("c1/")] == names
+    assert [each.name for each in store.list_objects("c1/")] == names
 
 
 def test_two_members_archive_and_join_and_every_revision_comes_back(
@@ -144,7 +144,9 @@ def test_two_members_archive_and_join_and_every_revision_comes_back(
                     pass
         assert len(stored.contents().segments) < 20
         for revision in range(1, one.revision + 1, 5):
-            with closing(at(stored, tmp_path / str(revision), Target(revision=revision))) as replay:
+            with closing(
+                at(stored, tmp_path / str(revision), RestoreTarget(revision=revision))
+            ) as replay:
                 assert history_hash(replay.backend, 0) == history_hash(one.backend, revision)
 
 

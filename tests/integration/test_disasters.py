@@ -18,7 +18,7 @@ from zetcd.commands.main import main
 from zetcd.errors import ZetcdError
 from zetcd.health.verdict import Finding, Status
 from zetcd.offline.lone_member import BUMP_REVISION
-from zetcd.runtime.files.stamps import Parts, stamp_start
+from zetcd.runtime.files.stamps import MemberDirectories, stamp_start
 
 pytestmark = pytest.mark.integration
 
@@ -71,7 +71,7 @@ def test_one_command_for_each_member_recovers_from_old_copies(tmp_path: Path) ->
             node.stop()
             shutil.copytree(node.data_dir, node.directory / "copy")
             # The copy is unpacked after one more start and stop.
-            stamp_start(Parts(node.data_dir, node.data_dir / "wal"))
+            stamp_start(MemberDirectories(node.data_dir, node.data_dir / "wal"))
             shutil.copytree(node.directory / "copy", node.data_dir, dirs_exist_ok=True)
         for node in cluster.nodes:
             node.start()

@@ -18,7 +18,7 @@ from tests.ports import free_ports
 from tests.wording import mentions
 from zetcd import __version__
 from zetcd.client import Client
-from zetcd.commands.status import usual_replies
+from zetcd.commands.status import query_default_nodes
 from zetcd.messages.cluster import HealthRequest, HealthResponse
 
 pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("sigint_is_heard")]
@@ -86,9 +86,9 @@ def test_the_verdict_follows_failures_down_to_a_lost_quorum_with_users_on(
     )
     assert [each["version"] for each in whole["members"]] == [__version__] * 3
     monkeypatch.chdir(tmp_path)
-    found = usual_replies(tmp_path / "no-config.toml")
+    found = query_default_nodes(tmp_path / "no-config.toml")
     assert first.process.pid in [each.status.pid for each in found if each.status]
-    assert [each.name for each in usual_replies(second.config_path)] == ["node1"]
+    assert [each.name for each in query_default_nodes(second.config_path)] == ["node1"]
 
     third.kill()
     done = eventually(lambda: etcd.run("status", "--check"), lambda done: done.returncode == 21)

@@ -14,7 +14,7 @@ from tests.integration.devices import require_devices
 from zetcd.runtime.files import stamps
 from zetcd.runtime.lmdb import trust
 from zetcd.runtime.lmdb.memory_directory import default_bases
-from zetcd.runtime.lmdb.places import TABLES_NAME, Places
+from zetcd.runtime.lmdb.places import TABLES_NAME, StoreDirectories
 from zetcd.runtime.lmdb.saved_file import load_file
 
 pytestmark = pytest.mark.integration
@@ -31,19 +31,22 @@ def memory():
         yield Path(name)
 
 
-def running_member(data: Path, memory: Path) -> tuple[stamps.Parts, Places]:
-    parts, places = stamps.Parts(data, data / "wal"), Places(memory, data / "db", data / "wal")
+def running_member(data: Path, memory: Path) -> tuple[stamps.MemberDirectories, StoreDirectories]:
+    parts, places = (
+        stamps.MemberDirectories(data, data / "wal"),
+        StoreDirectories(memory, data / "db", data / "wal"),
+    )
     for directory in (parts.wal_dir, places.disk, places.memory):
         directory.mkdir(parents=True, exist_ok=True)
     (parts.wal_dir / "00000000-0000000000000001.wal").touch()
     stamps.stamp_start(parts)
     (places.memory / TABLES_NAME).write_bytes(CONTENT)
     trust.mark_open(places.memory)
-    places.tie()
+    places.bind()
     return parts, places
 
 
-def stop(parts: stamps.Parts, places: Places, observe) -> None:
+def stop(parts: stamps.MemberDirectories, places: StoreDirectories, observe) -> None:
     """Write what a stop writes, and call ``observe`` before each sync and rename on the disk."""
 
     def observed(call):
@@ -71,7 +74,7 @@ def test_a_stop_syncs_after_only_two_renames(tmp_path, memory):
 def test_restarts_while_the_disk_of_the_log_fails_leave_matching_stamps(tmp_path):
     require_devices()
     with Device(tmp_path / "disk") as device:
-        parts = stamps.Parts(tmp_path / "data", device.path)
+        parts = stamps.MemberDirectories(tmp_path / "data", device.path)
         (parts.wal_dir / "00000000-0000000000000001.wal").touch()
         stamps.stamp_start(parts)
         before = parts.log_stamp.read_bytes()
@@ -81,10 +84,12 @@ def test_restarts_while_the_disk_of_the_log_fails_leave_matching_stamps(tmp_path
             stamps.stamp_start(parts)
         device.remount()
         assert parts.log_stamp.read_bytes() == before
-        stamps.refuse_mixed_parts(parts)
+        stamps.refuse_mixed_directories(parts)
 
 
-def stop_until(step: int, device: Device, parts: stamps.Parts, places: Places) -> bool:
+def stop_until(
+    step: int, device: Device, parts: stamps.MemberDirectories, places: StoreDirectories
+) -> bool:
     """Cut the power at the given step, or else after the stop. Return whether the stop finished."""
     steps = itertools.count()
 
@@ -113,7 +118,7 @@ def test_a_power_loss_leaves_matching_stamps_and_no_trusted_partial_store(
             parts, places = running_member(device.path / str(step), memory)
             has_finished = stop_until(step, device, parts, places)
             device.remount()
-            stamps.refuse_mixed_parts(parts)
+            stamps.refuse_mixed_directories(parts)
             assert not stamps.is_overwritten(parts)
             if is_trusted := trust.is_trusted(places.disk, "another boot"):
                 load_file(places.disk / TABLES_NAME, memory / "loaded")

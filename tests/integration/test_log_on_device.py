@@ -29,7 +29,7 @@ from zetcd.runtime.files.log_background import LogBackground
 from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_scan import PREPARED_NAME
 from zetcd.runtime.files.log_storage import open_log
-from zetcd.runtime.files.log_tail import LogTail
+from zetcd.runtime.files.log_tail import LogTailer
 
 pytestmark = pytest.mark.integration
 
@@ -65,7 +65,7 @@ def append(log, data=_DATA):
 
 def start_spare(log):
     for _ in range(5):
-        log.background.note_batch(0, 1.0, needs_spare=True)
+        log.background.record_batch(0, 1.0, needs_spare=True)
 
 
 def fill_spare(log):
@@ -133,7 +133,7 @@ def test_every_reader_finds_a_segment_whose_rename_was_lost(device):
         append(log)
         append(log)
     max(device.path.glob("*.wal")).rename(device.path / PREPARED_NAME)
-    with closing(LogTail(OSFileSystem(), str(device.path), 1)) as tail:
+    with closing(LogTailer(OSFileSystem(), str(device.path), 1)) as tail:
         tail.advance()
         assert len(tail.entries(1, 3, 1 << 30)) == 2
     (part,) = intact_parts(OSFileSystem(), str(device.path))
@@ -161,14 +161,14 @@ def test_the_previous_release_opens_a_log_with_spare_segments(device, is_rename_
 
 def test_a_nearly_full_disk_gets_no_spare_segment_until_a_later_attempt(device):
     with opened(device) as log, (device.path / "filler").open("wb") as filler:
-        os.posix_fallocate(filler.fileno(), 0, OSFileSystem().room(str(device.path)))
+        os.posix_fallocate(filler.fileno(), 0, OSFileSystem().free_bytes(str(device.path)))
         start_spare(log)
         log.background._spare.result()
         assert not (device.path / PREPARED_NAME).exists()
         append(log)
         filler.truncate(0)
         os.fsync(filler.fileno())
-        log.background.note_batch(0, 5.0, needs_spare=True)
+        log.background.record_batch(0, 5.0, needs_spare=True)
         wait_until(lambda: log.background.has_filled_spare, "the spare segment is filled")
     assert after_power_loss(device) == [_DATA]
 
@@ -193,8 +193,8 @@ def test_a_release_does_not_wait_for_the_disk(device, has_failed):
 
 
 def test_only_hints_in_the_history_file_are_written_in_the_background(device):
-    hint = HistoryState(known=KnownLogs(acknowledged=((2, 7),)))
-    promise = HistoryState(known=KnownLogs(admitted=((2, 9),)))
+    hint = HistoryState(known_logs=KnownLogs(acknowledged=((2, 7),)))
+    promise = HistoryState(known_logs=KnownLogs(admitted=((2, 9),)))
     with opened(device) as log:
         device.stall()
         log.append([StorageAppend(history=hint)])

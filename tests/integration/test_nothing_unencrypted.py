@@ -184,7 +184,9 @@ def test_no_file_holds_a_secret_at_any_stage(stage, tmp_path):
         node.kill()
         start(node)
     for node in (first, second):
-        wait_until(partial(uses_key, node, key_name(keys.choice(keys.ids))), "the new key is used")
+        wait_until(
+            partial(uses_key, node, key_name(keys.preferred_key(keys.ids))), "the new key is used"
+        )
     stage.check("key rotation")
 
     archive, snapshot = stage.members / "archive", tmp_path / "snapshot.db"

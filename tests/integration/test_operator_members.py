@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
 from zetcd.errors import NotConnected
 from zetcd.operator.effects import members, observe
-from zetcd.operator.effects.observe import with_answers
+from zetcd.operator.effects.observe import with_reports
 from zetcd.operator.names import Names
 from zetcd.operator.spec import Auth, SecretKey, Spec, Storage, Tls, template_of
-from zetcd.operator.world import Pod, Record, World
+from zetcd.operator.world import ObservedState, Pod, Record
 
 POD = Pod(name="main-0", claim="main-0-volume-1", incarnation="z1", address="127.0.0.1")
 
@@ -21,8 +21,8 @@ def test_another_member_at_the_address_of_a_pod_is_neither_believed_nor_called(
     tmp_path, monkeypatch
 ):
     async def ask(member_id):
-        with members.connected(Names("main", "prod", has_tls=False), {}) as connections:
-            answer = await connections.ask(POD, member_id)
+        with members.connect_members(Names("main", "prod", has_tls=False), {}) as connections:
+            answer = await connections.fetch_report(POD, member_id)
             if answer.verdict is None:
                 with pytest.raises(NotConnected):
                     connections.client(POD.name)
@@ -31,7 +31,7 @@ def test_another_member_at_the_address_of_a_pod_is_neither_believed_nor_called(
     with Cluster(tmp_path, size=1) as cluster:
         (node,) = cluster.nodes
         monkeypatch.setattr(members, "CLIENT_PORT", node.client_port)
-        monkeypatch.setattr(members, "ASK_SECONDS", PATIENCE_SECONDS)
+        monkeypatch.setattr(members, "QUERY_SECONDS", PATIENCE_SECONDS)
         own = f"{node.config.member_id():x}"
         wait_until(lambda: asyncio.run(ask(own)).verdict, "its verdict")
         assert (
@@ -45,14 +45,16 @@ def test_the_operator_reads_the_scrub_and_manages_a_member_with_only_a_password(
     spec = Spec("0.5.0", Storage("8Gi"), tls=Tls("Disabled"), auth=Auth(SecretKey("root")))
     record = Record("uid", POD.incarnation, spec, template_of(replace(spec, version="0.4.0")))
     pods = (replace(POD, is_running=True),)
-    world = World(
+    world = ObservedState(
         now=0, name="main", namespace="prod", uid="uid", spec=spec, record=record, pods=pods
     )
 
     async def one_pass(password, *, enables=False):
-        with members.connected(Names("main", "prod", has_tls=False), {}, password) as connections:
+        with members.connect_members(
+            Names("main", "prod", has_tls=False), {}, password
+        ) as connections:
             async with httpx2.AsyncClient(trust_env=False, verify=False) as http:
-                seen = await with_answers(world, connections, http)
+                seen = await with_reports(world, connections, http)
             if enables:
                 await connections.enable_authentication(POD.name)
                 await connections.client(POD.name).user_list()
@@ -66,7 +68,7 @@ def test_the_operator_reads_the_scrub_and_manages_a_member_with_only_a_password(
         for port in ("CLIENT_PORT", "METRICS_PORT"):
             monkeypatch.setattr(members, port, cluster.nodes[0].client_port)
         for module in (members, observe):
-            monkeypatch.setattr(module, "ASK_SECONDS", PATIENCE_SECONDS)
+            monkeypatch.setattr(module, "QUERY_SECONDS", PATIENCE_SECONDS)
         wait_until(is_scrubbed, "its first scrub")
         assert asyncio.run(one_pass("secret", enables=True)).lacks_authentication
         for wrong in ("", "other"):

@@ -433,7 +433,7 @@ def test_the_installed_command_answers() -> None:
 def test_the_quick_get_prints_what_the_usual_one_prints(
     cluster, monkeypatch, capfdbinary, value, flags
 ):
-    monkeypatch.setattr("zetcd.commands.zetcdctl.quick_get.PATIENCE_SECONDS", PATIENCE_SECONDS)
+    monkeypatch.setattr("zetcd.commands.zetcdctl.quick_get.TIMEOUT_SECONDS", PATIENCE_SECONDS)
     with client_of(cluster) as client:
         client.put("quick/\u00e4".encode(), value, lease=client.lease_grant(600).id)
     for key in ("quick/\u00e4", "quick/absent"):

@@ -115,7 +115,7 @@ def test_the_machines_return_from_last_nights_images(site, machines):  # noqa: F
 
     def knows_what_the_images_lack() -> bool:
         state = read_history_file(OSFileSystem(), str(last.path(WAL)))[1]
-        return sum(each >= index for _, each in state.known.acknowledged) == len(MEMBERS)
+        return sum(each >= index for _, each in state.known_logs.acknowledged) == len(MEMBERS)
 
     wait_until(knows_what_the_images_lack, "two minutes have passed", 400)
     take_image(last)

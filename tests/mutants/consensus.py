@@ -79,7 +79,13 @@ CONSENSUS: Final = (
     Mutant(
         "better log not waited for",
         "a member that has refused a better log, or lacks what is committed, campaigns as soon as ever",
-        (Edit(_ELECTION, "r.deference = r.options.election_ticks", "r.deference = 0"),),
+        (
+            Edit(
+                _ELECTION,
+                "r.extra_election_ticks = r.options.election_ticks",
+                "r.extra_election_ticks = 0",
+            ),
+        ),
         NamedTests(
             ("tests/datadriven/test_raft.py",),
             "delays elections by luck only: few seeds show it",
@@ -141,8 +147,8 @@ CONSENSUS: Final = (
         (
             Edit(
                 _PERSISTENCE,
-                "    if answer.index <= r.log.durable and r.persistence.is_state_durable(r):\n",
-                "    if answer:\n",
+                "    if response.index <= r.log.durable and r.persistence.is_state_durable(r):\n",
+                "    if response:\n",
             ),
         ),
     ),
@@ -203,7 +209,11 @@ CONSENSUS: Final = (
                 "commit = min(progress.match_index, r.log.committed)",
                 "commit = r.log.committed",
             ),
-            Edit(_FOLLOWER, "if m.commit > r.log.last_index and not r.life.is_mute:", "if False:"),
+            Edit(
+                _FOLLOWER,
+                "if m.commit > r.log.last_index and not r.log_identity.is_recovering:",
+                "if False:",
+            ),
             Edit(
                 _FOLLOWER,
                 "    r.log.commit_to(m.commit)\n",
@@ -217,13 +227,13 @@ CONSENSUS: Final = (
         (
             Edit(
                 _PERSISTENCE,
-                "if m.term == r.term and m.index and r.log.note_durable",
-                "if m.index and r.log.note_durable",
+                "if m.term == r.term and m.index and r.log.record_durable",
+                "if m.index and r.log.record_durable",
             ),
             Edit(
                 _LOG,
                 "if index <= self.durable or self.term_at(index) != term:",
-                "if index <= self.durable or index > self.handed:",
+                "if index <= self.durable or index > self.submitted:",
             ),
         ),
         NamedTests(
@@ -297,7 +307,7 @@ CONSENSUS: Final = (
     Mutant(
         "stalled leader leaves too early",
         "a follower that is far behind counts as able to vote without having tested its disk",
-        (Edit(_SYNC_PROBE, "        r.life = replace(r.life)\n", ""),),
+        (Edit(_SYNC_PROBE, "        r.log_identity = replace(r.log_identity)\n", ""),),
         Seeds(options=("--stall",)),
     ),
 )

@@ -65,7 +65,7 @@ HISTORIES: Final = (
         (
             Edit(
                 "zetcd/core/raft/election.py",
-                "        pair = membership.future_pair(r)\n",
+                "        pair = membership.remaining_voter_pair(r)\n",
                 "        pair = ()\n",
             ),
         ),

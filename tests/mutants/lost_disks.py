@@ -12,7 +12,11 @@ LOST_DISKS: Final = (
     Mutant(
         "new log counts at once",
         "a member that has lost its disk votes and acknowledges as if it had forgotten nothing",
-        (Edit("zetcd/runtime/files/log_storage.py", "is_mute=True)", "is_mute=False)"),),
+        (
+            Edit(
+                "zetcd/runtime/files/log_storage.py", "is_recovering=True)", "is_recovering=False)"
+            ),
+        ),
     ),
     Mutant(
         "new log admitted too early",
@@ -29,8 +33,8 @@ LOST_DISKS: Final = (
         (
             Edit(
                 "zetcd/core/raft/follower.py",
-                "if not m.is_news and not r.life.is_mute:",
-                "if not m.is_news:",
+                "if not m.is_commit_update and not r.log_identity.is_recovering:",
+                "if not m.is_commit_update:",
             ),
         ),
         NamedTests(
@@ -59,8 +63,8 @@ LOST_DISKS: Final = (
         (
             Edit(
                 _RECOVERY,
-                "is_open or dict(r.life.founders).get(m.sender) == m.life",
-                "is_open or m.life != 0",
+                "is_open or dict(r.log_identity.founders).get(m.sender) == m.log_id",
+                "is_open or m.log_id != 0",
             ),
         ),
     ),
@@ -70,8 +74,8 @@ LOST_DISKS: Final = (
         (
             Edit(
                 _RECOVERY,
-                "        others == [r.answers.recovering_voter]\n",
-                "        r.answers.recovering_voter in others\n",
+                "        others == [r.recovery_responses.recovering_voter]\n",
+                "        r.recovery_responses.recovering_voter in others\n",
             ),
         ),
     ),

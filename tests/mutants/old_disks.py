@@ -8,12 +8,14 @@ from tests.mutants.mutant import Edit, Mutant, NamedTests, Seeds
 
 _OLD_LOGS: Final = "zetcd/core/raft/old_logs.py"
 _DIVERGENCE: Final = "zetcd/core/raft/divergence.py"
-_NOTHING_IS_SUPERSEDED: Final = (Edit(_OLD_LOGS, "    _note_admitted(r, ((peer, index),))\n", ""),)
+_NOTHING_IS_SUPERSEDED: Final = (
+    Edit(_OLD_LOGS, "    _record_admitted(r, ((peer, index),))\n", ""),
+)
 _NOBODY_KNOWS_BETTER: Final = (
     Edit(_OLD_LOGS, "    _merge(r, r.old_logs.acknowledged, pairs)\n", ""),
 )
 _NOBODY_DIVERGES: Final = (
-    Edit(_DIVERGENCE, "    if newest <= FOUNDING_TERM:\n", "    if True:\n"),
+    Edit(_DIVERGENCE, "    if newest <= BOOTSTRAP_TERM:\n", "    if True:\n"),
 )
 _ONE_LEADER_A_TERM: Final = (Edit(_DIVERGENCE, "own.get(start.term, start) != start", "False"),)
 
@@ -47,7 +49,7 @@ OLD_DISKS: Final = (
         (
             Edit(
                 "zetcd/core/raft/replication.py",
-                "append if known is None else replace(append, known=known)",
+                "append if known is None else replace(append, known_logs=known)",
                 "append",
             ),
         ),

@@ -41,7 +41,7 @@ OPERATOR: Final = (
         "refill beside a living pod",
         "A member whose claim is gone gets a new volume under its id, though its pod may still run.",
         "rules/members.py",
-        "if each.claim is None and each.pod is None and not each.answers:",
+        "if each.claim is None and each.pod is None and not each.is_reachable:",
         "if each.claim is None:",
     ),
     _bug(
@@ -105,7 +105,7 @@ OPERATOR: Final = (
         "a pause is ignored",
         "A paused cluster is changed.",
         "decide.py",
-        "if world.spec.paused:",
+        "if observed.spec.paused:",
         "if False:",
     ),
 )

@@ -51,7 +51,7 @@ READS: Final = (
         (
             Edit(
                 _READ_ONLY,
-                "    reads.round_id = 0\n    reads.has_heard_leader = False\n",
+                "    reads.round_id = 0\n    reads.has_leader_contact = False\n",
                 "    reads.round_id = 0\n",
             ),
         ),
@@ -117,7 +117,7 @@ READS: Final = (
         (
             Edit(
                 _LESSOR,
-                "        self._run(lease, lease.granted_ttl, now)\n        return Renewal(",
+                "        self._set_expiry(lease, lease.granted_ttl, now)\n        return Renewal(",
                 "        return Renewal(",
             ),
         ),

@@ -16,7 +16,7 @@ REPAIRS: Final = (
         "a member gives up its log and its vote for a segment that a checkpoint could replace",
         (
             Edit(_POLICY, "damage is None or damage.is_usable or ", "damage is None or "),
-            Edit(_POLICY, " is not None and self._has_admitter():", " is not None:"),
+            Edit(_POLICY, " is not None and self._can_be_readmitted():", " is not None:"),
         ),
         _ACCIDENTS,
     ),
@@ -24,11 +24,15 @@ REPAIRS: Final = (
         "repair: a read error costs the log",
         "an unreadable log is replaced at once, although the error may pass and nobody leads",
         (
-            Edit(_POLICY, "LASTING_SECONDS: Final = 10.0", "LASTING_SECONDS: Final = 0.0"),
             Edit(
                 _POLICY,
-                " and self._has_admitter():",
-                " and (lost.is_unreadable or self._has_admitter()):",
+                "PERSISTENT_ERROR_SECONDS: Final = 10.0",
+                "PERSISTENT_ERROR_SECONDS: Final = 0.0",
+            ),
+            Edit(
+                _POLICY,
+                " and self._can_be_readmitted():",
+                " and (lost.is_unreadable or self._can_be_readmitted()):",
             ),
         ),
         _ACCIDENTS,

@@ -29,8 +29,8 @@ SERVING: Final = (
         (
             Edit(
                 "zetcd/gateway/read_server.py",
-                "return not self._gate.is_clear and self._standing.obstacle(Need.READING) is not None",
-                "return False",
+                "and self._serving_state.obstacle(Requirement.READING) is not None",
+                "and False",
             ),
         ),
         Seeds(count=150),
@@ -73,8 +73,8 @@ SERVING: Final = (
         (
             Edit(
                 _RULE,
-                "Need.CURRENT: (Obstacle.STOPPING, *_OF_STORE, Obstacle.LEARNER),",
-                "Need.CURRENT: (Obstacle.STOPPING, Obstacle.LEARNER),",
+                "Requirement.CURRENT: (Obstacle.STOPPING, *_STORE_OBSTACLES, Obstacle.LEARNER),",
+                "Requirement.CURRENT: (Obstacle.STOPPING, Obstacle.LEARNER),",
             ),
         ),
         _named(

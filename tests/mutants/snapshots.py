@@ -79,7 +79,7 @@ SNAPSHOTS: Final = (
         (
             Edit(
                 "zetcd/actors/snapshot/transfer.py",
-                "            self._present = _Present(offer, self._files.verification(name))\n",
+                "            self._local_copy = _LocalCopy(offer, self._files.verification(name))\n",
                 "            self._files.verification(name).close()\n"
                 "            self._send_to_raft(SnapshotFetched(offer))\n",
             ),
@@ -224,8 +224,8 @@ SNAPSHOTS: Final = (
         (
             Edit(
                 "zetcd/compat/page_copy.py",
-                "        if room < 0:\n",
-                "        if room < -(1 << 62):\n",
+                "        if capacity < 0:\n",
+                "        if capacity < -(1 << 62):\n",
             ),
         ),
         NamedTests(("tests/unit/runtime/lmdb/test_pages.py",), _NO_PAGES),

@@ -162,7 +162,7 @@ STATE_MACHINE: Final = (
             Edit(
                 _HAND_OUT,
                 "        watcher.next_revision = hub.revision + 1\n"
-                "        hub.withhold(watcher, chunks[sent:], now)",
+                "        hub.make_victim(watcher, chunks[sent:], now)",
                 "        watcher.next_revision = hub.revision + 1\n        hub.settle(watcher)",
             ),
         ),

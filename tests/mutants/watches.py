@@ -48,7 +48,9 @@ WATCHES: Final = (
         "a new watch actor is not told of a cancellation that came behind an unanswered creation",
         (
             Edit(
-                "zetcd/gateway/watches/position.py", "        self.unanswered.append(request)\n", ""
+                "zetcd/gateway/watches/position.py",
+                "        self.outstanding.append(request)\n",
+                "",
             ),
         ),
         _TESTS,

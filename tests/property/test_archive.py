@@ -12,11 +12,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.member_state import Seen
+from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.object_store import StoredObject
-from zetcd.core.archive.committed import Said
-from zetcd.core.archive.cover import Contents, path_from, routes
+from zetcd.core.archive.committed import ReportedCommit
+from zetcd.core.archive.cover import Contents, path_from, restore_chains
 from zetcd.messages.raft import EntryType, HardState, LogEntry
 from zetcd.messages.storage import StorageAppend
 from zetcd.offline.check.member_lock import MemberPaths
@@ -84,7 +84,7 @@ class Member:
         self.store = store
         options = LogOptions(cluster_id=CLUSTER, member_id=member_id, segment_bytes=2048)
         self.storage: LogStorage = open_log(OSFileSystem(), str(self.paths.wal_dir), options)
-        self.said = Said(0, 0)
+        self.said = ReportedCommit(0, 0)
         #: Appends that Raft has accepted but that have not been written to disk yet.
         self.unwritten: list[StorageAppend] = []
         self.archiver: Archiver | None = None
@@ -94,7 +94,7 @@ class Member:
         """Append entries. If the disk is slow, they are not written until a later append."""
         term = entries[-1].term
         self.unwritten.append(StorageAppend(tuple(entries), HardState(term, 0, 0)))
-        self.said = Said(term, committed)
+        self.said = ReportedCommit(term, committed)
         if not is_slow:
             self.storage.append(self.unwritten)
             self.unwritten = []
@@ -106,7 +106,11 @@ class Member:
             if self.archiver is None:
                 archive = StoredArchive(self.store, CLUSTER)
                 self.archiver = Archiver(
-                    self.paths, archive, lambda: Seen(self.said), seconds_max=0.0, segments_kept=2
+                    self.paths,
+                    archive,
+                    lambda: MemberObservation(self.said),
+                    seconds_max=0.0,
+                    segments_kept=2,
                 )
             self.archiver.step(self.now, int(self.now * 1000), is_last=is_last)
             while self.archiver.join():
@@ -170,7 +174,7 @@ def test_any_crash_and_any_fault_leaves_a_whole_archive(
         archive = StoredArchive(store, CLUSTER)
         contents = archive.contents()
         found: dict[int, LogEntry] = {}
-        for route in routes(contents):
+        for route in restore_chains(contents):
             assert route.segments == path_from(contents.segments, 0)
             for segment in archive.segments(route):
                 found |= {each.index: each for each in segment.entries}

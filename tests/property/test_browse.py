@@ -18,7 +18,7 @@ from zetcd.core.mvcc.budget import Meter
 from zetcd.core.mvcc.view import View
 from zetcd.gateway.reads.children import list_children
 from zetcd.gateway.reads.records import list_changes
-from zetcd.gateway.reads.turn import Turn
+from zetcd.gateway.reads.turn import ReadIteration
 from zetcd.messages.browse import ChildrenRequest, HistoryRequest
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.limits import Budget
@@ -45,7 +45,7 @@ def stored(changes):
 
 
 def answer(stage, read, request, budget, *more):
-    turn = Turn(GatewayConfig())
+    turn = ReadIteration(GatewayConfig())
     with stage.backend.read() as turn.transaction:
         turn.view = View(turn.transaction)
         *_, last = read(turn, request, Meter(budget), *more)

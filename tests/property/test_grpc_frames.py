@@ -44,7 +44,7 @@ from zetcd.gateway.transport.grpc import (
     Event,
     HalfClosed,
     Opened,
-    Sent,
+    SendResult,
     StreamMessage,
     Transport,
     TransportOptions,
@@ -152,7 +152,7 @@ class Echo:
                 self.transport.send(event.token, event.message)
             self.transport.finish(event.token)
         else:
-            self.transport.answer(event.token, event.message)
+            self.transport.respond_unary(event.token, event.message)
 
 
 def check(transport: Transport) -> None:
@@ -163,7 +163,7 @@ def check(transport: Transport) -> None:
     assert shared.queued_bytes == sum(each.queued_bytes for each in connections)
     assert shared.assembling_bytes == sum(each.assembling_bytes for each in connections)
     assert shared.intake_bytes == sum(sum(each.grants.values()) for each in connections)
-    assert set(shared.wanting) == {each.number for each in connections if each.wanting}
+    assert set(shared.awaiting_grant) == {each.number for each in connections if each.wanting}
     assert set(shared.granted) == {each.number for each in connections if each.intake_bytes}
     for connection in connections:
         check_connection(connection)
@@ -325,7 +325,7 @@ def test_windows_are_kept_and_used(initial: int, script: list[tuple[str, int, in
     for what, which, amount in script:
         stream_id = which * 2 + 1
         if what == "send":
-            assert peer.transport.send(tokens[which], b"%d" % which * amount) is Sent.TAKEN
+            assert peer.transport.send(tokens[which], b"%d" % which * amount) is SendResult.TAKEN
             wanted[stream_id] += message(b"%d" % which * amount)
         elif what == "answer":
             take()
@@ -334,7 +334,7 @@ def test_windows_are_kept_and_used(initial: int, script: list[tuple[str, int, in
             peer.send(call(stream_id))
             (event,) = peer.events()
             tokens.append(event.token)
-            peer.transport.answer(event.token, b"a" * amount)
+            peer.transport.respond_unary(event.token, b"a" * amount)
         elif what == "stream window":
             take()
             windows[stream_id] += amount

@@ -12,7 +12,7 @@ from tests.unit.gateway.transport.http.browser import Browser, request_of
 from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.transport.grpc import Call
-from zetcd.gateway.transport.http import HttpAnswer, HttpRequest
+from zetcd.gateway.transport.http import HttpRequest, HttpResponse
 from zetcd.gateway.transport.http.json_messages import BadJson, read_json, to_json
 from zetcd.gateway.transport.http.json_stream import JsonSplitter
 
@@ -58,9 +58,9 @@ def test_anything_may_come(data: bytes, sizes: list[int]) -> None:
         while events:
             for event in events:
                 if isinstance(event, HttpRequest):
-                    transport.respond(event.token, HttpAnswer(200, "text/plain", b"fine"))
+                    transport.respond(event.token, HttpResponse(200, "text/plain", b"fine"))
                 elif isinstance(event, Call):
-                    transport.answer(event.token, b"")
+                    transport.respond_unary(event.token, b"")
                 else:
                     transport.send(event.token, b"")
             events = browser.listen()

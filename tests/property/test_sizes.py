@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from tests.property.test_browse import KEYS, TEXTS, answer, model_child, stored
-from zetcd.api.sizes import Largest
+from zetcd.api.sizes import LargestChildren
 from zetcd.core.auth.ranges import Ranges
 from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX
 from zetcd.gateway.reads.search import search_keys
@@ -68,7 +68,7 @@ def test_the_pages_of_sizes_add_up_to_the_largest_readable_children(
     ranges = Ranges(granted)
     history = [e for e in history_of(changes) if e[1].startswith(place[0]) and ranges.covers(e[1])]
     expected = model_sizes(history, *place)
-    largest = Largest(SizesRequest(*place), limit)
+    largest = LargestChildren(SizesRequest(*place), limit)
     while largest.request:
         largest.add(answer(stage, measure_children, largest.request, budget, ranges.bounds()))
     expected.sort(key=lambda each: -each.live_bytes - each.history_bytes)

@@ -56,7 +56,7 @@ from zetcd.messages.kv import (
     TxnResponse,
 )
 from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
-from zetcd.messages.limits import Limit, LimitSetRequest, StoredUse
+from zetcd.messages.limits import Limit, LimitSetRequest, StoredUsage
 from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -454,10 +454,10 @@ class StoreMachine(RuleBasedStateMachine):
     def limits_know_how_much_there_is(self) -> None:
         with self.backend.read() as transaction:
             view = View(transaction)
-            for (_, prefix), use in AuthTables(transaction).uses().items():
+            for (_, prefix), use in AuthTables(transaction).usages().items():
                 found = [each for each in view.live(b"\0", b"\0") if each[0].startswith(prefix)]
                 size = sum(len(each.key) + len(each.value) for each in view.kvs(found))
-                assert use == StoredUse(len(found), size)
+                assert use == StoredUsage(len(found), size)
 
     @invariant()
     def leases_know_their_keys(self) -> None:

@@ -76,7 +76,7 @@ class RoomMachine(RuleBasedStateMachine):
 
     def open(self) -> None:
         OSFileSystem().make_directory(str(self.path))
-        here = lmdb_trust.witness(self.path)
+        here = lmdb_trust.trust_token(self.path)
         is_trusted = lmdb_trust.open_directory(self.path, here)
         assert is_trusted or not self.index, "a store that was whole is not believed"
         backend = LmdbBackend(self.path, map_bytes=self.map_bytes)

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from zetcd.core.watch.interval import IntervalList, prefix_end
-from zetcd.core.watch.stream import Gateway, Session, Stream
+from zetcd.core.watch.stream import GatewayState, Session, Stream
 from zetcd.core.watch.watcher import Watcher
 from zetcd.core.watch.watcher_group import PREFIX_BYTES_MAX, WatcherGroup
 from zetcd.messages.watch import WatchCreateRequest
@@ -19,7 +19,7 @@ PREFIXES = st.one_of(KEYS, LONG_PREFIX)
 
 
 def watcher(key: bytes, end: bytes) -> Watcher:
-    stream = Stream(Session(Gateway(0), 1), 1, (1, 1))
+    stream = Stream(Session(GatewayState(0), 1), 1, (1, 1))
     return Watcher(stream, 0, WatchCreateRequest(1, key, end), 1)
 
 

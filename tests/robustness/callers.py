@@ -15,7 +15,7 @@ from tests.robustness import calls
 from tests.robustness.history import PREFIX, Operation, Outcome, WatchHistory, WatchRecord
 from zetcd.api.protobuf import decode, encode
 from zetcd.client import AsyncClient, ClientOptions
-from zetcd.client.grpc.connection import Connection, Ended, Leaving, Received
+from zetcd.client.grpc.connection import CallEnded, Connection, GoAwayReceived, MessageReceived
 from zetcd.client.grpc.translation import METHODS, SNAPSHOT, WATCH, error_body
 from zetcd.client.watch_stream import WatchCompacted
 from zetcd.common.varint import bytes_field, number_field
@@ -171,12 +171,12 @@ class _Channel(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         for event in self.connection.receive(data):
-            if isinstance(event, Leaving):
+            if isinstance(event, GoAwayReceived):
                 self.is_usable = False
-            elif isinstance(event, Received) and event.stream_id in self.calls:
+            elif isinstance(event, MessageReceived) and event.stream_id in self.calls:
                 self.connection.consumed(event.stream_id, len(event.message))
                 self.calls[event.stream_id].put_nowait(event.message)
-            elif isinstance(event, Ended) and event.stream_id in self.calls:
+            elif isinstance(event, CallEnded) and event.stream_id in self.calls:
                 self.calls[event.stream_id].put_nowait(_error_of(event))
         self.flush()
 
@@ -186,7 +186,7 @@ class _Channel(asyncio.Protocol):
         self.connection.output.clear()
 
 
-def _error_of(end: Ended) -> ZetcdError | None:
+def _error_of(end: CallEnded) -> ZetcdError | None:
     if end.status.code is Code.OK:
         return None
     body = error_body(end.status, is_untouched=end.is_untouched)

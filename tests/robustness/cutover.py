@@ -36,14 +36,14 @@ from tests.robustness.checkers.ownership import check_ownership
 from tests.robustness.checkers.watch_guarantees import check_is_complete, check_watch
 from tests.robustness.history import PREFIX, Operation, Outcome, WatchHistory, WatchRecord
 from tests.robustness.load import OPERATION_SECONDS_MAX, Load
-from zetcd.backup.mark import present_of
+from zetcd.backup.mark import current_position
 from zetcd.client.grpc.transport import tls_context
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.lease import LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest
 from zetcd.messages.standby import Phase, SwitchRequest
 from zetcd.runtime.standby_socket import MemberSocket
-from zetcd.standby.source import Source
+from zetcd.standby.source import SourceClient
 
 #: Each fault specifies what to kill, except for the last one, which suspends the command until the replicators have
 #: abandoned its attempt.
@@ -172,7 +172,7 @@ class Round:
     def _record(self):
         member = MemberSocket(self._standby.nodes[0].config)
         try:
-            return member.ask(SwitchRequest(), PATIENCE_SECONDS).record
+            return member.request(SwitchRequest(), PATIENCE_SECONDS).record
         finally:
             member.close()
 
@@ -272,7 +272,7 @@ class Round:
     def _check(self, *, has_late_alarm):
         history, decided = self._load.history, self._record()
         hidden = replace(self._etcd.options, endpoints=(self._etcd.members[0].hidden_url,))
-        with Source(hidden) as source:
+        with SourceClient(hidden) as source:
             old = source.call("KV/Range", pb.RangeRequest(key=b"k"), pb.RangeResponse, 20).header
         assert old.revision == decided.revision, "etcd has changed after the decision"
         with self._standby.client() as client:
@@ -299,7 +299,7 @@ class Round:
 def changes_at(client, first=1):
     """Read the history of the workload's keys from a primary or standby, starting at revision ``first``."""
     everything = WatchHistory("watch of everything", PREFIX, first)
-    last, _ = present_of(client)
+    last, _ = current_position(client)
     with client.watch_prefix(b"", start_revision=first) as watch:
         while everything.revision < last:
             response = watch.next(timeout=PATIENCE_SECONDS)

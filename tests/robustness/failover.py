@@ -266,10 +266,10 @@ def _record_of(region):
     """Fetch the region's role using a linearizable read."""
     with closing(MemberSocket(region.configs[0])) as member:
         _wait(
-            lambda: member.ask(SwitchRequest(), PATIENCE_SECONDS).outcome is Answered.DONE,
+            lambda: member.request(SwitchRequest(), PATIENCE_SECONDS).outcome is Answered.DONE,
             f"{region.name} has a quorum",
         )
-        return member.ask(SwitchRequest(), PATIENCE_SECONDS).record
+        return member.request(SwitchRequest(), PATIENCE_SECONDS).record
 
 
 @click.command()

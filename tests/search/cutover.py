@@ -15,12 +15,12 @@ from collections import deque
 from functools import cache
 from typing import NamedTuple
 
-from zetcd.core.standby import Clients, clients_of, switch, unconfirmed
+from zetcd.core.standby import ClientMode, client_mode, switch, unconfirmed
 from zetcd.messages.cluster import Member
 from zetcd.messages.standby import Outcome, Phase, StandbyRecord, StandbyStatus, SwitchRequest
 from zetcd.messages.standby import SwitchAction as Action
 from zetcd.standby import cutover
-from zetcd.standby.cutover import Lift, SourceState, Step
+from zetcd.standby.cutover import CutoverStep, LiftFence, SourceState
 
 
 class Bounds(NamedTuple):
@@ -102,14 +102,14 @@ def first_world(bounds):
 def execute(cluster, at, request):
     """Apply a request, and return the new cluster state and the rejection reason, if any."""
     if cluster.record is None:
-        if isinstance(request, Lift):
+        if isinstance(request, LiftFence):
             return cluster._replace(alarms=cluster.alarms - {request.attempt}), ""
         raised = {request} if isinstance(request, int) else set()
         return cluster._replace(alarms=cluster.alarms | raised), ""
     if not isinstance(request, SwitchRequest):
         if cluster.is_standby:
             return cluster, "only a primary takes it over the network"
-        request = cutover.at_zetcd(request, 1 - at)
+        request = cutover.zetcd_request(request, 1 - at)
     record, refusal = switch(cluster.record, request, range(len(cluster.known)), cluster.revision)
     return cluster._replace(record=record), refusal
 
@@ -162,9 +162,9 @@ def replay(world, at):
 
 def request_of(at, attempt):
     """Return the target cluster and the request for the current step, or None if the step is read-only."""
-    if attempt.step in (Step.HOLD, Step.PROMOTE):
+    if attempt.step in (CutoverStep.HOLD, CutoverStep.PROMOTE):
         return at, attempt.switch()
-    return (1 - at, attempt.number) if attempt.step is Step.FENCE else None
+    return (1 - at, attempt.number) if attempt.step is CutoverStep.FENCE else None
 
 
 def take_step(world, at, attempt):
@@ -172,7 +172,7 @@ def take_step(world, at, attempt):
     if sent := request_of(at, attempt):
         cluster, refusal = execute(world.clusters[sent[0]], *sent)
         world = world.having(sent[0], cluster)
-    if attempt.step in (Step.FENCE, Step.VERIFY):
+    if attempt.step in (CutoverStep.FENCE, CutoverStep.VERIFY):
         return world, attempt.after(source_state(world.clusters[1 - at]))
     return world, attempt.after(status(world.clusters[at], refusal))
 
@@ -248,7 +248,7 @@ class Search:
 
     def _steps(self, world, at, attempt):
         after, advanced = take_step(world, at, attempt)
-        if advanced.step is not Step.END:
+        if advanced.step is not CutoverStep.END:
             advanced = cutover.Attempt(
                 advanced.number, advanced.source, advanced.step, advanced.last
             )
@@ -279,7 +279,7 @@ class Search:
         served = [any(map(_is_serving, each.known)) for each in world.clusters]
         if source.record is None:
             served[0] = any(
-                clients_of(each, is_current=True) is Clients.PASSED for each in standby.known
+                client_mode(each, is_current=True) is ClientMode.PASSED for each in standby.known
             )
         serving = [
             each for at, each in enumerate(world.clusters) if served[at] or each.takes_writes
@@ -300,8 +300,8 @@ class Search:
             return
         attempt = begin(world, at)
         assert attempt is not None, "the other cluster is no standby that is ready"
-        for _ in range(2 * len(Step)):
-            if attempt.step is not Step.END:
+        for _ in range(2 * len(CutoverStep)):
+            if attempt.step is not CutoverStep.END:
                 world, attempt = take_step(self._caught_up(world), at, attempt)
         world = self._settled(world)
         self._check_safety(world)

@@ -11,11 +11,11 @@ from zetcd.core.standby import FORCED_REVISIONS
 from zetcd.messages.standby import Conflict, SwitchRequest
 from zetcd.messages.standby import SwitchAction as Action
 from zetcd.standby import two_primaries
-from zetcd.standby.two_primaries import Side, claim, conflict_between
+from zetcd.standby.two_primaries import ClusterState, claim, conflict_between
 
 
 def sides_of(world):
-    return [Side(at, each.record, each.revision) for at, each in enumerate(world.clusters)]
+    return [ClusterState(at, each.record, each.revision) for at, each in enumerate(world.clusters)]
 
 
 def forced(world, at, *, is_rehearsal):

@@ -23,8 +23,8 @@ from zetcd.messages.raft import (
     History,
     HistoryOrigin,
     HistoryState,
-    Life,
     LogEntry,
+    LogIdentity,
     SnapshotMetadata,
     VoteResp,
 )
@@ -43,7 +43,7 @@ class Broken(AssertionError):
 class Disk(NamedTuple):
     """The durable state that survives a power loss."""
 
-    life: Life
+    life: LogIdentity
     history: HistoryState = HistoryState()
     hard_state: HardState = HardState()
     snapshot: SnapshotMetadata = NO_SNAPSHOT
@@ -57,7 +57,7 @@ class Disk(NamedTuple):
         if append.entries:
             entries = entries[: append.entries[0].index - snapshot.index - 1] + append.entries
         return Disk(
-            append.life or self.life,
+            append.log_identity or self.life,
             append.history or self.history,
             append.hard_state or self.hard_state,
             snapshot,
@@ -73,7 +73,7 @@ class Disk(NamedTuple):
             last_index=self.snapshot.index + len(self.entries),
             term_runs=tuple(TermRun(index, term) for term, index in sorted(runs.items())),
             tail=self.entries,
-            life=self.life,
+            log_identity=self.life,
             history=self.history,
         )
 
@@ -82,7 +82,9 @@ def empty_disk(log_id: int, founders: int = 0) -> Disk:
     """Return a new log that lists the first ``founders`` members. Pass 0 for a joining member."""
     entries = bootstrap_entries([Listed(each) for each in range(1, founders + 1)])
     return Disk(
-        Life(log_id, True), hard_state=HardState(min(1, founders), 0, founders), entries=entries
+        LogIdentity(log_id, True),
+        hard_state=HardState(min(1, founders), 0, founders),
+        entries=entries,
     )
 
 
@@ -91,7 +93,10 @@ def restored_disk(log_id: int, founders: int, digest: bytes) -> Disk:
     snapshot = SnapshotMetadata(founders + 1, 1, ConfState(tuple(range(1, founders + 1))))
     history = HistoryState(History(origin=HistoryOrigin.RESTORED, digest=digest))
     return Disk(
-        Life(log_id, True, restored_revision=7), history, HardState(1, 0, snapshot.index), snapshot
+        LogIdentity(log_id, True, restored_revision=7),
+        history,
+        HardState(1, 0, snapshot.index),
+        snapshot,
     )
 
 
@@ -117,7 +122,7 @@ class Member:
             pre_vote=False,
             check_quorum=False,
             append_bytes_max=1,
-            defers_news=True,
+            defers_commit_updates=True,
             history_id=0 if is_old else 1000 * (1 + start) + disk.life.id,
             started_ms=disk.life.id,
         )
@@ -129,7 +134,7 @@ class Member:
         sent: list = []
         raft = self.core._raft
         before = (self.log(), raft.log.committed, raft.vote)
-        was_founding = recovery.is_founding(raft)
+        was_founding = recovery.is_bootstrapping(raft)
         if self.core.must_stop:
             return sent
         if kind == "message":
@@ -151,7 +156,11 @@ class Member:
         sent += self._work()
         if kind == "message":
             self._trace_lineage(what[0], what[1], before)
-        if not self.lineage and (was_founding or kind == "start") and not raft.life.is_mute:
+        if (
+            not self.lineage
+            and (was_founding or kind == "start")
+            and not raft.log_identity.is_recovering
+        ):
             self.lineage = FOUNDED
         return sent
 
@@ -171,9 +180,9 @@ class Member:
         raft = self.core._raft
         if raft.is_leader:
             raft.become_follower(raft.term, 0)
-        elif raft.life.is_mute:
+        elif raft.log_identity.is_recovering:
             raft.set_leader(0)
-            recovery.ask_founders(raft)
+            recovery.query_founders(raft)
         elif raft.persistence.is_state_durable(raft) and not election.awaits_own_vote(raft):
             self.core.campaign()
 
@@ -200,12 +209,12 @@ class Member:
         """Normalize counters so that equivalent states compare equal regardless of how they were reached."""
         raft = self.core._raft
         raft.histories.next_greeting = {}
-        raft.election_elapsed = raft.deference = raft.fitness.next_try = 0
+        raft.election_elapsed = raft.extra_election_ticks = raft.fitness.next_transfer_at = 0
         for progress in raft.progress.values():
             progress.is_fit = True
         disk = raft.persistence
         done = disk.confirmed_count
-        disk.handed_count -= done
+        disk.submitted_count -= done
         disk.state_at_count = max(0, disk.state_at_count - done)
         disk.confirmed_count = 0
 

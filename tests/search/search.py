@@ -344,7 +344,7 @@ class Search:
 
 def _lineage_on_disk(seen: Seen) -> str:
     disk = seen.disk
-    is_empty = disk.life.is_mute and disk.hard_state.term <= 1 and not disk.snapshot.index
+    is_empty = disk.life.is_recovering and disk.hard_state.term <= 1 and not disk.snapshot.index
     return "" if is_empty else seen.lineage
 
 

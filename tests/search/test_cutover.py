@@ -6,7 +6,7 @@ import pytest
 
 from tests.search.cutover import SHORT, Bounds, Search
 from zetcd.messages.standby import Phase
-from zetcd.standby.cutover import Lift, settle
+from zetcd.standby.cutover import LiftFence, settle
 
 
 @pytest.mark.parametrize("bounds", SHORT, ids=str)
@@ -19,14 +19,16 @@ def test_no_order_of_events_breaks_a_promise(bounds):
 
 
 def lifts_before_abandoning(record, fences, overdue):
-    first = (Lift(overdue),) if record.phase is Phase.HELD else ()
+    first = (LiftFence(overdue),) if record.phase is Phase.HELD else ()
     return first + settle(record, fences, overdue)
 
 
 def lifts_every_fence(record, fences, overdue):
     is_open = record.is_standby and record.phase is Phase.OPEN
     return (
-        (Lift(record.attempt + 1),) if is_open and not fences else settle(record, fences, overdue)
+        (LiftFence(record.attempt + 1),)
+        if is_open and not fences
+        else settle(record, fences, overdue)
     )
 
 

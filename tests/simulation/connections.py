@@ -237,11 +237,11 @@ class GrpcConnection(Connection):
 
     def _receive(self, content: bytes) -> None:
         for event in self._http.receive(content):
-            if type(event) is grpc.Received:
+            if type(event) is grpc.MessageReceived:
                 self._on_message(*event)
-            elif type(event) is grpc.Ended:
+            elif type(event) is grpc.CallEnded:
                 self._tell(event.stream_id, self._answer(event))
-            elif type(event) is grpc.Leaving:
+            elif type(event) is grpc.GoAwayReceived:
                 self._is_leaving = True
         self._flush()
 
@@ -259,7 +259,7 @@ class GrpcConnection(Connection):
             self._cancel(call_id)
             self._tell(call_id, [request.response.FromString(message)])
 
-    def _answer(self, end: grpc.Ended) -> Answer:
+    def _answer(self, end: grpc.CallEnded) -> Answer:
         request, messages = self._calls.pop(end.stream_id)
         if end.status.code is not Code.OK:
             return _error(error_body(end.status, is_untouched=end.is_untouched))

@@ -16,7 +16,7 @@ from zetcd.actors import apply_actor, raft_actor, snapshot_actor, watch_actor
 from zetcd.actors.actor import APPLY, RAFT, SNAPSHOT, WATCH
 from zetcd.actors.gateway.node_side import GatewayActor, gateway_options
 from zetcd.actors.gateway_actor import NativeGatewayActor
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.common.defects import Defects
 from zetcd.gateway.etcd import EtcdGateway
 from zetcd.gateway.native.gateway import NativeGateway
@@ -24,7 +24,7 @@ from zetcd.gateway.options import GatewayOptions
 from zetcd.messages.base import Message
 from zetcd.messages.node import ApplyResults, Propose, ReadIndex, ReadIndexResult
 from zetcd.runtime.client_socket import ClientFrame, SendResult
-from zetcd.runtime.mailbox import Address, Received
+from zetcd.runtime.mailbox import Address, ReceivedMessage
 
 #: The latency from a gateway to its clients.
 _LATENCY_SECONDS: Final = 0.0002
@@ -104,7 +104,7 @@ class GatewayMailbox(MemoryMailbox):
             self._asked[message.request_id] = self._world.step
         return self.send(to, message)
 
-    def receive(self, limit: int) -> list[Received]:
+    def receive(self, limit: int) -> list[ReceivedMessage]:
         received = super().receive(limit)
         for _, _, message in received:
             self._show(message)
@@ -153,7 +153,7 @@ class NativeSocket:
 class _EtcdActor(GatewayActor[EtcdGateway]):
     """Moves bytes between a port and the gRPC transport, as the event loop of the real process does."""
 
-    def __init__(self, setting: ActorSetting, core: EtcdGateway, port: Port) -> None:
+    def __init__(self, setting: ActorContext, core: EtcdGateway, port: Port) -> None:
         super().__init__(setting, core, lambda _token: "")
         self._port = port
         #: Mappings from the port's connection numbers to the transport's, and vice versa.
@@ -200,7 +200,7 @@ class _EtcdActor(GatewayActor[EtcdGateway]):
         return min(super().wait_seconds(now), max(0.0, due - now))
 
 
-def _options(setting: ActorSetting) -> GatewayOptions:
+def _options(setting: ActorContext) -> GatewayOptions:
     """Return the production gateway options, with time and randomness made deterministic.
 
     With these options, any unexpected exception fails the run.
@@ -214,13 +214,13 @@ def _options(setting: ActorSetting) -> GatewayOptions:
     )
 
 
-def native_gateway(setting: ActorSetting, port: Port) -> NativeGatewayActor:
+def native_gateway(setting: ActorContext, port: Port) -> NativeGatewayActor:
     """Create a gateway for the native protocol."""
     core = NativeGateway(_options(setting), setting.clock.now())
     return NativeGatewayActor(setting, core, NativeSocket(port))
 
 
-def etcd_gateway(setting: ActorSetting, port: Port) -> GatewayActor[EtcdGateway]:
+def etcd_gateway(setting: ActorContext, port: Port) -> GatewayActor[EtcdGateway]:
     """Create a gateway for the etcd API."""
     return _EtcdActor(setting, EtcdGateway(_options(setting)), port)
 

@@ -13,10 +13,10 @@ from tests.simulation.network import Network, SimulatedLinks
 from tests.simulation.world import World
 from zetcd.common.scalars import NodeID
 from zetcd.config import Config
-from zetcd.core.membership import Found, Joining, identify
+from zetcd.core.membership import JoinConfig, JoinIdentity, identify
 from zetcd.errors import CannotJoin
 from zetcd.messages.codec import UnionDecoder, encode
-from zetcd.messages.node import MembersAnswer, MembersQuery, PeerJoin
+from zetcd.messages.node import MembersQuery, MembersResponse, PeerJoin
 from zetcd.runtime.peers.links import KIND_JOIN
 
 _DECODER: Final = UnionDecoder(PeerJoin)
@@ -34,13 +34,13 @@ class Questions:
         network: Network,
         config: Config,
         asked_urls: tuple[str, ...],
-        found: Callable[[Found], None],
+        found: Callable[[JoinIdentity], None],
     ) -> None:
         """Start querying. ``found`` is called once with this node's identity."""
         self._world = world
-        self._joining = Joining(config.name, config.initial_advertise_peer_urls, asked_urls)
+        self._joining = JoinConfig(config.name, config.initial_advertise_peer_urls, asked_urls)
         self._found = found
-        self._answers: dict[NodeID, MembersAnswer] = {}
+        self._answers: dict[NodeID, MembersResponse] = {}
         self._since = world.now
         self._is_over = False
         self._links = SimulatedLinks(network, config.member_id(), {}, self._take)
@@ -50,7 +50,7 @@ class Questions:
         if self._is_over:
             return
         query = encode(MembersQuery(self._joining.peer_urls))
-        for url in self._joining.asked_urls:
+        for url in self._joining.query_urls:
             self._links.send_once((url,), 0, query, kind=KIND_JOIN)
         self._decide()
         self._world.after(_ASK_INTERVAL_SECONDS, self._ask)
@@ -59,12 +59,12 @@ class Questions:
         """Process query responses, ignoring other frames from members that already know about this node."""
         for frame in self._links.receive(1_000):
             answer = _DECODER.decode(frame.body) if frame.kind == KIND_JOIN else None
-            if isinstance(answer, MembersAnswer):
+            if isinstance(answer, MembersResponse):
                 self._answers[answer.sender] = answer
         self._decide()
 
     def _decide(self) -> None:
-        is_complete = len(self._answers) >= len(self._joining.asked_urls)
+        is_complete = len(self._answers) >= len(self._joining.query_urls)
         is_late = self._world.now >= self._since + _MORE_ANSWERS_SECONDS
         if self._is_over or not self._answers or not (is_complete or is_late):
             return

@@ -27,7 +27,7 @@ from tests.simulation.node import SimulatedNode
 from tests.simulation.store import SimulatedStore, StoreSource, packed_tables, unpack_tables
 from tests.simulation.world import World
 from zetcd.core.apply import Applier, Identity
-from zetcd.core.apply.tables import refound
+from zetcd.core.apply.tables import reset_for_new_cluster
 from zetcd.core.mvcc.range import execute_range
 from zetcd.core.mvcc.state import load_state, save_state
 from zetcd.core.mvcc.view import View
@@ -35,7 +35,7 @@ from zetcd.errors import ZetcdError
 from zetcd.messages.base import Message
 from zetcd.messages.kv import PutRequest, RangeRequest
 from zetcd.messages.raft import (
-    FOUNDING_TERM,
+    BOOTSTRAP_TERM,
     ConfChange,
     ConfChangeType,
     HardState,
@@ -43,7 +43,7 @@ from zetcd.messages.raft import (
 )
 from zetcd.messages.storage import StorageAppend
 from zetcd.offline.new_history import content_digest, restored_history
-from zetcd.offline.restore import founders_of, restored_index
+from zetcd.offline.restore import initial_members_of, restored_index
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.log_storage import open_log
 
@@ -220,11 +220,13 @@ class Meeting:
         self.lose_disk(node)
         config, store = node.config, SimulatedStore()
         unpack_tables(backup, store)
-        founders = founders_of(config)
+        founders = initial_members_of(config)
         with store.write() as transaction:
-            refound(transaction, Identity(config.cluster_id(), node.node_id), founders)
+            reset_for_new_cluster(
+                transaction, Identity(config.cluster_id(), node.node_id), founders
+            )
             state = load_state(transaction)
-            state.consistent_index, state.applied_term = restored_index(founders), FOUNDING_TERM
+            state.consistent_index, state.applied_term = restored_index(founders), BOOTSTRAP_TERM
             save_state(transaction, state)
         with store.read() as transaction:
             history = restored_history(HistoryOrigin.RESTORED, content_digest(transaction), 0)
@@ -235,9 +237,9 @@ class Meeting:
         files = CheckpointFiles(node.disk, config.snapshot_dir(), config.cluster_id())
         snapshot = files.make(StoreSource(store, node.disk)).snapshot
         log = open_log(node.disk, LOG_DIRECTORY, node.log_options())
-        life = replace(log.life, restored_revision=state.current_revision)
-        hard_state = HardState(FOUNDING_TERM, 0, snapshot.index)
-        log.append([StorageAppend((), hard_state, snapshot, life=life, history=history)])
+        life = replace(log.log_identity, restored_revision=state.current_revision)
+        hard_state = HardState(BOOTSTRAP_TERM, 0, snapshot.index)
+        log.append([StorageAppend((), hard_state, snapshot, log_identity=life, history=history)])
         log.close()
         self.world.note("restored", node.name)
 

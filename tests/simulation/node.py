@@ -34,16 +34,16 @@ from tests.simulation.store import LoadedStore, SimulatedStore, StoreFile, Store
 from tests.simulation.world import NodeClock, World
 from zetcd.actors import apply_actor, raft_actor, snapshot_actor, wal_actor, watch_actor
 from zetcd.actors.actor import APPLY, RAFT, SNAPSHOT, SUPERVISOR, WAL, WATCH, Actor
-from zetcd.actors.apply.store_opening import Shortfall, open_tables_of
+from zetcd.actors.apply.store_opening import DamagedFiles, open_tables_of
 from zetcd.actors.gateway import node_side
 from zetcd.actors.log_release import ReleaseOptions
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.actors.snapshot.checkpointer import CheckpointPauses
 from zetcd.common.scalars import Index, NodeID, Term
 from zetcd.config import Config
 from zetcd.config.tree import MemberIdentity
 from zetcd.core.apply import Applier
-from zetcd.core.membership import Found
+from zetcd.core.membership import JoinIdentity
 from zetcd.core.wal.segment import parse_segment_name
 from zetcd.errors import DiskFailed, ExitCode, NotCapable, ZetcdError
 from zetcd.messages.base import Message
@@ -303,7 +303,7 @@ class SimulatedNode:
         self.disk.before_call = before_call
         return any(parse_segment_name(name) is not None for name in names)
 
-    def _join(self, found: Found) -> None:
+    def _join(self, found: JoinIdentity) -> None:
         """Start the actors with the member identity that the other members reported."""
         self.world.note("joined", f"{self.name} {found}")
         require(found.member_id == self.node_id, "joining", f"{self.name} is taken for {found}")
@@ -343,7 +343,7 @@ class SimulatedNode:
 
     def _start_actor(self, address: Address) -> None:
         mailbox = self._mailbox(address)
-        setting = ActorSetting(self.config, self.clock, mailbox, _CONTEXT)
+        setting = ActorContext(self.config, self.clock, mailbox, _CONTEXT)
         try:
             if address == RAFT:
                 actor = self._raft(setting)
@@ -370,23 +370,23 @@ class SimulatedNode:
         if not self.is_scrubbing:
             actor.state = lambda: None
             actor.quiet_seconds = float("inf")
-        process = Process(self, mailbox, actor.turn)
+        process = Process(self, mailbox, actor.run_once)
         process.actor = actor
         self.processes[address] = process
         for neighbour in _NEIGHBOURS[address]:
             mailbox.greet(neighbour)
         self.wake(address)
 
-    def _raft(self, setting: ActorSetting) -> raft_actor.RaftActor:
+    def _raft(self, setting: ActorContext) -> raft_actor.RaftActor:
         self._links = SimulatedLinks(
             self._network, self.node_id, self.known_peers, lambda: self.wake(RAFT)
         )
         return raft_actor.RaftActor(setting, self._links, self._rng, 1 + int(self.world.now * 1000))
 
-    def _gateway(self, setting: ActorSetting, port: Port) -> Actor:
+    def _gateway(self, setting: ActorContext, port: Port) -> Actor:
         build = native_gateway if setting.mailbox.address == GATEWAY else etcd_gateway
         actor = build(setting, port)
-        actor.turn = without_lmdb(actor.turn, node_side, self._open_for_gateway)
+        actor.run_once = without_lmdb(actor.run_once, node_side, self._open_for_gateway)
         return actor
 
     def _open_for_gateway(self, *_where: object, **_how: object) -> SimulatedStore:
@@ -403,15 +403,15 @@ class SimulatedNode:
             segment_bytes=self._segment_bytes,
             tail_bytes=2048,
             salt=lambda: self._rng.getrandbits(64),
-            place=lambda: 0,
+            directory_id=lambda: 0,
         )
 
-    def _wal(self, setting: ActorSetting) -> wal_actor.WalActor:
+    def _wal(self, setting: ActorContext) -> wal_actor.WalActor:
         return self._wal_of(setting, open_log(self.disk, _LOG_DIRECTORY, self.log_options()))
 
-    def _wal_of(self, setting: ActorSetting, storage: LogStorage) -> wal_actor.WalActor:
+    def _wal_of(self, setting: ActorContext, storage: LogStorage) -> wal_actor.WalActor:
         if storage.is_pristine and self._is_founder:
-            storage.append([wal_actor.founding_append(self.config)])
+            storage.append([wal_actor.bootstrap_append(self.config)])
         return wal_actor.WalActor(
             setting.mailbox,
             setting.clock,
@@ -422,8 +422,8 @@ class SimulatedNode:
             release=ReleaseOptions.of(self.config),
         )
 
-    def _apply(self, setting: ActorSetting) -> apply_actor.ApplyActor:
-        shortfall = Shortfall()
+    def _apply(self, setting: ActorContext) -> apply_actor.ApplyActor:
+        shortfall = DamagedFiles()
         store = open_tables_of(
             self.config,
             self.disk,
@@ -437,10 +437,10 @@ class SimulatedNode:
         self.store_opened_at = self.world.now
         self._slow_until, self.slow_replay_seconds = self.world.now + self.slow_replay_seconds, 0.0
         actor = apply_actor.ApplyActor(setting, store, applier, self.disk)
-        actor.shortfall = shortfall
+        actor.damaged_files = shortfall
         return actor
 
-    def _snapshot(self, setting: ActorSetting) -> snapshot_actor.SnapshotActor:
+    def _snapshot(self, setting: ActorContext) -> snapshot_actor.SnapshotActor:
         files = CheckpointFiles(
             self.disk, self.config.snapshot_dir(), self.config.cluster_id(), self._slice_bytes
         )
@@ -460,7 +460,7 @@ class SimulatedNode:
             open_store=self._open_source,
             listener=self._listener,
             fetcher=fetcher,
-            pauses=CheckpointPauses(poll=0.2, after_failure=1.0, mark_again=0.5),
+            pauses=CheckpointPauses(poll=0.2, after_failure=1.0, mark_retry=0.5),
             is_scrubbing=self.is_scrubbing,
         )
 
@@ -484,7 +484,7 @@ class SimulatedNode:
         """Open the store for reading, or return None if it does not exist."""
         return self._store_file.living if self._store_file.is_there else None
 
-    def _watch(self, setting: ActorSetting) -> watch_actor.WatchActor:
+    def _watch(self, setting: ActorContext) -> watch_actor.WatchActor:
         return watch_actor.WatchActor(
             setting.mailbox,
             setting.clock,
@@ -639,7 +639,7 @@ class SimulatedNode:
         self.disk.observer = self._observe_disk
         self._is_removal_unseen = False
         self._store_file.lose_power()
-        # A different disk counts as a new mount, even without a reboot. See `trust.witness`.
+        # A different disk counts as a new mount, even without a reboot. See `trust.trust_token`.
         self._boot += 1
 
     def give_up(self, reason: ZetcdError) -> None:
@@ -730,7 +730,7 @@ class SimulatedNode:
     def knows_versions(self) -> bool:
         """Return whether this node has learned that every member is running the current version."""
         applier = self._applier()
-        return applier is not None and not applier.without_users
+        return applier is not None and not applier.members_without_auth
 
     def _applier(self) -> Applier | None:
         process = self.processes.get(APPLY)

@@ -27,7 +27,7 @@ from tests.simulation.released_wire import (
 )
 from tests.simulation.store import StoreSource
 from zetcd.actors.actor import APPLY, RAFT, SNAPSHOT, SUPERVISOR
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.common.scalars import NodeID
 from zetcd.messages.base import Message
 from zetcd.messages.node import LeaderInfo, MemberTable
@@ -71,7 +71,7 @@ class ReleasedNode(SimulatedNode):
             version = "released" if other.is_released else "today's"
             self.world.note(f"{version} {does}", f"{other.name} {self.name}")
 
-    def _gateway(self, setting: ActorSetting, port: Port) -> Released:
+    def _gateway(self, setting: ActorContext, port: Port) -> Released:
         if not self.is_released:
             return super()._gateway(setting, port)
         actors, setting = released_module("actors.gateway_actor"), _setting(setting)
@@ -89,7 +89,7 @@ class ReleasedNode(SimulatedNode):
             )
         )
 
-    def _raft(self, setting: ActorSetting) -> Released:
+    def _raft(self, setting: ActorContext) -> Released:
         if not self.is_released:
             self._network.released.discard(self.node_id)
             return super()._raft(setting)
@@ -100,7 +100,7 @@ class ReleasedNode(SimulatedNode):
         actors = released_module("actors.raft_actor")
         return _built(lambda: actors.RaftActor(_setting(setting), self._links, self._rng))
 
-    def _wal(self, setting: ActorSetting) -> Released:
+    def _wal(self, setting: ActorContext) -> Released:
         if not self.is_released:
             return super()._wal(setting)
         return _built(lambda: self._released_wal(_setting(setting)))
@@ -124,7 +124,7 @@ class ReleasedNode(SimulatedNode):
             release=actors.ReleaseOptions.of(setting.config),
         )
 
-    def _apply(self, setting: ActorSetting) -> Released:
+    def _apply(self, setting: ActorContext) -> Released:
         if not self.is_released:
             return super()._apply(setting)
         return _built(lambda: self._released_apply(_setting(setting)))
@@ -137,11 +137,14 @@ class ReleasedNode(SimulatedNode):
             f"boot-{self._boot}",
             lambda directory: self._store_file.open(self.disk, directory),
         )
+        # The invariants call this method by its current name.
+        alarms = released_module("apply.alarms").Alarms
+        alarms.list_alarms = alarms.listed
         applier = actors.open_applier(setting.config, store)
         self.world.note("store", f"{self.name} opened at {applier.state.consistent_index}")
         return actors.ApplyActor(setting, store, applier, self.disk)
 
-    def _watch(self, setting: ActorSetting) -> Released:
+    def _watch(self, setting: ActorContext) -> Released:
         if not self.is_released:
             return super()._watch(setting)
         actors, setting = released_module("actors.watch_actor"), _setting(setting)
@@ -157,7 +160,7 @@ class ReleasedNode(SimulatedNode):
             )
         )
 
-    def _snapshot(self, setting: ActorSetting) -> Released:
+    def _snapshot(self, setting: ActorContext) -> Released:
         if not self.is_released:
             return super()._snapshot(setting)
         return _built(lambda: self._released_snapshot(_setting(setting)))
@@ -213,11 +216,11 @@ def _built(build: Callable[[], Released]) -> Released:
         with todays_errors():
             turn()
 
-    actor.turn = translated
+    actor.run_once = translated
     return actor
 
 
-def _setting(setting: ActorSetting) -> Released:
+def _setting(setting: ActorContext) -> Released:
     """Convert an actor's settings for use by the released version."""
     kind = released_module("config").Config
     config = _section(kind(), setting.config)

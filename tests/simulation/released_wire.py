@@ -19,12 +19,13 @@ from tests.doubles.mailbox import MemoryMailbox
 from tests.simulation.gateways import NativeSocket
 from tests.simulation.snapshot_network import SimulatedFetcher, SimulatedListener
 from zetcd import errors
+from zetcd.compat.names import RENAMED
 from zetcd.messages import node
 from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
 from zetcd.messages.snapshot import SnapshotRequest
-from zetcd.runtime.mailbox import Address, Received
-from zetcd.runtime.peers.snapshot_socket import Asked, SnapshotAnswer
+from zetcd.runtime.mailbox import Address, ReceivedMessage
+from zetcd.runtime.peers.snapshot_socket import IncomingRequest, SnapshotReply
 
 #: An object from the released version, whose types are not available to the type checker.
 Released = Any
@@ -41,7 +42,8 @@ def _decoder(kind: type[Message]) -> msgspec.msgpack.Decoder[Released]:
     if kind.__name__ in node.__all__ and getattr(node, kind.__name__) is kind:
         name = "messages.node"
     module = import_module(f"zetcd.{name}") if package == PACKAGE else released_module(name)
-    return msgspec.msgpack.Decoder(getattr(module, kind.__name__))
+    old_names = dict(pair.split("=")[::-1] for pair in RENAMED.get(kind.__module__, "").split())
+    return msgspec.msgpack.Decoder(getattr(module, old_names.get(kind.__name__, kind.__name__)))
 
 
 @contextmanager
@@ -74,7 +76,7 @@ class ReleasedMailbox:
     def send(self, to: Address, message: Released) -> bool:
         return self._mailbox.send(to, counterpart(message))
 
-    def receive(self, limit: int) -> list[Received]:
+    def receive(self, limit: int) -> list[ReceivedMessage]:
         received = self._mailbox.receive(limit)
         return [each._replace(message=counterpart(each.message)) for each in received]
 
@@ -93,10 +95,10 @@ class ReleasedSocket(NativeSocket):
 class ReleasedListener(SimulatedListener):
     """The snapshot listener for a snapshot actor running the released version."""
 
-    def receive(self, limit: int) -> list[Asked]:
+    def receive(self, limit: int) -> list[IncomingRequest]:
         return [each._replace(request=counterpart(each.request)) for each in super().receive(limit)]
 
-    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
+    def send(self, receiver: bytes, answer: SnapshotReply) -> bool:
         return super().send(receiver, counterpart(answer))
 
 
@@ -106,5 +108,5 @@ class ReleasedFetcher(SimulatedFetcher):
     def send(self, request: SnapshotRequest) -> bool:
         return super().send(counterpart(request))
 
-    def receive(self, limit: int) -> list[SnapshotAnswer]:
+    def receive(self, limit: int) -> list[SnapshotReply]:
         return [counterpart(each) for each in super().receive(limit)]

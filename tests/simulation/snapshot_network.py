@@ -17,7 +17,7 @@ from tests.simulation.link import Link
 from tests.simulation.world import World
 from zetcd.common.scalars import NodeID
 from zetcd.messages.snapshot import SnapshotChunk, SnapshotRequest
-from zetcd.runtime.peers.snapshot_socket import Asked, SnapshotAnswer
+from zetcd.runtime.peers.snapshot_socket import IncomingRequest, SnapshotReply
 
 
 @dataclass(slots=True, eq=False)
@@ -60,14 +60,14 @@ class SnapshotNetwork:
 
         def arrive() -> None:
             if self._is_whole(connection) and not link.is_cut:
-                listener.asked.append(Asked(connection.name, request))
+                listener.asked.append(IncomingRequest(connection.name, request))
                 listener.wake()
 
         if self._gets_through(link):
             connection.there_at = self._arrival(link, connection.there_at)
             self.world.at(connection.there_at, arrive)
 
-    def answer(self, connection: Connection, answer: SnapshotAnswer) -> None:
+    def answer(self, connection: Connection, answer: SnapshotReply) -> None:
         """Send a response to the fetcher."""
         fetcher = connection.fetcher
         link = self._links(connection.listener.node_id, fetcher.node_id)
@@ -120,7 +120,7 @@ class SimulatedListener:
         self.node_id = node_id
         self.url = f"{host}:{port}"
         self.wake = wake
-        self.asked: deque[Asked] = deque()
+        self.asked: deque[IncomingRequest] = deque()
         self.connections: dict[bytes, Connection] = {}
         network.listeners[self.url] = self
 
@@ -128,10 +128,10 @@ class SimulatedListener:
     def urls(self) -> tuple[str, ...]:
         return (self.url,)
 
-    def receive(self, limit: int) -> list[Asked]:
+    def receive(self, limit: int) -> list[IncomingRequest]:
         return [self.asked.popleft() for _ in range(min(limit, len(self.asked)))]
 
-    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
+    def send(self, receiver: bytes, answer: SnapshotReply) -> bool:
         connection = self.connections[receiver]
         if not connection.is_open:
             return False
@@ -149,7 +149,7 @@ class SimulatedFetcher:
         self._network = network
         self.node_id = node_id
         self.wake = wake
-        self.answers: deque[SnapshotAnswer] = deque()
+        self.answers: deque[SnapshotReply] = deque()
         self._connection: Connection | None = None
 
     def connect(self, url: str) -> None:
@@ -161,7 +161,7 @@ class SimulatedFetcher:
             self._network.ask(self._connection, request)
         return True
 
-    def receive(self, limit: int) -> list[SnapshotAnswer]:
+    def receive(self, limit: int) -> list[SnapshotReply]:
         return [self.answers.popleft() for _ in range(min(limit, len(self.answers)))]
 
     def close(self) -> None:

@@ -215,4 +215,4 @@ def described(content: bytes) -> TablesDescription:
     store = MemoryBackend()
     unpack_tables(content, store)
     with store.read() as transaction:
-        return checkpoint_tables.described(transaction)
+        return checkpoint_tables.describe_store(transaction)

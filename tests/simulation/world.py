@@ -103,8 +103,8 @@ class NodeClock:
     def now(self) -> float:
         return self._world.clock.seconds * self.rate + self.offset
 
-    def worked(self) -> float:
-        return self._world.clock.worked()
+    def cpu_seconds(self) -> float:
+        return self._world.clock.cpu_seconds()
 
-    def waited(self) -> float:
-        return self._world.clock.waited()
+    def run_queue_seconds(self) -> float:
+        return self._world.clock.run_queue_seconds()

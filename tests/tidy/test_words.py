@@ -51,11 +51,10 @@ REPLACED_IN_CODE = REPLACED | {
 REPLACED_IN_NAMES = REPLACED_IN_CODE | {r"look(s|ed|ing)?(?! up)": "check, poll, reload"}
 #: Names that cannot change because they are public or persisted. In prose, they must be formatted as code.
 KEPT = {
-    # Structs and fields in zetcd.messages, and attributes of type `Life`.
-    *("Life", "life", "accepted_life", "admitted_life", "handed_life", "own_life", "is_mute"),
-    *("Figure", "FiguresRequest", "NodeFigures", "figures"),
+    # Released names in zetcd/compat/names.py.
+    *("Life", "Figure", "FiguresRequest", "NodeFigures"),
     # Keys in the output of `zetcd wal dump` and `zetcd backup list`.
-    *("mute", "pieces"),
+    *("life", "mute", "pieces"),
     # A log key, and a field of `zetcd.errors.Problem` and of `UnusableKeys`.
     "mend",
 }
@@ -164,7 +163,7 @@ def test_each_kept_name_is_in_use_and_would_be_refused() -> None:
         ("_LOOK_SECONDS = 1", ['_LOOK_SECONDS: "LOOK"']),
         ("# See `judge_tail`.", ['judge_tail: "judge"']),
         ("# The life of a log.", ['1: "life"']),
-        ("# See `Life.id`.\nlog.warning(event, mend=advice, a=r.life.is_mute)", []),
+        ("# See `Life.id`.\nlog.warning(event, mend=advice, a=listing.pieces)", []),
         ('fields = {"mute": 1, "hint": "amend the file"}', []),
         ("look_up(header, lookups)  # Looks at the head.", []),
     ],

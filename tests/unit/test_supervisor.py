@@ -20,7 +20,7 @@ from tests.wording import mentions
 from zetcd.config import Config, load_config
 from zetcd.errors import ExitCode
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
-from zetcd.supervision.status_query import ask
+from zetcd.supervision.status_query import query_status
 
 #: The first start under `python -O` compiles every module, possibly on a busy machine.
 PATIENCE_SECONDS = 60.0
@@ -78,14 +78,14 @@ listen-client-urls = ["http://127.0.0.1:{etcd}"]
         return self.status()
 
     def status(self) -> NodeStatus:
-        status = ask(self.config).status
+        status = query_status(self.config).status
         assert status is not None
         return status
 
     def state(self) -> str:
         assert self.process is not None
         assert self.process.poll() is None, self.log_file.read_text()
-        status = ask(self.config, 0.5).status
+        status = query_status(self.config, 0.5).status
         return "" if status is None else status.state
 
     def actor(self, name: str) -> ActorStatus:

@@ -3,7 +3,7 @@
 How it works
     An actor connects a side-effect-free core to a mailbox, files and sockets, and makes no protocol decisions itself.
     It drains its inbox, feeds each message to the core, collects all of the core's pending work in one call, and
-    performs that work in the documented order (see `actor.Actor.turn`).
+    performs that work in the documented order (see `actor.Actor.run_once`).
 
     raft_actor          consensus; must never block, so no disk I/O, LMDB or payload decoding
     wal_actor           the on-disk log; blocks only on fdatasync

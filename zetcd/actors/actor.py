@@ -16,7 +16,7 @@ from zetcd.config import Config
 from zetcd.errors import ExitCode
 from zetcd.messages.base import Message
 from zetcd.messages.damage import DamageFound
-from zetcd.messages.node import ActorReport, ActorRole, Drained, Figure, Hello, Shutdown
+from zetcd.messages.node import ActorReport, ActorRole, Drained, Hello, MetricSample, Shutdown
 from zetcd.messages.state import ActorState
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.mailbox import Address, Mailbox
@@ -38,7 +38,7 @@ GATEWAY_ROLES: Final = (ActorRole.GATEWAY, ActorRole.ETCD_GATEWAY)
 REPORT_INTERVAL_SECONDS: Final = 0.5
 #: The maximum number of messages that an actor reads in one pass through its loop before carrying out the resulting
 #: work.
-MESSAGES_PER_TURN_MAX: Final = 256
+MESSAGES_PER_ITERATION_MAX: Final = 256
 #: How often to retry sending when a pipe is full. This requires a timer because poll only waits for input.
 _FLUSH_INTERVAL_SECONDS: Final = 0.005
 
@@ -65,7 +65,7 @@ class Actor:
         self.mailbox = mailbox
         self.clock = clock
         self.parts = Parts()
-        self.messages_per_turn_max = MESSAGES_PER_TURN_MAX
+        self.messages_per_iteration_max = MESSAGES_PER_ITERATION_MAX
         #: Set this to False to stop the event loop and make the process exit with `exit_code`.
         self.is_running = True
         self.exit_code = ExitCode.OK
@@ -78,15 +78,15 @@ class Actor:
         self._reported: ActorReport | None = None
         self._quiet_until = 0.0
 
-    def turn(self) -> None:
+    def run_once(self) -> None:
         """Run the loop once: process the inbox, carry out the resulting work, and report to the supervisor."""
         now = self.clock.now()
         self.receive(now)
-        self.act(now)
+        self.process_pending(now)
 
     def receive(self, now: float) -> None:
         """Handle incoming messages from other actors."""
-        for sender, _, message in self.mailbox.receive(self.messages_per_turn_max):
+        for sender, _, message in self.mailbox.receive(self.messages_per_iteration_max):
             self.dispatch(sender, message, now)
 
     def dispatch(self, sender: Address, message: Message, now: float) -> None:
@@ -99,7 +99,7 @@ class Actor:
         else:
             self.handle(sender, message, now)
 
-    def act(self, now: float) -> None:
+    def process_pending(self, now: float) -> None:
         """Perform the pending work, flush outgoing messages, and report to the supervisor if a report is due."""
         self.advance(now)
         self.mailbox.flush()
@@ -146,7 +146,7 @@ class Actor:
         """Return sorted key-value pairs for `zetcd status`. They are for display only."""
         return self.parts.facts()
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         """Return this actor's samples for /metrics."""
         return self.parts.metrics()
 
@@ -174,14 +174,14 @@ def run(actor: Actor, sources: Sequence[Pollable]) -> None:
     """Run the actor's event loop until the actor stops. Exceptions propagate to the caller."""
     waiter = Waiter(sources)
     while actor.is_running:
-        wait_and_turn(actor, waiter)
+        wait_and_run_once(actor, waiter)
 
 
-def wait_and_turn(actor: Actor, waiter: Waiter) -> None:
+def wait_and_run_once(actor: Actor, waiter: Waiter) -> None:
     """Wait until there is work to do, then run the actor's loop once."""
     now = actor.clock.now()
     seconds = min(actor.wait_seconds(now), actor._next_report - now)
     if actor.mailbox.has_backlog():
         seconds = min(seconds, _FLUSH_INTERVAL_SECONDS)
-    waiter.wait(seconds, actor.messages_per_turn_max)
-    actor.turn()
+    waiter.wait(seconds, actor.messages_per_iteration_max)
+    actor.run_once()

@@ -28,32 +28,32 @@ from zetcd.actors.actor import (
     WATCH,
     Actor,
     gateway_addresses,
-    wait_and_turn,
+    wait_and_run_once,
 )
-from zetcd.actors.apply.answers import Answers
+from zetcd.actors.apply.answers import PendingResponses
 from zetcd.actors.apply.background_work import Store
 from zetcd.actors.apply.entry_mark import EntryMark
-from zetcd.actors.apply.leader_duties import LeaderDuties
-from zetcd.actors.apply.log_lines import AlarmLog, say_auth_changes
+from zetcd.actors.apply.leader_duties import LeaderTasks
+from zetcd.actors.apply.log_lines import AlarmLog, log_auth_changes
 from zetcd.actors.apply.long_entry import Interrupted, LongEntry
 from zetcd.actors.apply.members import Members
 from zetcd.actors.apply.metrics import ApplyMetrics
-from zetcd.actors.apply.parts import answers_part, leases_part, members_part, standby_part
+from zetcd.actors.apply.parts import leases_part, members_part, responses_part, standby_part
 from zetcd.actors.apply.proposer import Proposer
-from zetcd.actors.apply.standby import StandbyDuties
+from zetcd.actors.apply.standby import StandbyTasks
 from zetcd.actors.apply.store_encryption import encryption_of
 from zetcd.actors.apply.store_moves import reported_budget
-from zetcd.actors.apply.store_opening import Shortfall, open_store
-from zetcd.actors.apply.store_upkeep import StoreUpkeep
+from zetcd.actors.apply.store_opening import DamagedFiles, open_store
+from zetcd.actors.apply.store_upkeep import StoreMaintenance
 from zetcd.actors.parts import Part, Parts, plain
-from zetcd.actors.run import ActorSetting
-from zetcd.actors.slow_request_log import say_slow_apply
+from zetcd.actors.run import ActorContext
+from zetcd.actors.slow_request_log import log_slow_apply
 from zetcd.actors.state_text import facts_of
 from zetcd.common.keys.encryption import EncryptionKeys, read_keys
 from zetcd.common.scalars import Index
 from zetcd.config import Config
 from zetcd.core.apply import Applier, ApplierOptions, ApplyOutput, Identity, initialise
-from zetcd.core.apply.encrypted_entries import decrypted
+from zetcd.core.apply.encrypted_entries import decrypt_entries
 from zetcd.core.lease import Lessor, LessorOptions
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.repair.scrub import check_newest
@@ -67,10 +67,10 @@ from zetcd.messages.node import (
     ApplyWait,
     AuthChanged,
     Defragment,
-    Figure,
     Hello,
     LeaderInfo,
     LeaderQuery,
+    MetricSample,
     ProposeRefused,
     RunningVersions,
     Shutdown,
@@ -80,12 +80,18 @@ from zetcd.messages.raft import LogEntry, SnapshotMetadata
 from zetcd.messages.snapshot import HistoryHold, SnapshotLoad
 from zetcd.messages.standby import HoldConfirmed, ReplicatorPresent
 from zetcd.messages.state import ApplyActorState
-from zetcd.messages.storage import Applied, ApplyState, LivenessAnswer, LivenessQuery, StorageApply
+from zetcd.messages.storage import (
+    Applied,
+    ApplyState,
+    LivenessQuery,
+    LivenessResponse,
+    StorageApply,
+)
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.placement import placement_of
-from zetcd.runtime.lmdb.places import home_of
+from zetcd.runtime.lmdb.places import active_dir_of
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.sockets.inlet import Pollable, Waiter
 from zetcd.telemetry import log as telemetry
@@ -125,7 +131,7 @@ _APPLIED_INTERVAL_SECONDS: Final = 0.02
 #: The maximum number of messages to defer during a long-running entry. Any further messages remain in the inbox.
 _DEFERRED_MAX: Final = 16_384
 #: Messages from the raft actor that can be handled while a transaction is paused, because they do not touch the store.
-_TAKEN_IN_PAUSE: Final = (StorageApply, LivenessQuery, LeaderQuery, LeaderInfo)
+_HANDLED_IN_PAUSE: Final = (StorageApply, LivenessQuery, LeaderQuery, LeaderInfo)
 #: The delay between store size measurements, as a multiple of the CPU time that the previous measurement took.
 #: Measuring walks the free page list, which can delay a batch by several milliseconds after a long-running copy.
 _SIZE_PAUSE: Final = 500
@@ -139,12 +145,12 @@ def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
     return (SUPERVISOR, RAFT, WATCH, SNAPSHOT, *gateway_addresses(config))
 
 
-def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
+def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     """Build the actor and open its store. An untrusted store is first rebuilt from a checkpoint."""
     config = setting.config
     keys = read_keys(config.encryption_key_file, is_required=config.encryption_required)
-    shortfall = Shortfall()
-    opened = open_store(config, keys, shortfall)
+    damaged_files = DamagedFiles()
+    opened = open_store(config, keys, damaged_files)
     # Old store files are normally deleted by the snapshot actor, but a file that might contain unencrypted data is
     # deleted immediately.
     removes_old = bool(config.encryption_key_file)
@@ -165,7 +171,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         )
     structlog.get_logger().info("store ready", applied=applier.state.consistent_index)
     actor = ApplyActor(setting, backend, applier, keys=keys)
-    actor.shortfall = shortfall
+    actor.damaged_files = damaged_files
     return actor, ()
 
 
@@ -194,7 +200,7 @@ class ApplyActor(Actor):
 
     def __init__(
         self,
-        setting: ActorSetting,
+        setting: ActorContext,
         backend: Store,
         applier: Applier,
         files: FileSystem = _OS_FILES,
@@ -207,7 +213,7 @@ class ApplyActor(Actor):
         self._config = config
         self._backend = backend
         self._files = files
-        self.shortfall = Shortfall()
+        self.damaged_files = DamagedFiles()
         self._applier = applier
         #: The committed entries that have not been applied yet, in log order.
         self._entries: deque[LogEntry] = deque()
@@ -215,32 +221,37 @@ class ApplyActor(Actor):
         self._keys = keys
         self._encryption = encryption_of(config, backend, keys, self.clock.now)
         proposer = Proposer(config, self.mailbox, self._encryption)
-        self._answers = Answers(config, self.mailbox, applier)
-        self._duties = LeaderDuties(config, self.mailbox, applier, backend, proposer)
+        self._responses = PendingResponses(config, self.mailbox, applier)
+        self._leader_tasks = LeaderTasks(config, self.mailbox, applier, backend, proposer)
         self._members = Members(
             config, self.mailbox, applier, proposer, encryption=self._encryption, keys=keys
         )
-        self._standby = StandbyDuties(
-            config, self.mailbox, applier, backend=backend, proposer=proposer, duties=self._duties
+        self._standby = StandbyTasks(
+            config,
+            self.mailbox,
+            applier,
+            backend=backend,
+            proposer=proposer,
+            leader_tasks=self._leader_tasks,
         )
         self._context = setting.context
         #: The time at which the process will exit if this member has been removed.
         self._removed_end = float("inf")
         #: The applied index that was last sent to the raft actor.
-        self._told_index: Index = 0
+        self._reported_index: Index = 0
         #: The time at which the applied index should next be sent to the raft actor.
-        self._next_tell = 0.0
+        self._next_applied_report = 0.0
         self._metrics = ApplyMetrics()
-        self._upkeep = StoreUpkeep(
+        self._maintenance = StoreMaintenance(
             setting,
             backend,
             applier,
-            answers=self._answers,
+            responses=self._responses,
             metrics=self._metrics,
             encryption=self._encryption,
         )
-        self._background = self._upkeep.background
-        self._long = LongEntry(
+        self._background = self._maintenance.background
+        self._long_entry = LongEntry(
             applier,
             EntryMark(config.memory_dir or config.runtime_dir),
             keys,
@@ -249,7 +260,7 @@ class ApplyActor(Actor):
         #: Messages that arrived during a long-running entry and are deferred until its transaction finishes.
         self._deferred: list[tuple[Address, Message]] = []
         self._defers_raft = False
-        self._alarm_log = AlarmLog(config, backend, applier.alarms.listed())
+        self._alarm_log = AlarmLog(config, backend, applier.alarms.list_alarms())
         backend.observe_commits(self._metrics.commit_seconds.observe)
         self._size = backend.size()
         self._next_size = 0.0
@@ -263,17 +274,17 @@ class ApplyActor(Actor):
                 {
                     LeaderInfo: plain(lambda info: telemetry.set_term(info.term)),
                     LivenessQuery: plain(
-                        lambda _: self.mailbox.send(RAFT, LivenessAnswer(os.getpid()))
+                        lambda _: self.mailbox.send(RAFT, LivenessResponse(os.getpid()))
                     ),
                     SnapshotLoad: plain(lambda load: self._load(load.snapshot)),
-                    ActorGone: plain(lambda _: self._note_dead_reader()),
+                    ActorGone: plain(lambda _: self._handle_dead_reader()),
                 }
             ),
-            standby_part(self._standby, self._duties),
-            answers_part(self._answers, self._applier, self.mailbox),
-            leases_part(self._duties),
-            members_part(self._members, self._applier, self._duties),
-            self._upkeep.as_part(),
+            standby_part(self._standby, self._leader_tasks),
+            responses_part(self._responses, self._applier, self.mailbox),
+            leases_part(self._leader_tasks),
+            members_part(self._members, self._applier, self._leader_tasks),
+            self._maintenance.as_part(),
         )
 
     # --- event loop -------------------------------------------------------------------------------
@@ -282,7 +293,7 @@ class ApplyActor(Actor):
         """Run until the actor stops, and also poll the standby's local socket once it is open."""
         waiter = Waiter(sources)
         while self.is_running and not self._standby.is_active:
-            wait_and_turn(self, waiter)
+            wait_and_run_once(self, waiter)
         if self.is_running:
             self._standby.bind(self._context)
             super().run([*sources, self._standby])
@@ -300,15 +311,15 @@ class ApplyActor(Actor):
                     state.consistent_index,
                     state.applied_term,
                     self._applier.conf_state,
-                    self.shortfall.missing_index,
-                    self.shortfall.had_read_error,
+                    self.damaged_files.missing_index,
+                    self.damaged_files.had_read_error,
                 ),
             )
-            self._told_index = state.consistent_index
+            self._reported_index = state.consistent_index
         elif neighbour == SUPERVISOR:
             # While this process was starting, the supervisor had no way to notify it of readers that died.
             self._backend.reader_check()
-            for damage in self.shortfall.damaged:
+            for damage in self.damaged_files.damaged:
                 self.report_damage(damage)
         if neighbour not in (SUPERVISOR, WATCH):
             self.mailbox.send(neighbour, self._members.table())
@@ -326,18 +337,18 @@ class ApplyActor(Actor):
         if not self.is_running:
             # The store has been marked as clean, so it must not be modified again.
             return
-        if self._entries and not self._background.holds_writers_back:
+        if self._entries and not self._background.blocks_writes:
             now = self._apply(now)
             if self.is_draining or self.exit_code is not ExitCode.OK:
                 # The actor was stopped by a message that arrived during the transaction.
                 return
-        if self._answers.waits:
-            self._answers.answer_waits()
+        if self._responses.waits:
+            self._responses.notify_waiters()
         self.parts.advance(now)
-        if now >= self._next_tell:
-            self._tell_applied(now)
+        if now >= self._next_applied_report:
+            self._report_applied(now)
         if self._applier.is_removed:
-            self._end_removed(now)
+            self._stop_removed_member(now)
         if not self.is_ready and self._may_serve():
             self.become_ready()
             self._members.log_published()
@@ -350,16 +361,18 @@ class ApplyActor(Actor):
         if self._entries:
             return 0.0
         due = min(self.parts.wake_at(), self._removed_end)
-        if self._told_index != self._applier.state.consistent_index:
-            due = min(due, self._next_tell)
+        if self._reported_index != self._applier.state.consistent_index:
+            due = min(due, self._next_applied_report)
         return max(0.0, due - now)
 
     def _may_serve(self) -> bool:
         """Return whether the store has caught up with the log and this member has published its name."""
         is_current = self._applier.state.consistent_index >= self._committed
-        return self._duties.info.leader != 0 and is_current and self._members.publication.is_done
+        return (
+            self._leader_tasks.info.leader != 0 and is_current and self._members.publication.is_done
+        )
 
-    def _end_removed(self, now: float) -> None:
+    def _stop_removed_member(self, now: float) -> None:
         """Shut down this removed member once the other members have had time to learn of its removal."""
         if self._removed_end == float("inf"):
             structlog.get_logger().error(
@@ -382,18 +395,18 @@ class ApplyActor(Actor):
         structlog.get_logger().info(
             "restarting from a snapshot", applied=applied, snapshot=snapshot.index
         )
-        directory = home_of(self._config)
-        lmdb_trust.demand_checkpoint(directory, snapshot.index, self._files)
-        self._end_for_restart()
+        directory = active_dir_of(self._config)
+        lmdb_trust.require_checkpoint(directory, snapshot.index, self._files)
+        self._exit_for_restart()
 
-    def _note_dead_reader(self) -> None:
+    def _handle_dead_reader(self) -> None:
         """Free the pages pinned by a dead reader, or rebuild the store if the reader crashed on damaged data."""
-        if lmdb_trust.is_distrusted(home_of(self._config), self._files):
-            self._end_for_restart()
+        if lmdb_trust.is_distrusted(active_dir_of(self._config), self._files):
+            self._exit_for_restart()
         else:
             self._backend.reader_check()
 
-    def _end_for_restart(self) -> None:
+    def _exit_for_restart(self) -> None:
         """Exit so that the store is rebuilt when the actor restarts."""
         self._entries.clear()
         self.exit_code = ExitCode.RESTORE
@@ -410,13 +423,13 @@ class ApplyActor(Actor):
             self._entries.clear()
             self._deferred = [each for each in self._deferred if type(each[1]) is Shutdown]
         except Exception as error:
-            self._long.failed(error)
+            self._long_entry.failed(error)
             raise
-        if self._long.is_long:
-            self._answers.tell_gateways(ApplyBusy(is_busy=False))
-        if self._long.pauses:
+        if self._long_entry.is_long:
+            self._responses.notify_gateways(ApplyBusy(is_busy=False))
+        if self._long_entry.pauses:
             now = self.clock.now()
-        self._long.ended()
+        self._long_entry.ended()
         if self._deferred:
             deferred, self._deferred, self._defers_raft = self._deferred, [], False
             for sender, message in deferred:
@@ -430,22 +443,22 @@ class ApplyActor(Actor):
             Interrupted: the member is shutting down.
         """
         now = self.clock.now()
-        if self._long.paused(now):
-            self._answers.tell_gateways(ApplyBusy(is_busy=True))
+        if self._long_entry.paused(now):
+            self._responses.notify_gateways(ApplyBusy(is_busy=True))
         if len(self._deferred) < _DEFERRED_MAX:
-            for sender, _, message in self.mailbox.receive(self.messages_per_turn_max):
-                self._take_in_pause(sender, message, now)
-        if self.is_draining and self._long.is_long:
+            for sender, _, message in self.mailbox.receive(self.messages_per_iteration_max):
+                self._handle_in_pause(sender, message, now)
+        if self.is_draining and self._long_entry.is_long:
             raise Interrupted
-        if len(self._duties.queries):
-            self._duties.answer(now, self._long.backlog(self._entries))
+        if len(self._leader_tasks.queries):
+            self._leader_tasks.respond(now, self._long_entry.backlog(self._entries))
         self.mailbox.flush()
         if now >= self._next_report:
             self.report(now)
         return now
 
-    def _take_in_pause(self, sender: Address, message: Message, now: float) -> None:
-        if type(message) in _TAKEN_IN_PAUSE and not self._defers_raft:
+    def _handle_in_pause(self, sender: Address, message: Message, now: float) -> None:
+        if type(message) in _HANDLED_IN_PAUSE and not self._defers_raft:
             self.handle(sender, message, now)
         else:
             self._deferred.append((sender, message))
@@ -464,11 +477,11 @@ class ApplyActor(Actor):
             if size >= size_max:
                 break
         began = self.clock.now()
-        wanted = decrypted(entries, self._keys)
+        wanted = decrypt_entries(entries, self._keys)
         if self._encryption is not None:
             self._encryption.prepare_for(entries)
-        self._long.entries = wanted
-        moves = self._upkeep.moves
+        self._long_entry.entries = wanted
+        moves = self._maintenance.moves
         self._applier.recent_changes.verifies_others = moves is None or not moves.is_in_memory
         output = self._applier.apply_entries(wanted, now, self._pause)
         done = output.counts.entries_skipped + output.counts.entries
@@ -478,41 +491,41 @@ class ApplyActor(Actor):
         seconds, expected = self.clock.now() - began, self._config.warning_apply_duration
         self._metrics.applied(output.counts, seconds, is_slow=seconds > expected)
         if seconds > expected:
-            say_slow_apply(wanted, output, seconds, expected)
-        if self._long.is_large and not self.is_draining:
+            log_slow_apply(wanted, output, seconds, expected)
+        if self._long_entry.is_large and not self.is_draining:
             # Free the memory first, because a large response is copied when it is sent to the gateway.
             self._backend.release_memory()
-        self._background.did_batch(output.counts, size)
+        self._background.record_batch(output.counts, size)
         if output.has_new_role:
             self._standby.role_changed(now)
         if self._standby.is_active:
             self._standby.committed(output)
-        if self._answers.committed(output):
-            self._background.compaction_pace.hurry_from(now)
-        self._note(output)
+        if self._responses.committed(output):
+            self._background.compaction_pace.stop_pausing_at(now)
+        self._report_changes(output)
         for change in output.changes_due:
-            self._answers.send_to_origin(change.origin, change.changed)
-        if self._applier.state.consistent_index - self._told_index >= _APPLIED_ENTRIES_MAX:
-            self._tell_applied(now)
+            self._responses.send_to_origin(change.origin, change.changed)
+        if self._applier.state.consistent_index - self._reported_index >= _APPLIED_ENTRIES_MAX:
+            self._report_applied(now)
 
-    def _tell_applied(self, now: float) -> None:
+    def _report_applied(self, now: float) -> None:
         """Send the applied index to the raft actor, which only needs occasional updates to enforce its limits."""
-        self._next_tell = now + _APPLIED_INTERVAL_SECONDS
+        self._next_applied_report = now + _APPLIED_INTERVAL_SECONDS
         applied = self._applier.state.consistent_index
-        if applied != self._told_index and self.mailbox.send(RAFT, Applied(applied)):
-            self._told_index = applied
+        if applied != self._reported_index and self.mailbox.send(RAFT, Applied(applied)):
+            self._reported_index = applied
 
-    def _note(self, output: ApplyOutput) -> None:
+    def _report_changes(self, output: ApplyOutput) -> None:
         """Log changes to alarms and users, and notify the other actors of membership and permission changes."""
-        self._alarm_log.note(self._applier.alarms.listed())
+        self._alarm_log.log_changes(self._applier.alarms.list_alarms())
         if output.has_new_members:
             self._members.changed(is_caught_up=self.is_ready)
             for request in output.publications:
                 self._members.publication.published(request)
             self._members.send_table()
         if output.auth_changes or output.has_replayed_users:
-            say_auth_changes(output.auth_changes)
-            self._answers.tell_gateways(AuthChanged(self._applier.permissions.revision))
+            log_auth_changes(output.auth_changes)
+            self._responses.notify_gateways(AuthChanged(self._applier.permissions.revision))
 
     # --- shutdown -----------------------------------------------------------------------------------
 
@@ -524,7 +537,7 @@ class ApplyActor(Actor):
             return
         while self._entries:
             self._apply(now)
-        directory = home_of(self._config)
+        directory = active_dir_of(self._config)
         try:
             self._backend.sync()
         except lmdb.Error:
@@ -540,22 +553,22 @@ class ApplyActor(Actor):
         self._backend.close()
 
     def report(self, now: float) -> None:
-        if now >= self._next_size and not self._long.pauses:
-            began = self.clock.worked()
+        if now >= self._next_size and not self._long_entry.pauses:
+            began = self.clock.cpu_seconds()
             self._size = self._backend.size()
-            pause = _SIZE_PAUSE * (self.clock.worked() - began)
+            pause = _SIZE_PAUSE * (self.clock.cpu_seconds() - began)
             self._next_size = now + min(pause, _SIZE_SECONDS_MAX)
         applied, first = self._applier.state.consistent_index, self._opened_index
         if self.is_ready or applied >= self._committed:
             self._replay.end()
         else:
-            self._replay.note("replaying the log", applied - first, self._committed - first)
+            self._replay.record("replaying the log", applied - first, self._committed - first)
         super().report(now)
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         open_reads = self._backend.open_reads()
         samples = self._metrics.samples(self._applier, self._size, open_reads=open_reads)
-        long_entry = sample("zetcd_apply_long_entry_seconds", self._long.seconds)
+        long_entry = sample("zetcd_apply_long_entry_seconds", self._long_entry.seconds)
         return (*samples, long_entry, *self.parts.metrics())
 
     def state(self) -> ApplyActorState:
@@ -566,14 +579,15 @@ class ApplyActor(Actor):
             revision=applier.state.current_revision,
             other_voters=len(set(applier.conf_state.voters) - {self._config.member_id()}),
             used_bytes=self._size.used_bytes,
-            is_in_memory=self._upkeep.moves is not None and self._upkeep.moves.is_in_memory,
-            memory_budget_bytes=reported_budget(self._upkeep.moves),
-            long_entry_seconds=self._long.seconds,
-            alarms=tuple(applier.alarms.listed()),
+            is_in_memory=self._maintenance.moves is not None
+            and self._maintenance.moves.is_in_memory,
+            memory_budget_bytes=reported_budget(self._maintenance.moves),
+            long_entry_seconds=self._long_entry.seconds,
+            alarms=tuple(applier.alarms.list_alarms()),
             cluster_version=applier.version.current,
             encryption=None if self._encryption is None else self._encryption.progress(),
             role=self._standby.role() if self._standby.is_active else None,
-            shortages=() if self._upkeep.moves is None else self._upkeep.moves.shortages,
+            shortages=() if self._maintenance.moves is None else self._maintenance.moves.shortages,
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:

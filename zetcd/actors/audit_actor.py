@@ -12,13 +12,13 @@ from typing import Final
 import structlog
 
 from zetcd.actors.actor import SUPERVISOR, Actor, gateway_addresses
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.config import Config
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
-from zetcd.messages.node import ActorGone, AuditLines, AuditWritten, Figure, Hello, Shutdown
+from zetcd.messages.node import ActorGone, AuditLines, AuditWritten, Hello, MetricSample, Shutdown
 from zetcd.runtime.clock import Clock
-from zetcd.runtime.files.disk_errors import described
+from zetcd.runtime.files.disk_errors import describe_error
 from zetcd.runtime.files.rotating_file import RotatingFile
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.sockets.inlet import Pollable
@@ -61,7 +61,7 @@ class AuditActor(Actor):
             self._file.write(batch.lines)
         except OSError as error:
             if not self._is_failing:
-                self._log.error("the audit log cannot be written", error=described(error))
+                self._log.error("the audit log cannot be written", error=describe_error(error))
             self._is_failing = True
             if not self._is_required:
                 self._lost_now += batch.count
@@ -80,13 +80,13 @@ class AuditActor(Actor):
 
     def report(self, now: float) -> None:
         """Report to the supervisor, and close the audit log file if it has been rotated."""
-        self._file.follow()
+        self._file.close_if_rotated()
         super().report(now)
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         return (("lost", str(self._lost_count)), ("written", str(self._written_count)))
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         """Return the number of audit lines written and the number lost."""
         return (
             sample("zetcd_audit_lines_total", self._written_count, "written"),
@@ -97,7 +97,7 @@ class AuditActor(Actor):
         self._file.close()
 
 
-def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
+def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     """Build the actor, which needs no sockets other than its mailbox."""
     audit = setting.config.audit
     file = RotatingFile(audit.file, bytes_max=audit.file_bytes_max, files_kept=audit.files_kept)

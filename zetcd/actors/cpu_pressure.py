@@ -23,17 +23,17 @@ class CpuPressure:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._worked = clock.worked()
-        self._waited = clock.waited()
+        self._cpu_seconds = clock.cpu_seconds()
+        self._run_queue_seconds = clock.run_queue_seconds()
         self._pause_ratio = 0.0
 
     def pause_ratio(self) -> float:
         """Return the number of seconds to pause per second of work."""
-        worked = self._clock.worked()
-        if worked >= self._worked + _CHECK_SECONDS:
-            waited = max(self._waited, self._clock.waited())
-            share = (waited - self._waited) / (worked - self._worked)
-            self._worked, self._waited = worked, waited
+        worked = self._clock.cpu_seconds()
+        if worked >= self._cpu_seconds + _CHECK_SECONDS:
+            waited = max(self._run_queue_seconds, self._clock.run_queue_seconds())
+            share = (waited - self._run_queue_seconds) / (worked - self._cpu_seconds)
+            self._cpu_seconds, self._run_queue_seconds = worked, waited
             # Reduce the pause slowly, because throttling itself reduces the measured pressure.
             self._pause_ratio = max(
                 self._pause_ratio / 2, PAUSE_MAX * min(1.0, share / _FULL_PRESSURE_SHARE)

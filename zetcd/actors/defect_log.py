@@ -16,7 +16,7 @@ _TEXT_CHARACTERS_MAX: Final = 200
 
 def logged_defects() -> Defects:
     """Return a `Defects` handler that logs exceptions, for an actor that serves connections."""
-    return Defects(_report, _concerns_the_store)
+    return Defects(_report, _is_store_error)
 
 
 def _report(what: str, error: Exception) -> None:
@@ -28,7 +28,7 @@ def _report(what: str, error: Exception) -> None:
     )
 
 
-def _concerns_the_store(error: Exception) -> bool:
+def _is_store_error(error: Exception) -> bool:
     """Return whether an error requires reopening or rebuilding the store.
 
     An invalid key size affects only the request that caused it.

@@ -25,7 +25,7 @@ class DiskPressure:
         self._seconds = 0.0
         self._count = 0
 
-    def synced(self, seconds: float) -> None:
+    def record_sync(self, seconds: float) -> None:
         """Record the duration of one log sync."""
         self._seconds += seconds
         self._count += 1

@@ -38,7 +38,7 @@ class LogFormat:
         """The index of the last entry that the previous release cannot read, or 0 if not downgrading."""
         return self._version.index if self._version.is_downgrade else 0
 
-    def follow(self, version: ClusterVersion) -> None:
+    def set_version(self, version: ClusterVersion) -> None:
         """Record the cluster's version. Call this between batches."""
         if version != self._version:
             self._version, self.checkpoint_floor = version, 0

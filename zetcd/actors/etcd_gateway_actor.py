@@ -7,7 +7,7 @@ Like the peer-tls actor, this actor runs on asyncio, whose transports handle tho
 than our own poll loop would. Whenever input arrives, the actor handles client calls and messages from other actors, and
 then sends the core's output.
 
-    sockets ─► servers ─ calls ─► take_calls ─┐
+    sockets ─► servers ─ calls ► handle_calls ┐
                                               ├─► turn: inbox, core, mailbox ─► servers ─► sockets
     mailbox ────── readable ────► take_turn ──┘
 """
@@ -23,15 +23,15 @@ from urllib.parse import urlsplit
 from msgspec import structs
 
 from zetcd.actors.actor import SUPERVISOR, Actor
-from zetcd.actors.etcd_listening import EtcdListening, Listeners, bound_listeners
+from zetcd.actors.etcd_listening import ListenerManager, Listeners, bound_listeners
 from zetcd.actors.event_loop import run_on_event_loop
-from zetcd.actors.gateway.accepting import Accepting
+from zetcd.actors.gateway.accepting import AcceptPacer
 from zetcd.actors.gateway.node_side import INBOX, GatewayActor, gateway_options, neighbours
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.common.version import API_VERSION
 from zetcd.config import Config
 from zetcd.config.standby_checks import pass_target
-from zetcd.core.standby import Clients, clients_of
+from zetcd.core.standby import ClientMode, client_mode
 from zetcd.errors import InvariantViolation
 from zetcd.gateway.etcd import EtcdGateway
 from zetcd.gateway.etcd.gateway import message_bytes_max, transport_options
@@ -42,16 +42,16 @@ from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
 from zetcd.gateway.transport.grpc_server import GrpcServer
 from zetcd.gateway.transport.http import HTTP_TOKENS, HttpEvent, HttpOptions
 from zetcd.gateway.transport.http_server import HttpServer
-from zetcd.messages.node import Figure, Shutdown
+from zetcd.messages.node import MetricSample, Shutdown
 from zetcd.messages.state import GatewayActorState
 from zetcd.runtime.pass_through import PassThrough
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.runtime.tls.certificate_files import certificate_metrics
 
 #: How long to wait for connections to close after the gateway announces that it is shutting down.
-_FAREWELL_SECONDS: Final = 0.05
+_CLOSE_GRACE_SECONDS: Final = 0.05
 #: How long to keep connections open after the cluster's role changes.
-_SEND_AWAY_SECONDS: Final = 0.25
+_DISCONNECT_SECONDS: Final = 0.25
 _NO_STANDBY: Final = (
     "standby.pass-to is set, but this cluster has never been a standby; remove the setting"
 )
@@ -69,14 +69,14 @@ _FLUSH_INTERVAL_SECONDS: Final = 0.005
 class EtcdGatewayActor(GatewayActor[EtcdGateway]):
     """A gateway that serves the etcd API."""
 
-    def __init__(self, setting: ActorSetting, core: EtcdGateway, listeners: Listeners) -> None:
+    def __init__(self, setting: ActorContext, core: EtcdGateway, listeners: Listeners) -> None:
         super().__init__(setting, core, lambda token: self._server.remote_of(connection_of(token)))
         self._listeners = listeners
         self._loop: asyncio.AbstractEventLoop
         self._server: GrpcServer
         self._http_server: HttpServer
         self._ended: asyncio.Future[None]
-        self._listening: EtcdListening
+        self._listener_manager: ListenerManager
         self._renewal: asyncio.Task[None]
         #: The task that opens the client listeners; created once this member has published its name.
         self._opening: asyncio.Task[None] | None = None
@@ -84,8 +84,8 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         #: The timer's deadline. It is tracked here because uvloop does not expose it for a timer that is due
         #: immediately.
         self._timer_at = float("inf")
-        self._is_turn_due = False
-        self._accepting = Accepting(self._suspend)
+        self._is_iteration_due = False
+        self._accept_pacer = AcceptPacer(self._suspend)
         self._is_suspended = False
         #: The proxy for ``standby.pass-to``. It exists only while this member is accepting clients but not yet serving
         #: them locally.
@@ -105,15 +105,17 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
     def listener_problem(self) -> str:
         # A store that is being repaired has no role record, which makes the cluster look like a primary. Trust the role
         # only once the store has caught up.
-        is_primary = self._is_current and not self._core.standing.record.is_standby
+        is_primary = self._is_current and not self._core.serving_state.record.is_standby
         if self._pass_through is not None and is_primary:
             return _NO_STANDBY
-        return self._listening.problem()
+        return self._listener_manager.problem()
 
     def state(self) -> GatewayActorState:
         counterpart = self._core.service.reported_conflict(self.clock.now())
         return structs.replace(
-            super().state(), certificates=self._listening.certificates, counterpart=counterpart
+            super().state(),
+            certificates=self._listener_manager.certificates,
+            counterpart=counterpart,
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:
@@ -123,12 +125,12 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             return super().facts()
         return tuple(sorted((*super().facts(), ("passed", str(len(passing.connections))))))
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         """Return the gateway's metrics, including the certificate metrics.
 
         Only one gateway reports certificate metrics, because metrics with the same name are summed.
         """
-        certificates = () if self.mailbox.address.instance else self._listening.certificates
+        certificates = () if self.mailbox.address.instance else self._listener_manager.certificates
         return (*super().metrics(), *certificate_metrics(certificates))
 
     # --- event loop -------------------------------------------------------------------------------
@@ -143,13 +145,13 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._ended = loop.create_future()
         await self._listen(loop)
         # ZeroMQ's file descriptor is edge-triggered, so the inbox has to be drained on every wakeup.
-        loop.add_reader(descriptor, self.take_turn)
+        loop.add_reader(descriptor, self.run_iteration)
         try:
-            self.take_turn()
+            self.run_iteration()
             await self._ended
             self._stop_listening()
-            await self._http_server.stop(_FAREWELL_SECONDS)
-            await self._server.stop(_FAREWELL_SECONDS)
+            await self._http_server.stop(_CLOSE_GRACE_SECONDS)
+            await self._server.stop(_CLOSE_GRACE_SECONDS)
         finally:
             loop.remove_reader(descriptor)
             if self._timer is not None:
@@ -178,9 +180,9 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         )
         if take_over is not None:
             self._server.serve_requests(take_over)
-        self._listening = EtcdListening(self._config, listeners, self._server, http)
-        await self._listening.open()
-        self._renewal = loop.create_task(self._listening.renew_forever())
+        self._listener_manager = ListenerManager(self._config, listeners, self._server, http)
+        await self._listener_manager.open()
+        self._renewal = loop.create_task(self._listener_manager.renew_forever())
         self._renewal.add_done_callback(self._listening_ended)
 
     def shut_down(self, request: Shutdown, now: float) -> None:
@@ -214,13 +216,13 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._opening.add_done_callback(self._listening_ended)
 
     async def _admit_clients(self) -> None:
-        await self._listening.serve_clients()
+        await self._listener_manager.serve_clients()
         if self._config.standby.pass_to:
-            self._begin_to_pass()
+            self._start_pass_through()
         self.clients_admitted()
         self._schedule()
 
-    def _begin_to_pass(self) -> None:
+    def _start_pass_through(self) -> None:
         config, sockets = self._config, [each.socket for each in self._listeners.clients]
         self._pass_through = PassThrough(
             self._loop, sockets, pass_target(config), config.gateway.connections_max
@@ -228,33 +230,33 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._core.service.gate.confirm(
             self.clock.now(), float("inf"), self._on_first_index, awaits_leader=True
         )
-        self.follow_role()
+        self.apply_role()
 
     def _on_first_index(self, is_confirmed: bool) -> None:
         self._is_current = is_confirmed
-        self.follow_role()
+        self.apply_role()
 
-    def follow_role(self) -> None:
+    def apply_role(self) -> None:
         """Depending on the cluster's role, serve clients, make them wait, or proxy them to the source cluster."""
         if self._pass_through is None:
             return
-        clients = clients_of(self._core.standing.record, is_current=self._is_current)
-        if clients is Clients.PASSED:
+        clients = client_mode(self._core.serving_state.record, is_current=self._is_current)
+        if clients is ClientMode.PASSED:
             self._pass_through.start()
             return
         self._pass_through.stop()
-        if clients is Clients.SERVED:
+        if clients is ClientMode.SERVED:
             self._pass_through = None
-            self._opening = self._loop.create_task(self._listening.take_clients())
+            self._opening = self._loop.create_task(self._listener_manager.serve_proxied_listeners())
             self._opening.add_done_callback(self._listening_ended)
 
-    def send_clients_away(self) -> None:
+    def disconnect_clients(self) -> None:
         """Terminate streams immediately, and close connections once their pending responses have been sent."""
-        super().send_clients_away()
-        if self._core.service.standing.record.is_standby:
-            self._core.note_demotion(self.clock.now())
+        super().disconnect_clients()
+        if self._core.service.serving_state.record.is_standby:
+            self._core.record_demotion(self.clock.now())
         for connection in (*self._server.sockets(), *self._http_server.sockets()):
-            self._loop.call_later(_SEND_AWAY_SECONDS, connection.abort)
+            self._loop.call_later(_DISCONNECT_SECONDS, connection.abort)
 
     def _on_loop_failure(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         """Exit the process after an unexpected error, unless the error affects only one connection."""
@@ -268,7 +270,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             return
         self._ended.set_exception(failure or InvariantViolation(str(context.get("message"))))
 
-    def take_calls(self, events: Sequence[HttpEvent]) -> None:
+    def handle_calls(self, events: Sequence[HttpEvent]) -> None:
         """Pass client calls to the core, and process its output."""
         now, core = self.clock.now(), self._core
         core.step_calls(events, now)
@@ -283,29 +285,29 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         else:
             # Do not check the inbox. Polling it costs two system calls, and its file descriptor will signal any new
             # messages.
-            self.act(now)
-            self._end_turn()
+            self.process_pending(now)
+            self._end_iteration()
 
-    def take_turn(self) -> None:
+    def run_iteration(self) -> None:
         """Run one iteration of the actor's loop, and schedule the next."""
         if not self._is_suspended:
-            self.turn()
-            self._end_turn()
+            self.run_once()
+            self._end_iteration()
 
     def _on_accept(self) -> None:
-        self._accepting.accepted(is_busy=self._is_turn_due or self._core.http.has_jobs)
+        self._accept_pacer.accepted(is_busy=self._is_iteration_due or self._core.http.has_jobs)
 
     def _suspend(self, is_suspended: bool) -> None:
         self._is_suspended = self._core.http.is_suspended = is_suspended
-        self.take_turn()
+        self.run_iteration()
 
-    def _take_due_turn(self) -> None:
+    def _run_due_iteration(self) -> None:
         # Only this callback clears the flag. Otherwise, extra callbacks could be queued and would run before the
         # sockets are polled again.
-        self._is_turn_due = False
-        self.take_turn()
+        self._is_iteration_due = False
+        self.run_iteration()
 
-    def _end_turn(self) -> None:
+    def _end_iteration(self) -> None:
         if not self.is_running:
             if not self._ended.done():
                 self._ended.set_result(None)
@@ -328,9 +330,9 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         if self.mailbox.has_backlog():
             seconds = min(seconds, _FLUSH_INTERVAL_SECONDS)
         if seconds <= 0 or self.mailbox.has_more:
-            if not self._is_turn_due:
-                self._is_turn_due = True
-                self._loop.call_soon(self._take_due_turn)
+            if not self._is_iteration_due:
+                self._is_iteration_due = True
+                self._loop.call_soon(self._run_due_iteration)
             return
         self._wake_in(seconds)
 
@@ -348,15 +350,15 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
     def _timer_due(self) -> None:
         self._timer = None
-        self.take_turn()
+        self.run_iteration()
 
     def perform(self, now: float) -> None:
         """Send the core's messages to the other actors. Responses have already been passed to the transport."""
         core = self._core
         to_raft, to_apply, to_watch, to_supervisor = core.ready(now)
-        for asked in to_supervisor:
+        for requested in to_supervisor:
             # The caller gets an error if the supervisor does not respond.
-            self.mailbox.send(SUPERVISOR, asked)
+            self.mailbox.send(SUPERVISOR, requested)
         self.send_to_node(to_raft, to_apply, to_watch, now)
 
     def close(self) -> None:
@@ -373,7 +375,7 @@ class _Calls:
 
     def handle(self, events: Sequence[HttpEvent], now: float) -> None:
         """Pass a batch of calls to the actor. The caller's timestamp is ignored; the actor uses its own clock."""
-        self._actor.take_calls(events)
+        self._actor.handle_calls(events)
 
 
 def with_client_limits(config: Config, limits: TransportOptions) -> TransportOptions:
@@ -392,7 +394,7 @@ def with_client_limits(config: Config, limits: TransportOptions) -> TransportOpt
     )
 
 
-def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
+def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     """Build a gateway from the configuration, and bind its listeners."""
     config, mailbox = setting.config, setting.mailbox
     listeners = bound_listeners(config)

@@ -13,10 +13,10 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
-from zetcd.common.name_lookup import shown_address
+from zetcd.common.name_lookup import format_address
 from zetcd.config import Config
 from zetcd.gateway.transport.grpc_server import BACKLOG, GrpcServer
-from zetcd.gateway.transport.http import Surface
+from zetcd.gateway.transport.http import ListenerKind
 from zetcd.gateway.transport.http_server import HttpServer
 from zetcd.messages.state import CertificateFile
 from zetcd.runtime.client_listeners import Listener, bind_listeners
@@ -24,7 +24,7 @@ from zetcd.runtime.listener_check import descriptor_problem, listener_problem
 from zetcd.runtime.tls.certificate_files import certificate_files, expiry_of
 from zetcd.runtime.tls.contexts import (
     HTTP_PROTOCOLS,
-    Admission,
+    CertificatePolicy,
     ServerSide,
     WatchedFiles,
     common_name,
@@ -83,7 +83,7 @@ class _Certificates(NamedTuple):
     expires_at: float
 
 
-class EtcdListening:
+class ListenerManager:
     """Opens the listeners, and reopens them when the certificates change."""
 
     def __init__(
@@ -130,7 +130,7 @@ class EtcdListening:
 
     async def open(self) -> None:
         """Open the monitoring listeners, and also the client listeners if the gateway is serving clients."""
-        await self._open_http(self._listeners.metrics, Surface.METRICS)
+        await self._open_http(self._listeners.metrics, ListenerKind.METRICS)
         if self._serves_clients:
             await self.serve_clients()
 
@@ -139,9 +139,9 @@ class EtcdListening:
         self._serves_clients = True
         await self._open_grpc(self._listeners.clients if self._has_clients else ())
         await self._open_grpc(self._listeners.own)
-        await self._open_http(self._listeners.http, Surface.CLIENT)
+        await self._open_http(self._listeners.http, ListenerKind.CLIENT)
 
-    async def take_clients(self) -> None:
+    async def serve_proxied_listeners(self) -> None:
         """Start serving directly on the listeners that were being proxied. Call this after `serve_clients`."""
         self._has_clients = True
         await self._open_grpc(self._listeners.clients)
@@ -151,7 +151,7 @@ class EtcdListening:
         for listener in listeners:
             await self._server.listen(listener.socket.dup(), _context(self._tls, listener))
 
-    async def _open_http(self, listeners: Sequence[Listener], surface: Surface) -> None:
+    async def _open_http(self, listeners: Sequence[Listener], surface: ListenerKind) -> None:
         for listener in listeners:
             context = _context(self._http_tls, listener)
             await self._http.listen_on(listener.socket.dup(), surface, context)
@@ -167,9 +167,9 @@ class EtcdListening:
             await self.open()
             for listener in old:
                 listener.close()
-            await self._close_revoked(certificates.grpc.admission)
+            await self._close_revoked(certificates.grpc.policy)
 
-    async def _close_revoked(self, admission: Admission) -> None:
+    async def _close_revoked(self, admission: CertificatePolicy) -> None:
         """Close any open connections whose certificates have been revoked."""
         if not admission.revoked:
             return
@@ -183,11 +183,11 @@ class EtcdListening:
         tls = connection.get_extra_info("ssl_object")
         if tls is None or self._tls is None:
             return True
-        reason = self._tls.admission.refusal_of(tls)
+        reason = self._tls.policy.refusal_of(tls)
         if reason:
             peer = connection.get_extra_info("peername") or ("unix socket", 0)
             now = asyncio.get_running_loop().time()
-            self._warnings.warn(_REJECTED, reason, now, peer[0], remote_addr=shown_address(peer))
+            self._warnings.warn(_REJECTED, reason, now, peer[0], remote_addr=format_address(peer))
         return not reason
 
 

@@ -11,9 +11,9 @@ from typing import Final
 
 import zmq
 
-from zetcd.actors.actor import Actor, wait_and_turn
+from zetcd.actors.actor import Actor, wait_and_run_once
 from zetcd.actors.gateway.node_side import INBOX, GatewayActor, gateway_options, neighbours
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.config.native_urls import urls_of
 from zetcd.errors import ExitCode, PortInUse
 from zetcd.gateway.native.gateway import NativeGateway
@@ -27,11 +27,11 @@ from zetcd.runtime.sockets.inlet import Pollable, Waiter
 from zetcd.telemetry import log as telemetry
 
 #: The maximum number of client frames to handle per event loop iteration.
-CLIENT_FRAMES_PER_TURN_MAX: Final = 512
+CLIENT_FRAMES_PER_ITERATION_MAX: Final = 512
 #: The maximum number of bytes to read from clients per event loop iteration.
-_CLIENT_BYTES_PER_TURN_MAX: Final = 1024 * 1024
+_CLIENT_BYTES_PER_ITERATION_MAX: Final = 1024 * 1024
 #: The number of frames to receive at a time.
-_FRAMES_AT_ONCE: Final = 16
+_FRAMES_PER_BATCH: Final = 16
 
 
 class NativeGatewayActor(GatewayActor[NativeGateway]):
@@ -39,7 +39,7 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
 
     def __init__(
         self,
-        setting: ActorSetting,
+        setting: ActorContext,
         core: NativeGateway,
         socket: ClientSocket,
         keys: NativeKeys | None = None,
@@ -66,23 +66,23 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
         mailbox, _, *doors = sources
         waiter = Waiter([mailbox, *doors])
         while self.is_running and not self._serves_clients:
-            wait_and_turn(self, waiter)
+            wait_and_run_once(self, waiter)
         super().run(sources)
 
     def advance(self, now: float) -> None:
         """Process incoming client frames, then send the resulting output."""
-        self._take_frames(now)
+        self._receive_frames(now)
         if self._keys is not None:
-            self._follow(self._keys, now)
+            self._handle_key_changes(self._keys, now)
         super().advance(now)
 
-    def _take_frames(self, now: float) -> None:
+    def _receive_frames(self, now: float) -> None:
         """Receive frames in small batches, up to the per-iteration limits on frame count and total size."""
-        core, limit = self._core, _FRAMES_AT_ONCE if self._serves_clients else 0
+        core, limit = self._core, _FRAMES_PER_BATCH if self._serves_clients else 0
         for routing_id in self._socket.take_closed():
             core.connection_closed(routing_id)
         size = 0
-        for _ in range(CLIENT_FRAMES_PER_TURN_MAX // _FRAMES_AT_ONCE):
+        for _ in range(CLIENT_FRAMES_PER_ITERATION_MAX // _FRAMES_PER_BATCH):
             frames = self._socket.receive(limit)
             for routing_id, frame, owner, address in frames:
                 size += 0 if frame is None else len(frame)
@@ -90,19 +90,19 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
                 if address:
                     core.set_address(routing_id, address)
             has_closed = self._socket.has_closed
-            self._has_more_frames = len(frames) == _FRAMES_AT_ONCE or has_closed
-            if has_closed or not self._has_more_frames or size >= _CLIENT_BYTES_PER_TURN_MAX:
+            self._has_more_frames = len(frames) == _FRAMES_PER_BATCH or has_closed
+            if has_closed or not self._has_more_frames or size >= _CLIENT_BYTES_PER_ITERATION_MAX:
                 return
 
-    def _follow(self, keys: NativeKeys, now: float) -> None:
+    def _handle_key_changes(self, keys: NativeKeys, now: float) -> None:
         """Handle any changes to the key files."""
-        withdrawn = keys.take_withdrawn()
+        withdrawn = keys.take_revoked()
         if withdrawn:
-            self._core.withdraw_keys(withdrawn)
+            self._core.revoke_keys(withdrawn)
         if keys.is_outdated and not self.is_draining:
-            self._end_for_restart(now)
+            self._exit_for_restart(now)
 
-    def _end_for_restart(self, now: float) -> None:
+    def _exit_for_restart(self, now: float) -> None:
         """Shut down gracefully for a restart, because ZeroMQ applies a new key only to new sockets."""
         telemetry.get_logger().info("this member's key has changed; clients must reconnect")
         self.exit_code = ExitCode.RESTORE
@@ -132,7 +132,7 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
         self._socket.close(0 if self.is_running else 200)
 
 
-def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
+def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     """Build a gateway from the configuration, and bind its client socket."""
     config, mailbox = setting.config, setting.mailbox
     address = mailbox.address
@@ -141,7 +141,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     )
     keys = native_keys(config)
     if keys is not None:
-        poll_in_background(keys.follow_files)
+        poll_in_background(keys.reload_if_changed)
     try:
         socket = ZmqClientSocket(
             setting.context,
@@ -156,7 +156,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         raise
     options = gateway_options(config, address, mailbox.incarnation)
     core = NativeGateway(options, setting.clock.now())
-    doors = [] if socket.doorkeeper is None else [socket.doorkeeper]
+    doors = [] if socket.zap_handler is None else [socket.zap_handler]
     return NativeGatewayActor(setting, core, socket, keys), [socket, socket.connections, *doors]
 
 

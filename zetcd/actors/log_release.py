@@ -51,7 +51,7 @@ class ReleaseOptions(NamedTuple):
             config.backup.held_bytes_max,
         )
 
-    def beside(self, wal_dir: str) -> ReleaseOptions:
+    def with_archive_path(self, wal_dir: str) -> ReleaseOptions:
         """Return a copy of the options whose archive path points to the archiver's progress file in ``wal_dir``."""
         return self._replace(archive_path=f"{wal_dir}/{HOLD_NAME}")
 
@@ -87,12 +87,12 @@ class LogReleaser:
         """Reset the release index that the raft actor reported before it restarted."""
         self._raft_index = 0
 
-    def checkpoints_kept(self, index: Index) -> None:
+    def set_kept_index(self, index: Index) -> None:
         """Record that a restart requires the log entries after ``index``, as reported by the snapshot actor."""
         self.kept_index = index
         self.is_due = True
 
-    def raft_releases(self, index: Index) -> None:
+    def set_raft_index(self, index: Index) -> None:
         """Record that no member needs the log entries at or below ``index``, as reported by the raft actor."""
         self._raft_index = index
         self.is_due = True
@@ -143,13 +143,13 @@ class LogReleaser:
         storage = self._storage
         covered = min(storage.snapshot.index, self.kept_index)
         index = max(covered - self._options.catchup_entries, min(covered, self._dropped))
-        index = self._held(index, self._raft_index, self._options.held_bytes_max)
+        index = self._cap_index(index, self._raft_index, self._options.held_bytes_max)
         if self._hold is None:
             return index
         released = max(self._hold.released, min(self._hold.archived, self._dropped))
-        return self._held(index, released, self._options.unarchived_bytes_max)
+        return self._cap_index(index, released, self._options.unarchived_bytes_max)
 
-    def _held(self, index: Index, held_from: Index, bytes_max: int) -> Index:
+    def _cap_index(self, index: Index, held_from: Index, bytes_max: int) -> Index:
         """Cap ``index`` at ``held_from``, unless doing so would retain more than ``bytes_max`` extra bytes."""
         if self._storage.bytes_between(held_from, index) > bytes_max:
             return index

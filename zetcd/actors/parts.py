@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from zetcd.errors import InvariantViolation
 from zetcd.messages.base import Message
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.runtime.mailbox import Address
 
 #: A message handler, which is called with the sender, the message and the current time.
@@ -47,7 +47,7 @@ class Part:
     advance: Callable[[float], object] | None = None
     #: Returns the time at which ``advance`` must next be called, even if no message arrives.
     wake_at: Callable[[], float] | None = None
-    metrics: Callable[[], Iterable[Figure]] | None = None
+    metrics: Callable[[], Iterable[MetricSample]] | None = None
     facts: Callable[[], Iterable[tuple[str, str]]] | None = None
     close: Callable[[], object] | None = None
 
@@ -64,7 +64,7 @@ class Parts:
             for kind, handler in part.handlers.items():
                 self._handlers.setdefault(kind, []).append(handler)
 
-    def takes(self, kind: type[Message]) -> bool:
+    def handles(self, kind: type[Message]) -> bool:
         return kind in self._handlers
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
@@ -90,7 +90,7 @@ class Parts:
             due = min(due, timer())
         return due
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         return tuple([each for part in self._parts if part.metrics for each in part.metrics()])
 
     def facts(self) -> tuple[tuple[str, str], ...]:

@@ -14,7 +14,7 @@ from typing import Final
 import bcrypt
 
 from zetcd.actors.actor import SUPERVISOR, Actor, gateway_addresses
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.config import Config
 from zetcd.core.auth.password_queue import PasswordQueue
 from zetcd.errors import RequestTooManyRequests, Timeout
@@ -22,8 +22,8 @@ from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import (
     ActorGone,
-    Figure,
     Hello,
+    MetricSample,
     PasswordCheck,
     PasswordChecked,
     PasswordHash,
@@ -46,7 +46,7 @@ _PASSWORD_BYTES_MAX: Final = 72
 _BCRYPT_HASH: Final = re.compile(rb"\$2[aby]\$(0[4-9]|[12]\d|3[01])\$[./A-Za-z0-9]{53}")
 _SECONDS: Final = "zetcd_auth_bcrypt_seconds"
 #: A dummy salt and digest that do not match any password, used for unknown users.
-_NOBODYS: Final = b"$" + b"." * 53
+_DUMMY_HASH: Final = b"$" + b"." * 53
 
 
 def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
@@ -59,27 +59,27 @@ def hash_of(password: str, cost: int) -> bytes:
     return bcrypt.hashpw(password.encode(), bcrypt.gensalt(cost, prefix=b"2a"))
 
 
-def does_fit(password: str, password_hash: bytes, cost: int) -> bool:
+def verify_password(password: str, password_hash: bytes, cost: int) -> bool:
     """Check a password against its hash.
 
     If there is no hash, run a dummy check that takes as long as a real one at the given bcrypt ``cost``.
     """
     is_hash = _BCRYPT_HASH.fullmatch(password_hash) is not None
-    stored = password_hash if is_hash else b"$2a$%02d" % cost + _NOBODYS
+    stored = password_hash if is_hash else b"$2a$%02d" % cost + _DUMMY_HASH
     try:
         return bcrypt.checkpw(password.encode()[:_PASSWORD_BYTES_MAX], stored) and is_hash
     except ValueError:
         # An imported hash can look valid but have a salt that bcrypt rejects.
-        return is_hash and does_fit(password, b"", cost)
+        return is_hash and verify_password(password, b"", cost)
 
 
-def _answers(questions: Sequence[PasswordCheck | PasswordHash], cost: int) -> list[Message]:
+def _compute_responses(queries: Sequence[PasswordCheck | PasswordHash], cost: int) -> list[Message]:
     """Compute the responses to a group of identical requests. This runs in a worker."""
-    first = questions[0]
+    first = queries[0]
     if isinstance(first, PasswordHash):
         return [PasswordHashed(first.request_id, hash_of(first.password, cost))]
-    is_right = does_fit(first.password, first.password_hash, cost)
-    return [PasswordChecked(each.request_id, is_right) for each in questions]
+    is_right = verify_password(first.password, first.password_hash, cost)
+    return [PasswordChecked(each.request_id, is_right) for each in queries]
 
 
 class PasswordActor(Actor):
@@ -98,33 +98,35 @@ class PasswordActor(Actor):
         """Queue a request."""
         if not isinstance(message, (PasswordCheck, PasswordHash)):
             return
-        for to, question in self._queue.add(sender, message):
+        for to, query in self._queue.add(sender, message):
             self._refused_count += 1
-            self._refuse(to, question, RequestTooManyRequests.number)
+            self._refuse(to, query, RequestTooManyRequests.number)
 
     def advance(self, now: float) -> None:
         """Process the next queued requests, skipping any whose deadline has passed."""
         self.become_ready()
-        turns = [self._next_turn(now) for _ in range(self._workers.count)]
+        turns = [self._next_job(now) for _ in range(self._workers.count)]
         turns = [each for each in turns if each]
-        jobs = [partial(_answers, [question for _, question in each], self._cost) for each in turns]
-        for turn, answers in zip(turns, self._workers.run(jobs), strict=True):
-            for (sender, _), answer in zip(turn, answers, strict=True):
-                self.mailbox.send(sender, answer)
+        jobs = [
+            partial(_compute_responses, [query for _, query in each], self._cost) for each in turns
+        ]
+        for turn, responses in zip(turns, self._workers.run(jobs), strict=True):
+            for (sender, _), response in zip(turn, responses, strict=True):
+                self.mailbox.send(sender, response)
             self._seconds.observe(self.clock.now() - now)
 
-    def _next_turn(self, now: float) -> list[tuple[Address, PasswordCheck | PasswordHash]]:
+    def _next_job(self, now: float) -> list[tuple[Address, PasswordCheck | PasswordHash]]:
         waiting = []
-        for sender, question in self._queue.take():
-            if question.deadline <= now:
-                self._refuse(sender, question, Timeout.number)
+        for sender, query in self._queue.take():
+            if query.deadline <= now:
+                self._refuse(sender, query, Timeout.number)
             else:
-                waiting.append((sender, question))
+                waiting.append((sender, query))
         return waiting
 
-    def _refuse(self, to: Address, question: PasswordCheck | PasswordHash, error: int) -> None:
-        kind = PasswordHashed if isinstance(question, PasswordHash) else PasswordChecked
-        self.mailbox.send(to, kind(question.request_id, error=error))
+    def _refuse(self, to: Address, query: PasswordCheck | PasswordHash, error: int) -> None:
+        kind = PasswordHashed if isinstance(query, PasswordHash) else PasswordChecked
+        self.mailbox.send(to, kind(query.request_id, error=error))
 
     def wait_seconds(self, now: float) -> float:
         """Return how long the event loop may sleep, which is 0 if any requests are queued."""
@@ -140,12 +142,12 @@ class PasswordActor(Actor):
             ("waiting", str(len(self._queue))),
         )
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         """Return the latency histogram for password operations."""
         return (histogram_sample(_SECONDS, self._seconds),)
 
 
-def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
+def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     """Build the actor, which needs no sockets other than its mailbox."""
     config = setting.config
     workers = config.password_workers or usable_cores()

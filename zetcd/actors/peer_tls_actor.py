@@ -19,11 +19,11 @@ import structlog
 from zetcd.actors.actor import SUPERVISOR, Actor
 from zetcd.actors.defect_log import logged_defects
 from zetcd.actors.event_loop import run_on_event_loop
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.config import Config
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
-from zetcd.messages.node import ActorGone, Figure, Hello, Shutdown
+from zetcd.messages.node import ActorGone, Hello, MetricSample, Shutdown
 from zetcd.messages.state import PeerTlsActorState
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.sockets.inlet import Pollable
@@ -35,7 +35,7 @@ _Inbox = Hello | Shutdown | ActorGone
 INBOX: Final = UnionDecoder(_Inbox)
 
 #: How often to poll the inbox, even if there is no activity on ZeroMQ's file descriptor.
-_TURN_SECONDS: Final = 0.25
+_ITERATION_SECONDS: Final = 0.25
 
 
 def neighbours(_config: Config, _instance: int) -> tuple[Address, ...]:
@@ -46,7 +46,7 @@ def neighbours(_config: Config, _instance: int) -> tuple[Address, ...]:
 class PeerTlsActor(Actor):
     """The actor that runs the `PeerRelay`."""
 
-    def __init__(self, setting: ActorSetting, relay: PeerRelay) -> None:
+    def __init__(self, setting: ActorContext, relay: PeerRelay) -> None:
         super().__init__(setting.mailbox, setting.clock)
         self._relay = relay
         #: Set when the inbox may have a message.
@@ -61,7 +61,7 @@ class PeerTlsActor(Actor):
         loop.set_exception_handler(_on_loop_failure)
         self._due = asyncio.Event()
         carrying = loop.create_task(self._relay.serve())
-        turning = loop.create_task(self._take_turns())
+        turning = loop.create_task(self._run_loop())
         loop.add_reader(descriptor, self._due.set)
         try:
             # The process exits if either task fails.
@@ -76,13 +76,13 @@ class PeerTlsActor(Actor):
                     await task
             await self._relay.close()
 
-    async def _take_turns(self) -> None:
+    async def _run_loop(self) -> None:
         self.become_ready()
         while self.is_running:
             self._due.clear()
-            self.turn()
+            self.run_once()
             with suppress(TimeoutError):
-                async with asyncio.timeout(_TURN_SECONDS):
+                async with asyncio.timeout(_ITERATION_SECONDS):
                     await self._due.wait()
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
@@ -95,7 +95,7 @@ class PeerTlsActor(Actor):
         """Return connection statistics for `zetcd status`."""
         return tuple(sorted(self._relay.facts().items()))
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         """Return the certificate expiration metrics."""
         return certificate_metrics(self._relay.certificates())
 
@@ -109,6 +109,6 @@ def _on_loop_failure(_loop: asyncio.AbstractEventLoop, context: dict[str, object
         )
 
 
-def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
+def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     """Read the certificates and bind the peer port."""
     return PeerTlsActor(setting, PeerRelay(setting.config, logged_defects())), ()

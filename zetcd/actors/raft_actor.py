@@ -19,16 +19,16 @@ import structlog
 
 from zetcd.actors.actor import APPLY, SNAPSHOT, SUPERVISOR, WAL, WATCH, Actor, gateway_addresses
 from zetcd.actors.parts import Part, Parts, ignore, plain
-from zetcd.actors.raft.answer_route import AnswerRoute
+from zetcd.actors.raft.answer_route import ResponseRouter
 from zetcd.actors.raft.apply_feed import ApplyFeed
 from zetcd.actors.raft.aside import AsideCheck
 from zetcd.actors.raft.cluster_clock import ClusterClock
-from zetcd.actors.raft.health import HealthExchange, with_standing, with_store_kept
+from zetcd.actors.raft.health import HealthExchange, after_apply_restart, with_serving_state
 from zetcd.actors.raft.history_log import HistoryLog
 from zetcd.actors.raft.liveness import LivenessCheck
 from zetcd.actors.raft.log_release import RaftLogRelease
 from zetcd.actors.raft.member_changes import MemberChanges
-from zetcd.actors.raft.metrics import RaftMetrics, status_answer
+from zetcd.actors.raft.metrics import RaftMetrics, status_response
 from zetcd.actors.raft.new_log import NewLogNotice
 from zetcd.actors.raft.peers import Peers
 from zetcd.actors.raft.proposals import Proposals
@@ -38,8 +38,8 @@ from zetcd.actors.raft.snapshots import Snapshots
 from zetcd.actors.raft.ticker import Ticker
 from zetcd.actors.raft.versions import PeerVersions
 from zetcd.actors.raft.wal_feed import WalFeed
-from zetcd.actors.repair.admitters import Admitters
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.repair.admitters import PeerActivity
+from zetcd.actors.run import ActorContext
 from zetcd.actors.state_text import facts_of
 from zetcd.common.scalars import NodeID
 from zetcd.config import Config
@@ -56,16 +56,16 @@ from zetcd.messages.node import (
     ActorGone,
     ChangeMember,
     ChangeMemberRefused,
-    Figure,
-    HashAnswer,
     HashQuery,
+    HashReply,
     Hello,
-    LeaderAnswer,
     LeaderInfo,
     LeaderQuery,
     LeaderRequest,
+    LeaderResponse,
     MemberTable,
-    NameFound,
+    MetricSample,
+    NameResolved,
     PeerControl,
     PeerIntroduction,
     PeerRejected,
@@ -98,7 +98,7 @@ from zetcd.messages.storage import (
     Appended,
     Applied,
     ApplyState,
-    LivenessAnswer,
+    LivenessResponse,
     LogReadResp,
     WalState,
 )
@@ -124,14 +124,14 @@ _Inbox = (
     | Appended
     | Applied
     | LogReadResp
-    | LivenessAnswer
+    | LivenessResponse
     | Propose
     | ReadIndex
     | LeaderRequest
-    | LeaderAnswer
+    | LeaderResponse
     | MemberTable
     | DowngradeProgress
-    | NameFound
+    | NameResolved
     | NodeCondition
     | Repairing
     | TransferLeader
@@ -139,7 +139,7 @@ _Inbox = (
     | RaftStatusRequest
     | WatchInterest
     | HashQuery
-    | HashAnswer
+    | HashReply
     | DigestQuery
     | DigestResult
     | CheckpointMarked
@@ -160,7 +160,7 @@ def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
     return (SUPERVISOR, WAL, APPLY, WATCH, SNAPSHOT, *gateway_addresses(config))
 
 
-def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
+def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     """Build the actor and its peer links."""
     config = setting.config
     links = ZmqPeerLinks(
@@ -180,7 +180,7 @@ class RaftActor(Actor):
 
     def __init__(
         self,
-        setting: ActorSetting,
+        setting: ActorContext,
         links: PeerLinks,
         rng: random.Random,
         started_ms: int = 0,
@@ -194,11 +194,11 @@ class RaftActor(Actor):
         self._config = config = setting.config
         #: The maximum number of inbox messages handled per event loop iteration, to avoid delaying ticks. The same
         #: limit applies separately to peer frames.
-        self.messages_per_turn_max = config.raft.messages_per_turn_max
+        self.messages_per_iteration_max = config.raft.messages_per_turn_max
         self._rng = rng
         self._log = structlog.get_logger()
         self._links = links
-        self._peers = Peers(config, links, self.clock.now(), self._tell_supervisor)
+        self._peers = Peers(config, links, self.clock.now(), self._send_to_supervisor)
         self._peers.await_core()
         self._started_ms = started_ms
         self._history_log = HistoryLog(config)
@@ -219,9 +219,9 @@ class RaftActor(Actor):
         self._metrics = RaftMetrics(self._node_id, config.election_timeout / 1000)
         self._health = HealthExchange(config, self._peers, links, wall_seconds)
         self._aside = AsideCheck(self.mailbox, config, self._health, self._liveness)
-        self._admitters = Admitters(self.mailbox, config)
+        self._peer_activity = PeerActivity(self.mailbox, config)
         self._cluster_clock = ClusterClock(self.mailbox, config)
-        self._route = AnswerRoute(setting, links)
+        self._route = ResponseRouter(setting, links)
         self._changes = MemberChanges(config, self._peers, links, self._route)
         self._reads = Reads(setting, links, self._route, self._metrics)
         self._feed = ApplyFeed(self.mailbox, self._ticker.seconds)
@@ -240,7 +240,7 @@ class RaftActor(Actor):
                 LogReadResp: plain(self._on_log_read),
                 CheckpointMarked: plain(self._on_checkpoint_marked),
                 MemberTable: plain(self._on_member_table),
-                NameFound: plain(self._on_name_found),
+                NameResolved: plain(self._on_name_resolved),
                 TransferLeader: plain(self._on_transfer),
                 ChangeMember: plain(self._on_change_member),
                 WatchInterest: plain(self._on_watch_interest),
@@ -255,14 +255,18 @@ class RaftActor(Actor):
         return [
             Part(
                 {
-                    LeaderRequest: lambda sender, request, _: reads.ask_leader(sender, request),
-                    LeaderAnswer: plain(self._route.send),
+                    LeaderRequest: lambda sender, request, _: reads.forward_to_leader(
+                        sender, request
+                    ),
+                    LeaderResponse: plain(self._route.send),
                 },
                 neighbour_started=reads.forget,
             ),
             Part(
                 {
-                    LivenessAnswer: lambda sender, answer, _: liveness.answered(sender, answer),
+                    LivenessResponse: lambda sender, response, _: liveness.record_response(
+                        sender, response
+                    ),
                     Repairing: plain(liveness.set_repairing),
                 }
             ),
@@ -272,7 +276,7 @@ class RaftActor(Actor):
                     DowngradeProgress: plain(health.set_downgrade),
                 }
             ),
-            Part({HashQuery: carry, HashAnswer: carry, DigestQuery: carry, DigestResult: carry}),
+            Part({HashQuery: carry, HashReply: carry, DigestQuery: carry, DigestResult: carry}),
             Part(neighbour_started=self._aside.neighbour_started),
             Part(neighbour_started=self._cluster_clock.neighbour_started),
             self._snapshots.as_part(),
@@ -282,7 +286,7 @@ class RaftActor(Actor):
 
     def receive(self, now: float) -> None:
         """Catch up on the ticks that elapsed while the actor was asleep, then handle messages from other actors."""
-        core, slept = self._core, self._ticker.take_slept(now)
+        core, slept = self._core, self._ticker.take_idle_ticks(now)
         if core is not None and slept:
             for _ in range(slept):
                 self._tick(core, 0.0)
@@ -304,15 +308,15 @@ class RaftActor(Actor):
     def advance(self, now: float) -> None:
         """Receive peer frames, run any tick that is due, submit proposals, and process the core's output."""
         self._receive_from_peers(now)
-        self._tell_senders(self._peers.advance(now))
+        self._send_peer_addresses(self._peers.advance(now))
         if self._core is not None:
             self._advance_core(self._core, now)
         elif self._liveness.is_repairing and (view := self._health.view_without_log(now)):
             self.mailbox.send(SUPERVISOR, view)
-        if self.is_draining and (self._has_handed_over(now) or now >= self._stop_at):
+        if self.is_draining and (self._is_transfer_complete(now) or now >= self._stop_at):
             self.stop()
 
-    def _has_handed_over(self, now: float) -> bool:
+    def _is_transfer_complete(self, now: float) -> bool:
         """Return whether a new leader has been in place long enough for peers to stop forwarding proposals here."""
         if self._info.role is Role.LEADER or not self._info.leader:
             self._no_successor_at = now
@@ -338,20 +342,20 @@ class RaftActor(Actor):
         return max(0.0, self._ticker.wake_at() - now)
 
     def _tick(self, core: RawNode, late_seconds: float) -> None:
-        self._metrics.ticked(late_seconds)
+        self._metrics.record_tick(late_seconds)
         self._feed.tick()
         self._liveness.tick(core)
         core.tick()
 
     def _after_ticks(self, core: RawNode, now: float) -> None:
         """Notify the other actors and members of any changes since the last call."""
-        self._release.tell(core)
+        self._release.notify_wal(core)
         self._aside.check(core, now, has_store=self._is_apply_synced)
         self._report_health(core, now)
         self._history_log.check(core, now)
-        self._new_log.tell(core, self._info, now)
+        self._new_log.report(core, self._info, now)
 
-    def _tell_standing(self, info: LeaderInfo) -> None:
+    def _report_serving_state(self, info: LeaderInfo) -> None:
         """Notify the gateways and the other members if this member's serving state has changed."""
         if info != self._info:
             self._info = info
@@ -361,26 +365,26 @@ class RaftActor(Actor):
                 self.mailbox.send(gateway, info)
 
     def _report_health(self, core: RawNode, now: float) -> None:
-        self._tell_standing(with_standing(self._info, core))
+        self._report_serving_state(with_serving_state(self._info, core))
         view = self._health.tick(core, now)
         if view is not None:
             self.mailbox.send(SUPERVISOR, view)
-            self._cluster_clock.follow(view)
+            self._cluster_clock.update(view)
             self._changes.promote_successors(core, now)
-            has_source = self._health.applied_elsewhere(core, now) is not None
+            has_source = self._health.max_peer_applied(core, now) is not None
             self._snapshots.refill(core, now, has_source=has_source)
 
     def _receive_from_peers(self, now: float) -> None:
         core, peers = self._core, self._peers
-        for frame in self._links.receive(self.messages_per_turn_max):
+        for frame in self._links.receive(self.messages_per_iteration_max):
             if frame.kind == KIND_JOIN:
                 applied = 0 if core is None else core.status().applied
-                peers.answer_join(frame.body, applied, now)
+                peers.respond_to_join(frame.body, applied, now)
             elif frame.kind == KIND_OTHER_CLUSTER:
-                peers.meet_other_cluster(frame)
-            elif not frame.log_version and self._versions.refuses_unnamed(frame.sender, now):
+                peers.handle_other_cluster(frame)
+            elif not frame.log_version and self._versions.refuses_unversioned(frame.sender, now):
                 continue
-            elif peers.heard(frame.sender, now):
+            elif peers.record_contact(frame.sender, now):
                 self._metrics.received(frame.sender, len(frame.body), now)
                 self._on_frame(core, frame, now)
 
@@ -394,25 +398,25 @@ class RaftActor(Actor):
         try:
             message = (_PEER_CONTROL if is_control else _PEER_RAFT).decode(frame.body)
         except DECODE_ERRORS as error:
-            self._peers.malformed(frame.sender, error)
+            self._peers.record_malformed(frame.sender, error)
             return
         if core is None:
-            self._admitters.heard(message, now)
+            self._peer_activity.record_message(message, now)
             if isinstance(message, PeerIntroduction) and message.report is not None:
                 self._health.received(message.report, now)
             return
         if is_control:
-            if self._peers.is_of_history(core, frame.sender, message, now):
+            if self._peers.is_same_history(core, frame.sender, message, now):
                 self._on_peer_control(message)
         elif type(message) is ForwardProposal:
             self._proposals.add_forwarded(message)
         elif type(message) is InstallSnapshot:
-            self._snapshots.offered(core, message)
+            self._snapshots.handle_offer(core, message)
         else:
-            self._metrics.answered(message, frame.sender, now)
+            self._metrics.record_heartbeat_response(message, frame.sender, now)
             core.step(message)
         if not core.is_foreign(frame.sender):
-            self._versions.heard(frame, message, now)
+            self._versions.record_version(frame, message, now)
 
     def _perform(self, ready: Ready) -> None:
         """Carry out the work in a `Ready`, in the documented order."""
@@ -445,7 +449,7 @@ class RaftActor(Actor):
         # entries would be resent.
         is_bulk = type(message) is Append
         if type(message) is Append and not message.entries:
-            self._peers.last_news[message.to] = body
+            self._peers.last_commit_update[message.to] = body
         is_sent = self._links.send(message.to, body, is_urgent=not is_bulk)
         now = self.clock.now() if type(message) is Heartbeat else 0.0
         self._metrics.sent(message, message.to, len(body), now, is_sent=is_sent)
@@ -464,7 +468,7 @@ class RaftActor(Actor):
             self._reads.lessor_restarted()
             self._versions.send()
             if self._core is not None:
-                self._tell_standing(with_store_kept(self._info, self._core))
+                self._report_serving_state(after_apply_restart(self._info, self._core))
         elif neighbour == SUPERVISOR:
             self._peers.supervisor_started()
         elif neighbour == WATCH:
@@ -501,13 +505,13 @@ class RaftActor(Actor):
         start = RaftStart.of(wal, apply)
         options = raft_options(self._config, self._rng, self._started_ms)
         self._core = RawNode(options, start, self._rng)
-        self._core.set_awaited(is_awaited=self._feed.is_watched)
+        self._core.set_wants_commit_updates(wants_commit_updates=self._feed.is_watched)
         self._history_log.check(self._core, self.clock.now())
         self._peers.core_started(self._core)
         self._reads.core_started(self._core)
         self._snapshots.core_started(self._core)
         self._release.core_started(self._core)
-        self._tell_standing(with_standing(self._info, self._core))
+        self._report_serving_state(with_serving_state(self._info, self._core))
         # Drop this reference to the tail of the log, now that the core has the entries.
         self._wal_state = None
         self._ticker = Ticker(self._ticker.seconds, self.clock.now())
@@ -525,15 +529,15 @@ class RaftActor(Actor):
             self.mailbox.send(WAL, table.cluster_version)
         self._health.changed(self._info)
         self._metrics.set_members(tuple(member.id for member in table.members))
-        self._tell_senders(self._peers.update(table, self.clock.now()))
+        self._send_peer_addresses(self._peers.update(table, self.clock.now()))
 
-    def _tell_supervisor(self, message: Message) -> None:
+    def _send_to_supervisor(self, message: Message) -> None:
         self.mailbox.send(SUPERVISOR, message)
 
-    def _on_name_found(self, found: NameFound) -> None:
-        self._tell_senders(self._peers.found(found))
+    def _on_name_resolved(self, found: NameResolved) -> None:
+        self._send_peer_addresses(self._peers.record_lookup(found))
 
-    def _tell_senders(self, reachable: MemberTable | None) -> None:
+    def _send_peer_addresses(self, reachable: MemberTable | None) -> None:
         """Send the member addresses to the wal and snapshot actors, unless ``reachable`` is None (unchanged)."""
         if reachable is not None:
             self._reachable = reachable
@@ -543,13 +547,13 @@ class RaftActor(Actor):
     def _on_watch_interest(self, interest: WatchInterest) -> None:
         self._feed.watch(is_wanted=interest.is_wanted)
         if self._core is not None:
-            self._core.set_awaited(is_awaited=interest.is_wanted)
+            self._core.set_wants_commit_updates(wants_commit_updates=interest.is_wanted)
 
     # --- storage ---------------------------------------------------------------------------------------
 
     def _on_appended(self, appended: Appended) -> None:
         self._metrics.fsync_us = appended.fsync_us
-        self._liveness.wal.heard()
+        self._liveness.wal.record_contact()
         assert self._core is not None
         for response in appended.responses:
             if type(response) is StorageAppendResp:
@@ -560,7 +564,7 @@ class RaftActor(Actor):
                 self._send_to_peer(response)
 
     def _on_applied(self, applied: Applied) -> None:
-        self._liveness.apply.heard()
+        self._liveness.apply.record_contact()
         if self._core is not None:
             self._core.applied(applied.index)
             self._release.compact(self._core)
@@ -581,39 +585,39 @@ class RaftActor(Actor):
         else:
             self._proposals.add(sender, proposal)
             if sender != APPLY:
-                self._feed.await_answer()
+                self._feed.expect_response()
 
     def _on_read_index(self, sender: Address, read: ReadIndex) -> None:
-        self._feed.await_answer()
-        self._reads.ask(sender, read.request_id)
+        self._feed.expect_response()
+        self._reads.request_index(sender, read.request_id)
 
     # --- messages from other members -------------------------------------------------------------------
 
     def _on_peer_control(self, message: Message) -> None:
         if isinstance(message, LeaderQuery):
-            self._reads.asked_by_peer(message)
-        elif isinstance(message, LeaderAnswer | ChangeMemberRefused):
+            self._reads.handle_peer_query(message)
+        elif isinstance(message, LeaderResponse | ChangeMemberRefused):
             self._route.send(message)
         elif isinstance(message, ChangeMember):
             self._changes.decide(self._core, self._info.leader, message, self.clock.now())
         elif isinstance(message, PeerIntroduction) and message.report is not None:
             self._health.received(message.report, self.clock.now())
         elif isinstance(message, PeerIntroduction):
-            self._tell_senders(self._peers.introduced(message))
+            self._send_peer_addresses(self._peers.record_introduction(message))
         elif isinstance(message, PeerRejected):
             self._on_rejected(message)
-        elif isinstance(message, HashQuery | HashAnswer | DigestResult):
+        elif isinstance(message, HashQuery | HashReply | DigestResult):
             self.mailbox.send(SNAPSHOT, message)
         elif isinstance(message, DigestQuery):
             self.mailbox.send(APPLY, message)
 
-    def _on_comparison(self, message: HashQuery | HashAnswer | DigestQuery | DigestResult) -> None:
+    def _on_comparison(self, message: HashQuery | HashReply | DigestQuery | DigestResult) -> None:
         """Forward a store comparison message to another member. The sender retries lost queries."""
         self._links.send(message.to, encode(message), kind=KIND_CONTROL)
 
     def _on_change_member(self, change: ChangeMember) -> None:
-        self._feed.await_answer()
-        self._changes.ask(self._core, self._info.leader, change, self.clock.now())
+        self._feed.expect_response()
+        self._changes.forward(self._core, self._info.leader, change, self.clock.now())
 
     def _on_rejected(self, rejected: PeerRejected) -> None:
         """Exit if this member has been removed from the cluster. The supervisor will not restart it."""
@@ -632,11 +636,11 @@ class RaftActor(Actor):
         info = LeaderInfo(
             state.term, state.leader, state.role, state.is_learner, serves_from=before.serves_from
         )
-        self._info = with_standing(info, self._core)
+        self._info = with_serving_state(info, self._core)
         self._health.changed(self._info)
         self._reads.leader_changed(self._info)
-        self._metrics.led(before, self._info)
-        self._feed.hand_over()
+        self._metrics.record_leader_change(before, self._info)
+        self._feed.flush()
         self._log.info(
             "leadership changed",
             term=state.term,
@@ -656,7 +660,7 @@ class RaftActor(Actor):
 
     def _transfer(self, core: RawNode, target: NodeID) -> None:
         # Submit the queued proposals first, because the core rejects proposals during a leadership transfer.
-        self._proposals.hand_over(core, self.clock.now())
+        self._proposals.flush(core, self.clock.now())
         core.transfer_leader(target)
 
     def shut_down(self, request: Shutdown, now: float) -> None:
@@ -676,11 +680,11 @@ class RaftActor(Actor):
 
     def _on_status(self, sender: Address, request: RaftStatusRequest) -> None:
         status = None if self._core is None else self._core.status()
-        answer = status_answer(request.request_id, self._node_id, status)
+        response = status_response(request.request_id, self._node_id, status)
         if request.wants_view:
             view = self._health.view(self._core, self.clock.now())
-            answer = msgspec.structs.replace(answer, view=view)
-        self.mailbox.send(sender, answer)
+            response = msgspec.structs.replace(response, view=view)
+        self.mailbox.send(sender, response)
 
     def state(self) -> RaftActorState | None:
         core = self._core
@@ -692,7 +696,7 @@ class RaftActor(Actor):
             leader=status.leader,
             committed=status.committed,
             last_index=status.last_index,
-            log_counts=core.new_log() is None,
+            log_counts=core.recovery_status() is None,
             wants_snapshot=bool(core.wants_snapshot),
             history=core.history.history.id,
         )
@@ -704,7 +708,7 @@ class RaftActor(Actor):
         facts = self._metrics.facts(self._core.status(), self._ticker.seconds)
         return facts_of(self.state(), *facts, *self._new_log.facts(self._core))
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         """Return the leadership, log index and peer metrics for /metrics."""
         if self._core is None:
             return ()

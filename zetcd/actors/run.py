@@ -24,10 +24,14 @@ from zetcd.errors import ExitCode, WalCorruption, ZetcdError, exit_code_of
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import ActorRole
 from zetcd.runtime.clock import Clock, SystemClock
-from zetcd.runtime.files.disk_errors import described
+from zetcd.runtime.files.disk_errors import describe_error
 from zetcd.runtime.files.durable import ReadFailed
 from zetcd.runtime.mailbox import Address, Mailbox, ZmqMailbox
-from zetcd.runtime.processes.process import let_others_go_first, raise_priority, reuse_large_buffers
+from zetcd.runtime.processes.process import (
+    raise_priority,
+    reuse_large_buffers,
+    use_batch_scheduling,
+)
 from zetcd.runtime.processes.shortage import is_shortage
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.telemetry import log as telemetry
@@ -50,7 +54,7 @@ MODULES: Final = {
 #: The actors that do not preempt a running process when they wake up. When the CPU is busy, they are scheduled later
 #: and process larger batches. The raft actor is not included, so that client work does not delay heartbeats
 #: (docs/decisions/0091-consensus-runs-first.md).
-_LATER: Final = frozenset(
+_BATCH_SCHEDULED: Final = frozenset(
     {
         ActorRole.WAL,
         ActorRole.APPLY,
@@ -64,14 +68,16 @@ _LATER: Final = frozenset(
 )
 #: Low-priority actors, which get about a third of the normal CPU share on a busy core. Their work, such as checking
 #: passwords and copying the store, is CPU-intensive but not urgent.
-_LITTLE: Final = frozenset({ActorRole.PASSWORD, ActorRole.SNAPSHOT})
-_LITTLE_NICE: Final = 5
+_LOW_PRIORITY: Final = frozenset({ActorRole.PASSWORD, ActorRole.SNAPSHOT})
+_LOW_PRIORITY_NICE: Final = 5
 
 #: These actors are on the heartbeat path, so they run at the higher priority set by `[raft] nice`.
-_FIRST: Final = frozenset({ActorRole.RAFT, ActorRole.PEER_TLS})
+_HIGH_PRIORITY: Final = frozenset({ActorRole.RAFT, ActorRole.PEER_TLS})
 
 #: The actors that copy the payload of every log entry.
-_CARRY_ENTRIES: Final = frozenset({ActorRole.RAFT, ActorRole.WAL, ActorRole.APPLY, ActorRole.WATCH})
+_ENTRY_COPYING_ROLES: Final = frozenset(
+    {ActorRole.RAFT, ActorRole.WAL, ActorRole.APPLY, ActorRole.WATCH}
+)
 
 #: How long an actor may go without reporting when nothing has changed, as a fraction of the supervisor's timeout for
 #: stuck actors.
@@ -82,14 +88,14 @@ _QUIET_SHARE: Final = 0.15
 _YOUNG_OBJECTS_MAX: Final = 5_000
 
 #: How long to wait before restarting an actor that failed to read a file, since the error may be transient.
-_READ_AGAIN_SECONDS: Final = 1.0
+_READ_RETRY_SECONDS: Final = 1.0
 
 #: How long an actor waits at shutdown for its remaining messages to be sent.
 _LINGER_MS: Final = 200
 
 
 @dataclass(frozen=True, slots=True)
-class ActorSetting:
+class ActorContext:
     """The configuration and resources needed to build an actor."""
 
     config: Config
@@ -100,7 +106,7 @@ class ActorSetting:
     context: zmq.Context[zmq.Socket[bytes]]
 
 
-Build = Callable[[ActorSetting], tuple[Actor, Sequence[Pollable]]]
+Build = Callable[[ActorContext], tuple[Actor, Sequence[Pollable]]]
 Neighbours = Callable[[Config, int], tuple[Address, ...]]
 
 
@@ -112,7 +118,7 @@ def _parts(module: ModuleType) -> tuple[UnionDecoder, Neighbours, Build]:
     )
 
 
-def _shortest_silence(limits: SupervisorConfig) -> float:
+def _shortest_timeout(limits: SupervisorConfig) -> float:
     """Return the shortest timeout after which an unresponsive actor is considered stuck."""
     return min(
         limits.silent_seconds_max,
@@ -128,15 +134,15 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
     # order.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    if address.role in _LATER:
+    if address.role in _BATCH_SCHEDULED:
         # Set the scheduling policy before ZeroMQ starts its threads, so that they inherit it.
-        let_others_go_first()
-    if address.role in _LITTLE:
-        os.nice(_LITTLE_NICE)
-    if address.role in _CARRY_ENTRIES:
+        use_batch_scheduling()
+    if address.role in _LOW_PRIORITY:
+        os.nice(_LOW_PRIORITY_NICE)
+    if address.role in _ENTRY_COPYING_ROLES:
         reuse_large_buffers()
     telemetry.configure(config, actor=str(address))
-    if address.role in _FIRST:
+    if address.role in _HIGH_PRIORITY:
         # Priorities are per thread, so raise the priority before ZeroMQ starts its threads.
         raise_priority(config.raft.nice)
     context = zmq.Context(io_threads=1)
@@ -152,9 +158,9 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
             decoder=inbox,
             context=context,
         )
-        setting = ActorSetting(config, SystemClock(), mailbox, context)
+        setting = ActorContext(config, SystemClock(), mailbox, context)
         actor, extra_sources = build(setting)
-        actor.quiet_seconds = _QUIET_SHARE * _shortest_silence(config.supervisor)
+        actor.quiet_seconds = _QUIET_SHARE * _shortest_timeout(config.supervisor)
         # The objects created so far live as long as the process, so exclude them from garbage collection.
         gc.collect()
         gc.freeze()
@@ -169,12 +175,12 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
 
 def exit_code_after(error: Exception, config: Config, role: ActorRole) -> ExitCode:
     """Log the error that ended an actor, and return the exit code for its process."""
-    code = _logged(error, config, role)
+    code = _log_error(error, config, role)
     # A failed write or sync remains fatal, whatever its cause.
     return ExitCode.SHORTAGE if code == ExitCode.FAILED and is_shortage(error) else code
 
 
-def _logged(error: Exception, config: Config, role: ActorRole) -> ExitCode:
+def _log_error(error: Exception, config: Config, role: ActorRole) -> ExitCode:
     log: structlog.stdlib.BoundLogger = structlog.get_logger()
     if isinstance(error, ZetcdError):
         log.error("actor stopped", error=error.text, detail=str(error))
@@ -195,10 +201,10 @@ def _logged(error: Exception, config: Config, role: ActorRole) -> ExitCode:
 
 def _system_failed(error: OSError) -> ExitCode:
     structlog.get_logger().error(
-        "actor stopped by the operating system", error=described(error), errno=error.errno
+        "actor stopped by the operating system", error=describe_error(error), errno=error.errno
     )
     if isinstance(error, ReadFailed):
-        time.sleep(_READ_AGAIN_SECONDS)
+        time.sleep(_READ_RETRY_SECONDS)
         return ExitCode.RESTORE
     # Running out of file descriptors indicates too many clients, not a disk failure.
     return ExitCode.FAILED if error.errno in (errno.EMFILE, errno.ENFILE) else ExitCode.DISK

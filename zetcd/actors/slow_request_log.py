@@ -30,7 +30,7 @@ def slow_request_seconds(config: Config) -> float:
     return min(config.warning_apply_duration, config.warning_unary_request_duration)
 
 
-def say_slow_apply(
+def log_slow_apply(
     entries: Iterable[LogEntry], output: ApplyOutput, seconds: float, expected_seconds: float
 ) -> None:
     """Log a slow batch of entries, together with its requests."""
@@ -69,13 +69,13 @@ class SlowRequestLog:
         taken, omitted = requests.take()
         for slow in taken:
             if slow.is_read and slow.seconds > self._apply_seconds:
-                self._say_read(slow)
+                self._log_read(slow)
             if slow.seconds > self._request_seconds:
-                self._say_request(slow)
+                self._log_request(slow)
         if omitted:
             self._log.warning("further slow requests are not shown", omitted=omitted)
 
-    def _say_read(self, slow: SlowRequest) -> None:
+    def _log_read(self, slow: SlowRequest) -> None:
         is_range = slow.method.endswith("/Range")
         count = f"range_response_count:{slow.response_count} " if is_range else ""
         self._log.warning(
@@ -87,7 +87,7 @@ class SlowRequestLog:
             response=f"{count}size:{slow.response_bytes}",
         )
 
-    def _say_request(self, slow: SlowRequest) -> None:
+    def _log_request(self, slow: SlowRequest) -> None:
         started = datetime.fromtimestamp(time.time() - slow.seconds, UTC)
         fields: dict[str, object] = {
             "start time": started.isoformat().replace("+00:00", "Z"),

@@ -17,11 +17,11 @@ from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL, Actor, gateway_addr
 from zetcd.actors.parts import Part, Parts, ignore
 from zetcd.actors.repair.divergence_check import DivergenceCheck
 from zetcd.actors.repair.scrubber import Scrubber
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.actors.snapshot import parts
 from zetcd.actors.snapshot.checkpointer import PAUSES, Checkpointer, CheckpointPauses
 from zetcd.actors.snapshot.client_snapshots import Backups
-from zetcd.actors.snapshot.space_watch import SpaceWatch
+from zetcd.actors.snapshot.space_watch import SpaceMonitor
 from zetcd.actors.snapshot.store_view import OpenedStore, StoreView
 from zetcd.actors.snapshot.transfer import SnapshotTransfer, listen_url
 from zetcd.common.keys.encryption import read_keys
@@ -30,13 +30,13 @@ from zetcd.config import Config
 from zetcd.errors import NotCapable
 from zetcd.messages.cluster import AlarmRequest
 from zetcd.messages.codec import UnionDecoder
-from zetcd.messages.damage import CheckpointWanted, DamageFound
+from zetcd.messages.damage import CheckpointNeeded, DamageFound
 from zetcd.messages.damage import Part as DamagedPart
 from zetcd.messages.digest import DigestResult
 from zetcd.messages.node import (
     ActorGone,
-    HashAnswer,
     HashQuery,
+    HashReply,
     Hello,
     LeaderInfo,
     MemberTable,
@@ -70,11 +70,11 @@ _Inbox = (
     | LeaderInfo
     | MemberTable
     | HashQuery
-    | HashAnswer
+    | HashReply
     | DigestResult
     | ProposeRefused
     | LogSize
-    | CheckpointWanted
+    | CheckpointNeeded
     | CheckpointMarked
     | SnapshotFetch
     | SnapshotRead
@@ -96,7 +96,7 @@ class SnapshotActor(Actor):
 
     def __init__(  # noqa: PLR0913 - one each for what it uses
         self,
-        setting: ActorSetting,
+        setting: ActorContext,
         rng: Random,
         files: CheckpointFiles,
         *,
@@ -142,7 +142,7 @@ class SnapshotActor(Actor):
             listener=listener,
             fetcher=fetcher,
             send_to_raft=to_raft,
-            on_damaged=self._checkpointer.note_damaged,
+            on_damaged=self._checkpointer.record_damaged,
         )
         self._backups = Backups(
             files,
@@ -152,22 +152,22 @@ class SnapshotActor(Actor):
             send=self.mailbox.send,
         )
         self._scrubber = Scrubber(
-            config, files, clock=clock, report=self._scrubber_found, is_on=is_scrubbing
+            config, files, clock=clock, report=self._on_scrub_damage, is_on=is_scrubbing
         )
         self._check = self._comparison(setting, rng, files)
-        self._space = SpaceWatch(config, incarnation, clock=clock, send_to_raft=to_raft)
+        self._space = SpaceMonitor(config, incarnation, clock=clock, send_to_raft=to_raft)
         self.parts = self._list_parts(
             setting, StoreView(open_store), lanes, old_port, removals or GradualFileSystem()
         )
         self.is_ready = True
 
-    def _scrubber_found(self, damage: DamageFound) -> None:
+    def _on_scrub_damage(self, damage: DamageFound) -> None:
         if damage.part is DamagedPart.CHECKPOINT:
             self._checkpointer.distrust(damage.file)
         self.mailbox.send(WAL if damage.part is DamagedPart.LOG else SUPERVISOR, damage)
 
     def _comparison(
-        self, setting: ActorSetting, rng: Random, files: CheckpointFiles
+        self, setting: ActorContext, rng: Random, files: CheckpointFiles
     ) -> DivergenceCheck:
         return DivergenceCheck(
             setting.config,
@@ -182,7 +182,7 @@ class SnapshotActor(Actor):
 
     def _list_parts(
         self,
-        setting: ActorSetting,
+        setting: ActorContext,
         store: StoreView,
         lanes: SnapshotLanes | None,
         old_port: Callable[[MemberTable], bool] | None,
@@ -218,7 +218,7 @@ class SnapshotActor(Actor):
         )
 
 
-def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
+def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     """Delete any partial files left by a previous process, and build the actor."""
     config = setting.config
     filesystem = GradualFileSystem()

@@ -26,7 +26,7 @@ from zetcd.actors.log_release import DEFAULT_RELEASE, LogReleaser, ReleaseOption
 from zetcd.actors.parts import Part, Parts, ignore, plain
 from zetcd.actors.repair.log_repair import LogRepair
 from zetcd.actors.repair.unusable_log import UnusableLog, open_usable_log
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.actors.state_text import facts_of
 from zetcd.common.scalars import Index, NodeID
 from zetcd.config import Config, WalConfig
@@ -37,7 +37,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.cluster import ClusterVersion, Member
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.damage import CheckpointVerified, DamageFound
-from zetcd.messages.node import ActorGone, Figure, Hello, LeaderInfo, MemberTable, Shutdown
+from zetcd.messages.node import ActorGone, Hello, LeaderInfo, MemberTable, MetricSample, Shutdown
 from zetcd.messages.raft import HardState, PeerMessage, SnapshotMetadata
 from zetcd.messages.snapshot import (
     CheckpointMark,
@@ -49,14 +49,14 @@ from zetcd.messages.snapshot import (
 from zetcd.messages.state import WalActorState
 from zetcd.messages.storage import (
     Appended,
-    LivenessAnswer,
     LivenessQuery,
+    LivenessResponse,
     LogRead,
     LogReadResp,
     StorageAppend,
 )
 from zetcd.runtime.clock import Clock
-from zetcd.runtime.files.birth import birth_mark
+from zetcd.runtime.files.birth import file_fingerprint
 from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
 from zetcd.runtime.files.log_background import LogBackground
 from zetcd.runtime.files.log_options import TAIL_BYTES, LogOptions
@@ -90,12 +90,12 @@ INBOX: Final = UnionDecoder(_Inbox)
 _ENTRY_OVERHEAD_BYTES: Final = 32
 #: The maximum number of batches for which acknowledgments can be delayed. On a follower, the raft actor does not wait
 #: for these acknowledgments.
-_HELD_BATCHES_MAX: Final = 64
+_BUFFERED_BATCHES_MAX: Final = 64
 #: The maximum time by which a write acknowledgment is delayed.
-_HELD_SECONDS: Final = 0.04
+_BUFFERED_SECONDS: Final = 0.04
 #: A sync can take seconds. All writes that arrive in the meantime must fit in the next batch, or the log would never
 #: catch up. This limit therefore exceeds the raft actor's maximum number of pending writes.
-_MESSAGES_PER_TURN_MAX: Final = 32_768
+_MESSAGES_PER_ITERATION_MAX: Final = 32_768
 #: How often the log size is reported to the snapshot actor.
 _LOG_SIZE_SECONDS: Final = 1.0
 #: Each segment is closed at a random offset within the last 1/16 of the configured segment size.
@@ -111,7 +111,7 @@ def neighbours(_config: Config, _instance: int) -> tuple[Address, ...]:
     return (SUPERVISOR, RAFT, SNAPSHOT)
 
 
-def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
+def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     """Recover the log, or create it when bootstrapping a new cluster, and build the actor."""
     config = setting.config
     log = structlog.get_logger()
@@ -124,7 +124,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     if not config.unsafe_no_fsync:
         storage.background = LogBackground(config.wal_dir, config.wal.segment_bytes)
     if storage.is_pristine and config.initial_cluster_state == "new" and config.identity is None:
-        storage.append([founding_append(config)])
+        storage.append([bootstrap_append(config)])
     log.info(
         "log recovered",
         term=storage.hard_state.term,
@@ -147,7 +147,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         config.wal,
         node_id=config.member_id(),
         sender=sender,
-        release=ReleaseOptions.of(config).beside(config.wal_dir),
+        release=ReleaseOptions.of(config).with_archive_path(config.wal_dir),
     ), ()
 
 
@@ -161,13 +161,13 @@ def _log_options(config: Config) -> LogOptions:
         unsafe_no_fsync=config.unsafe_no_fsync,
         zeroed_bytes=0 if config.unsafe_no_fsync else ZEROED_BYTES,
         stagger_bytes=config.wal.segment_bytes // _STAGGER_SHARE,
-        place=lambda: birth_mark(lock),
-        former_place=lambda: lock.stat().st_ctime_ns,
+        directory_id=lambda: file_fingerprint(lock),
+        legacy_directory_id=lambda: lock.stat().st_ctime_ns,
         skips_damage=True,
     )
 
 
-def founding_append(config: Config) -> StorageAppend:
+def bootstrap_append(config: Config) -> StorageAppend:
     """Return the initial log entries of a new cluster, each of which adds one founding member.
 
     All founding members write identical entries, so the entries are treated as committed from the start, as in etcd.
@@ -215,14 +215,14 @@ class WalActor(Actor):
         self._sender = sender
         self._peer_urls: dict[NodeID, tuple[str, ...]] = {}
         #: The leaders and candidates that this actor has responded to. It connects only to these members.
-        self._answered: set[NodeID] = set()
+        self._response_peers: set[NodeID] = set()
         #: The responses that have not been sent to the raft actor yet.
-        self._held: list[PeerMessage] = []
+        self._buffered: list[PeerMessage] = []
         #: The number of batches covered by the buffered responses.
-        self._held_batches = 0
-        self._held_entries = 0
+        self._buffered_batches = 0
+        self._buffered_entries = 0
         #: The deadline for sending the buffered responses.
-        self._tell_at = 0.0
+        self._notify_at = 0.0
         self._storage = storage
         self._releaser = LogReleaser(storage, release)
         self._releaser.poll_archive(clock.now())
@@ -232,10 +232,10 @@ class WalActor(Actor):
         self._mark: SnapshotMetadata | None = None
         #: The index of the latest checkpoint mark reported to the raft and snapshot actors. The mark is reported again
         #: after a restart.
-        self._told_mark: Index = 0
+        self._reported_mark: Index = 0
         self._next_log_size = 0.0
         self._config = config
-        self.messages_per_turn_max = _MESSAGES_PER_TURN_MAX
+        self.messages_per_iteration_max = _MESSAGES_PER_ITERATION_MAX
         self._slow_from = clock.now() + config.test_fdatasync_delay_after
         #: The requests that have not been handled yet, in order of arrival.
         self._pending: deque[StorageAppend | LogRead] = deque()
@@ -258,12 +258,12 @@ class WalActor(Actor):
         if neighbour == RAFT:
             self._pending.clear()
             self._releaser.raft_started()
-            self._held.clear()
-            self._held_batches = self._held_entries = 0
+            self._buffered.clear()
+            self._buffered_batches = self._buffered_entries = 0
             try:
                 self.mailbox.send(RAFT, self._storage.state())
             except (WalCorruption, ReadFailed):
-                self._recover_again()
+                self._restart_for_recovery()
         elif neighbour == SNAPSHOT:
             self._mark = None
             self._next_log_size = 0.0
@@ -278,12 +278,12 @@ class WalActor(Actor):
     def _own_part(self) -> Part:
         return Part(
             {
-                LivenessQuery: plain(lambda _: self._reply(LivenessAnswer(os.getpid()))),
+                LivenessQuery: plain(lambda _: self._reply(LivenessResponse(os.getpid()))),
                 CheckpointMark: plain(self._on_mark),
-                CheckpointsKept: plain(lambda kept: self._releaser.checkpoints_kept(kept.index)),
-                LogRelease: plain(lambda release: self._releaser.raft_releases(release.index)),
+                CheckpointsKept: plain(lambda kept: self._releaser.set_kept_index(kept.index)),
+                LogRelease: plain(lambda release: self._releaser.set_raft_index(release.index)),
                 MemberTable: plain(self._on_members),
-                ClusterVersion: plain(self._format.follow),
+                ClusterVersion: plain(self._format.set_version),
                 LeaderInfo: ignore,
                 ActorGone: ignore,
             }
@@ -305,22 +305,26 @@ class WalActor(Actor):
         if group:
             self._commit(group)
         for read in reads:
-            self._answer(read, now)
-        if self._held_batches and now >= self._tell_at:
-            self._tell_raft()
-        if self._storage.snapshot.index > self._told_mark:
-            self._tell_mark()
+            self._serve_read(read, now)
+        if self._buffered_batches and now >= self._notify_at:
+            self._notify_raft()
+        if self._storage.snapshot.index > self._reported_mark:
+            self._report_mark()
         if self._releaser.is_due and self._releaser.step():
             # Notify the raft actor, so that it does not try to send deleted entries.
             self.mailbox.send(RAFT, self._marked())
         if now >= self._next_log_size:
-            self._tell_log_size(now)
+            self._report_log_size(now)
 
     def wait_seconds(self, now: float) -> float:
         """Return how long the loop may sleep, which is 0 while any work is pending."""
         if self._pending or self._releaser.is_due:
             return 0.0
-        due = min(self._tell_at, self._next_log_size) if self._held_batches else self._next_log_size
+        due = (
+            min(self._notify_at, self._next_log_size)
+            if self._buffered_batches
+            else self._next_log_size
+        )
         return min(max(0.0, due - now), super().wait_seconds(now))
 
     def _take_group(self) -> tuple[list[StorageAppend], list[LogRead]]:
@@ -356,22 +360,22 @@ class WalActor(Actor):
                 time.sleep(delay_seconds)
             self._storage.sync()
             fsync_us = int((self.clock.now() - started) * 1_000_000)
-            self._storage.note_duration(started - began + fsync_us / 1_000_000 - delay_seconds)
+            self._storage.record_duration(started - began + fsync_us / 1_000_000 - delay_seconds)
             if fsync_us > _SLOW_SYNC_SECONDS * 1_000_000:
                 structlog.get_logger().warning(
                     "slow fdatasync",
                     took=duration_text(fsync_us / 1_000_000),
                     expected_duration=duration_text(_SLOW_SYNC_SECONDS),
                 )
-            self._pressure.synced(fsync_us / 1_000_000)
+            self._pressure.record_sync(fsync_us / 1_000_000)
             self._fsync_us.append(fsync_us)
             self._fsync_seconds.observe(fsync_us / 1_000_000)
             self._batch_entries.append(entries_count)
             self._entries_of_batches.observe(entries_count)
         self._fsync_us_last = fsync_us
-        self._held_entries += entries_count
+        self._buffered_entries += entries_count
         if self._release(group):
-            self._tell_raft()
+            self._notify_raft()
 
     def _test_delay_seconds(self, now: float) -> float:
         """Return the artificial delay to add to this fdatasync. It is nonzero only when testing slow disks."""
@@ -399,12 +403,12 @@ class WalActor(Actor):
         self._mark = None
         return [StorageAppend(snapshot=snapshot)]
 
-    def _tell_mark(self) -> None:
+    def _report_mark(self) -> None:
         """Report a durable checkpoint mark to the raft and snapshot actors.
 
         The raft and snapshot actors each reply with the index up to which the log can be deleted.
         """
-        self._told_mark = self._storage.snapshot.index
+        self._reported_mark = self._storage.snapshot.index
         self._next_log_size = 0.0
         for each in (RAFT, SNAPSHOT):
             self.mailbox.send(each, self._marked())
@@ -421,15 +425,15 @@ class WalActor(Actor):
         elif repair.damage is not None:
             self._next_report = now
         if repair.has_lost_entries:
-            self._recover_again()
+            self._restart_for_recovery()
         for read in repair.waiting_reads():
-            self._answer(read, now)
+            self._serve_read(read, now)
 
-    def _recover_again(self) -> None:
+    def _restart_for_recovery(self) -> None:
         """Restart this actor and the raft actor, so that recovery can determine how much of the log is valid."""
         self.exit_code, self.is_running = ExitCode.RESTORE, False
 
-    def _tell_log_size(self, now: float) -> None:
+    def _report_log_size(self, now: float) -> None:
         self._next_log_size = now + _LOG_SIZE_SECONDS
         self._releaser.poll_archive(now)
         storage = self._storage
@@ -463,33 +467,35 @@ class WalActor(Actor):
         """
         is_urgent = False
         # Checkpoint marks are not acknowledged here, because the raft actor may not have started yet.
-        asked = [append for append in group if append.responses]
-        if not asked:
+        requested = [append for append in group if append.responses]
+        if not requested:
             return False
-        if not self._held_batches:
-            self._tell_at = self.clock.now() + _HELD_SECONDS
-        for append in asked:
+        if not self._buffered_batches:
+            self._notify_at = self.clock.now() + _BUFFERED_SECONDS
+        for append in requested:
             is_sent = False
             for response in append.responses:
                 if response.to != self._node_id and self._send_to_peer(response):
                     is_sent = True
                 else:
-                    self._held.append(response)
+                    self._buffered.append(response)
             is_urgent = is_urgent or not is_sent
-        self._held_batches += 1
-        return is_urgent or self._held_batches >= _HELD_BATCHES_MAX
+        self._buffered_batches += 1
+        return is_urgent or self._buffered_batches >= _BUFFERED_BATCHES_MAX
 
     def _connect(self) -> None:
-        self._answered &= set(self._peer_urls)
-        self._sender.set_peers({each: self._peer_urls[each] for each in sorted(self._answered)})
+        self._response_peers &= set(self._peer_urls)
+        self._sender.set_peers(
+            {each: self._peer_urls[each] for each in sorted(self._response_peers)}
+        )
 
     def _send_to_peer(self, response: PeerMessage) -> bool:
         """Send a response to a peer.
 
         Return False if there is no connection, in which case the raft actor must send the response.
         """
-        if response.to not in self._answered:
-            self._answered.add(response.to)
+        if response.to not in self._response_peers:
+            self._response_peers.add(response.to)
             self._connect()
         body = encode(response)
         is_sent = self._sender.send(response.to, body)
@@ -497,20 +503,20 @@ class WalActor(Actor):
             self._sent_bytes[response.to] = self._sent_bytes.get(response.to, 0) + len(body)
         return is_sent
 
-    def _tell_raft(self) -> None:
+    def _notify_raft(self) -> None:
         """Send the buffered responses to the raft actor."""
-        self._reply(Appended(tuple(self._held), self._fsync_us_last, self._held_entries))
-        self._held = []
-        self._held_batches = self._held_entries = 0
+        self._reply(Appended(tuple(self._buffered), self._fsync_us_last, self._buffered_entries))
+        self._buffered = []
+        self._buffered_batches = self._buffered_entries = 0
 
-    def _answer(self, read: LogRead, now: float) -> None:
-        answer = self._repair.read(read, min(read.bytes_max, self._config.read_bytes_max), now)
-        if answer is not None:
+    def _serve_read(self, read: LogRead, now: float) -> None:
+        response = self._repair.read(read, min(read.bytes_max, self._config.read_bytes_max), now)
+        if response is not None:
             if read.low < self._repair.readable_index:
                 self.mailbox.send(RAFT, self._marked())
-            self._reply(answer)
+            self._reply(response)
 
-    def _reply(self, message: Appended | LogReadResp | LivenessAnswer) -> None:
+    def _reply(self, message: Appended | LogReadResp | LivenessResponse) -> None:
         sent = self.mailbox.send(RAFT, message)
         assert sent, "failed to send a response to the raft actor"
 
@@ -519,8 +525,8 @@ class WalActor(Actor):
         self.is_draining = True
         while self._pending:
             self.advance(now)
-        if self._held_batches:
-            self._tell_raft()
+        if self._buffered_batches:
+            self._notify_raft()
         self.stop()
 
     def close(self) -> None:
@@ -528,7 +534,7 @@ class WalActor(Actor):
         self._storage.close()
         self._sender.close()
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         lag = self._releaser.archive_lag
         return (
             *(() if lag is None else (sample("zetcd_archive_lag_seconds", lag),)),

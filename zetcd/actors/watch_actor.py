@@ -16,7 +16,7 @@ from random import Random
 from typing import Final
 
 from zetcd.actors.actor import APPLY, GATEWAY_ROLES, RAFT, SUPERVISOR, Actor, gateway_addresses
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.actors.stored_revisions import StoredRevisions
 from zetcd.common.keys.encryption import read_keys
 from zetcd.config import Config
@@ -30,17 +30,17 @@ from zetcd.messages.node import (
     ActorGone,
     ActorRole,
     EventBatch,
-    Figure,
     Hello,
     LeaderInfo,
+    MetricSample,
     Shutdown,
     StoreReplaced,
+    WatchConsumed,
     WatchDelivery,
     WatchForward,
     WatchInterest,
     WatchRegister,
     WatchSessionClosed,
-    WatchTaken,
 )
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -58,7 +58,7 @@ _Inbox = (
     | WatchForward
     | WatchRegister
     | WatchSessionClosed
-    | WatchTaken
+    | WatchConsumed
 )
 #: The decoder for the messages that this actor can receive.
 INBOX: Final = UnionDecoder(_Inbox)
@@ -129,12 +129,12 @@ class WatchActor(Actor):
         self._gateways: dict[int, Address] = {}
         #: The number of bytes that each gateway has not acknowledged yet. This is tracked here because ZeroMQ only
         #: limits the number of queued messages, not their size.
-        self._untaken: dict[int, int] = {}
+        self._unconsumed: dict[int, int] = {}
         #: Whether each actor has been told that there are watchers.
-        self._told_interest: dict[Address, bool] = {}
+        self._reported_interest: dict[Address, bool] = {}
 
     def neighbour_started(self, neighbour: Address) -> None:
-        self._told_interest.pop(neighbour, None)
+        self._reported_interest.pop(neighbour, None)
         if neighbour == APPLY:
             # A restarted apply actor might replace an untrusted store file before sending its first batch. The old file
             # would then stop receiving updates.
@@ -151,9 +151,9 @@ class WatchActor(Actor):
             # The replacement actor may have sent `Hello` before the supervisor noticed that the old one had exited.
             if is_known and self.mailbox.incarnation_of(gone) == message.incarnation:
                 self._forget_gateway(gone)
-        elif type(message) is WatchTaken:
+        elif type(message) is WatchConsumed:
             number = self._number(sender)
-            self._untaken[number] = max(0, self._untaken.get(number, 0) - message.body_bytes)
+            self._unconsumed[number] = max(0, self._unconsumed.get(number, 0) - message.body_bytes)
         elif type(message) is StoreReplaced:
             self._release_store()
             self._open_store_at = now
@@ -174,23 +174,23 @@ class WatchActor(Actor):
             self._open(now)
         if self._history.backend is None:
             return
-        self._make_room()
+        self._update_capacity()
         for delivery in self._hub.ready(now):
             self._deliver(delivery)
         for number, positions in self._positions.take(now):
             if not self.mailbox.backlog(self._gateways[number]):
                 self.mailbox.send(self._gateways[number], positions)
         self._history.release()
-        self._tell_interest()
+        self._report_interest()
 
-    def _tell_interest(self) -> None:
+    def _report_interest(self) -> None:
         """Tell the apply and raft actors whether there are watchers, so that events are sent only when needed."""
         is_wanted = self._hub.has_watchers
         for each in (APPLY, RAFT):
-            if is_wanted != self._told_interest.get(each, False) and self.mailbox.send(
+            if is_wanted != self._reported_interest.get(each, False) and self.mailbox.send(
                 each, WatchInterest(is_wanted)
             ):
-                self._told_interest[each] = is_wanted
+                self._reported_interest[each] = is_wanted
 
     def wait_seconds(self, now: float) -> float:
         """Return the number of seconds until the hub or this actor has work to do."""
@@ -201,7 +201,7 @@ class WatchActor(Actor):
         seconds = min(seconds, max(0.0, self._positions.due_at() - now))
         return min(seconds, self._options.victim_retry_interval) if self._refused else seconds
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         counts = self._hub.watchers_count
         return (
             sample("etcd_debugging_mvcc_watcher_total", sum(counts.values())),
@@ -255,10 +255,10 @@ class WatchActor(Actor):
         number = self._number(address)
         self._hub.gateway_started(number)
         self._refused.pop(number, None)
-        self._untaken.pop(number, None)
+        self._unconsumed.pop(number, None)
         self._waiting = deque(item for item in self._waiting if item[0] != address)
 
-    def _make_room(self) -> None:
+    def _update_capacity(self) -> None:
         """Tell the hub how much data it may send to each gateway in this event loop iteration."""
         options = self._options
         for number, address in self._gateways.items():
@@ -267,14 +267,14 @@ class WatchActor(Actor):
                 if not refused:
                     del self._refused[number]
             backlog_bytes = self.mailbox.backlog(address) * options.delivery_bytes_max
-            waiting_bytes = max(backlog_bytes, self._untaken.get(number, 0))
-            room_bytes = 0 if number in self._refused else options.queue_bytes_max - waiting_bytes
-            self._hub.set_room(number, room_bytes)
+            waiting_bytes = max(backlog_bytes, self._unconsumed.get(number, 0))
+            free_bytes = 0 if number in self._refused else options.queue_bytes_max - waiting_bytes
+            self._hub.set_capacity(number, free_bytes)
             self._hub.gateway(number).paces_fragments = address.role is ActorRole.ETCD_GATEWAY
 
     def _deliver(self, delivery: Delivery) -> None:
         size = sum([len(body) for _, body in delivery.bodies])
-        self._untaken[delivery.gateway] = self._untaken.get(delivery.gateway, 0) + size
+        self._unconsumed[delivery.gateway] = self._unconsumed.get(delivery.gateway, 0) + size
         refused = self._refused.get(delivery.gateway)
         if refused is not None:
             refused.append(delivery)
@@ -285,7 +285,7 @@ class WatchActor(Actor):
         return self.mailbox.send(address, WatchDelivery(delivery.session_id, delivery.bodies))
 
 
-def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
+def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     """Build the actor from its configuration."""
     config = setting.config
     opened: list[LmdbBackend] = []

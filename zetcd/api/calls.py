@@ -5,7 +5,7 @@ request type.
 
     >>> CALLS[lease.LeaseKeepAliveRequest].route
     <Route.LESSOR: 4>
-    >>> kinds_with(Permitted.ANYBODY) & kinds_with(Audited.VITAL)
+    >>> kinds_with(AccessLevel.ANYBODY) & kinds_with(AuditPolicy.VITAL)
     frozenset({<class 'zetcd.messages.auth.AuthenticateRequest'>})
 """
 
@@ -50,7 +50,7 @@ class Route(Enum):
     FENCE = 9
 
 
-class Permitted(Enum):
+class AccessLevel(Enum):
     """Specifies who may send a request when authentication is enabled."""
 
     #: Anyone, including unauthenticated callers.
@@ -63,7 +63,7 @@ class Permitted(Enum):
     BY_CHECK = 4
 
 
-class Authorized(Enum):
+class AuthStage(Enum):
     """Specifies where the caller's permissions are checked when authentication is enabled."""
 
     #: Checked in the same transaction that serves the read. Login requests do not require an identity, so they may
@@ -76,7 +76,7 @@ class Authorized(Enum):
     FIRST = 3
 
 
-class Counted(Enum):
+class RateLimitScope(Enum):
     """The rate limits that a request counts against."""
 
     #: Counts against the user's limit and the prefix limits that cover the request's keys.
@@ -93,7 +93,7 @@ class Counted(Enum):
     LOGIN = 6
 
 
-class Audited(Enum):
+class AuditPolicy(Enum):
     """Specifies when a request is written to the audit log. Rejected requests are always logged."""
 
     #: Only a sample of the successful requests is logged.
@@ -106,7 +106,7 @@ class Audited(Enum):
     VITAL = 4
 
 
-class Repeated(Enum):
+class RetryPolicy(Enum):
     """Specifies whether a client retries a request if the response is lost."""
 
     #: Never retried, because the request's outcome is unknown.
@@ -117,7 +117,7 @@ class Repeated(Enum):
     IF_NOT_EXECUTED = 3
 
 
-class Forbidden(Enum):
+class AlarmPolicy(Enum):
     """Specifies which alarms block a request that goes through the Raft log."""
 
     #: Not blocked by any alarm.
@@ -128,7 +128,7 @@ class Forbidden(Enum):
     IF_CORRUPT_OR_FULL = 3
 
 
-class Row(Struct, frozen=True):
+class CallSpec(Struct, frozen=True):
     """The rules for one API call. Each field defaults to the strictest rule, as used for administrative changes."""
 
     request: type[Message]
@@ -138,18 +138,18 @@ class Row(Struct, frozen=True):
     #: The call's URL paths in the JSON gateway. All of them use the POST method.
     json_paths: tuple[str, ...] = ()
     route: Route = Route.LOG
-    permitted: Permitted = Permitted.ADMIN
-    authorized: Authorized = Authorized.FIRST
-    counted: Counted = Counted.UNLESS_ADMIN
-    #: Returns the key that determines which prefix limits apply under `Counted.KEYS`. For a transaction, all of its
-    #: keys are used.
+    permitted: AccessLevel = AccessLevel.ADMIN
+    authorized: AuthStage = AuthStage.FIRST
+    counted: RateLimitScope = RateLimitScope.UNLESS_ADMIN
+    #: Returns the key that determines which prefix limits apply under `RateLimitScope.KEYS`. For a transaction, all of
+    #: its keys are used.
     key_of: Callable[[Any], bytes] = attrgetter("key")
-    audited: Audited = Audited.VITAL
+    audited: AuditPolicy = AuditPolicy.VITAL
     #: The request fields to include in the audit log, as ``field`` or ``field:name in the line``. Never include stored
     #: values or secrets.
     shown: tuple[str, ...] = ()
-    repeated: Repeated = Repeated.NEVER
-    forbidden: Forbidden = Forbidden.NEVER
+    repeated: RetryPolicy = RetryPolicy.NEVER
+    forbidden: AlarmPolicy = AlarmPolicy.NEVER
     #: Whether the client delays this call while a fence is pending. Serializable range requests are never delayed.
     waits_for_fence: bool = True
     #: Whether the call queries the member's own status. A member serves these calls in any state, even as a learner.
@@ -163,45 +163,48 @@ class Row(Struct, frozen=True):
 
 # fmt: off
 _key_write: Final = partial(
-    Row, permitted=Permitted.BY_CHECK, authorized=Authorized.LATER, counted=Counted.KEYS, audited=Audited.WRITE,
-    repeated=Repeated.IF_NOT_EXECUTED, forbidden=Forbidden.IF_CORRUPT_OR_FULL,
+    CallSpec, permitted=AccessLevel.BY_CHECK, authorized=AuthStage.LATER, counted=RateLimitScope.KEYS,
+    audited=AuditPolicy.WRITE, repeated=RetryPolicy.IF_NOT_EXECUTED, forbidden=AlarmPolicy.IF_CORRUPT_OR_FULL,
 )
-_lease_write: Final = partial(_key_write, audited=Audited.ALWAYS, shown=("id:lease",))
+_lease_write: Final = partial(_key_write, audited=AuditPolicy.ALWAYS, shown=("id:lease",))
 _read: Final = partial(
-    Row, route=Route.STORE, permitted=Permitted.USER, authorized=Authorized.WHEN_READ, counted=Counted.USER,
-    audited=Audited.READ, repeated=Repeated.ALWAYS, is_for_standbys=True,
+    CallSpec, route=Route.STORE, permitted=AccessLevel.USER, authorized=AuthStage.WHEN_READ,
+    counted=RateLimitScope.USER, audited=AuditPolicy.READ, repeated=RetryPolicy.ALWAYS, is_for_standbys=True,
 )
-_key_read: Final = partial(_read, permitted=Permitted.BY_CHECK, counted=Counted.KEYS, is_for_standbys=False)
+_key_read: Final = partial(_read, permitted=AccessLevel.BY_CHECK, counted=RateLimitScope.KEYS, is_for_standbys=False)
 _lease_read: Final = partial(
-    _read, route=Route.LESSOR, permitted=Permitted.BY_CHECK, authorized=Authorized.LATER, shown=("id:lease",),
+    _read, route=Route.LESSOR, permitted=AccessLevel.BY_CHECK, authorized=AuthStage.LATER, shown=("id:lease",),
 )
-_user_read: Final = partial(_read, route=Route.CONFIRMED, permitted=Permitted.BY_CHECK)
-_admin_read: Final = partial(_read, route=Route.CONFIRMED, permitted=Permitted.ADMIN, counted=Counted.UNLESS_ADMIN)
-_status: Final = partial(_read, route=Route.MAINTENANCE, authorized=Authorized.FIRST, is_status=True)
-_member_change: Final = partial(Row, route=Route.MEMBER_CHANGE, shown=("id:member_id",), is_for_standbys=True)
-_maintenance: Final = partial(Row, route=Route.MAINTENANCE, audited=Audited.ALWAYS, is_for_standbys=True)
+_user_read: Final = partial(_read, route=Route.CONFIRMED, permitted=AccessLevel.BY_CHECK)
+_admin_read: Final = partial(
+    _read, route=Route.CONFIRMED, permitted=AccessLevel.ADMIN, counted=RateLimitScope.UNLESS_ADMIN
+)
+_status: Final = partial(_read, route=Route.MAINTENANCE, authorized=AuthStage.FIRST, is_status=True)
+_member_change: Final = partial(CallSpec, route=Route.MEMBER_CHANGE, shown=("id:member_id",), is_for_standbys=True)
+_maintenance: Final = partial(CallSpec, route=Route.MAINTENANCE, audited=AuditPolicy.ALWAYS, is_for_standbys=True)
 
 _ROWS: Final = (
     # Keys.
     _key_read(kv.RangeRequest, kv.RangeResponse, "/etcdserverpb.KV/Range", ("/v3/kv/range",),
-        shown=("key", "range_end"), forbidden=Forbidden.IF_CORRUPT),
+        shown=("key", "range_end"), forbidden=AlarmPolicy.IF_CORRUPT),
     _key_write(kv.PutRequest, kv.PutResponse, "/etcdserverpb.KV/Put", ("/v3/kv/put",), shown=("key", "lease")),
     _key_write(kv.PutTTLRequest, kv.PutTTLResponse, shown=("key", "id:lease")),
     _key_write(kv.DeleteRangeRequest, kv.DeleteRangeResponse, "/etcdserverpb.KV/DeleteRange", ("/v3/kv/deleterange",),
-        shown=("key", "range_end"), forbidden=Forbidden.IF_CORRUPT),
+        shown=("key", "range_end"), forbidden=AlarmPolicy.IF_CORRUPT),
     _key_write(kv.TxnRequest, kv.TxnResponse, "/etcdserverpb.KV/Txn", ("/v3/kv/txn",)),
-    Row(kv.CompactionRequest, kv.CompactionResponse, "/etcdserverpb.KV/Compact", ("/v3/kv/compaction",),
-        audited=Audited.ALWAYS, shown=("revision:compact_revision",), forbidden=Forbidden.IF_CORRUPT),
+    CallSpec(kv.CompactionRequest, kv.CompactionResponse, "/etcdserverpb.KV/Compact", ("/v3/kv/compaction",),
+        audited=AuditPolicy.ALWAYS, shown=("revision:compact_revision",), forbidden=AlarmPolicy.IF_CORRUPT),
     _read(fence.FenceRequest, fence.FenceResponse, is_for_standbys=False,
-        route=Route.FENCE, authorized=Authorized.FIRST, counted=Counted.RENEWAL, waits_for_fence=False),
+        route=Route.FENCE, authorized=AuthStage.FIRST, counted=RateLimitScope.RENEWAL, waits_for_fence=False),
 
     # Leases.
     _lease_write(lease.LeaseGrantRequest, lease.LeaseGrantResponse, "/etcdserverpb.Lease/LeaseGrant",
-        ("/v3/lease/grant",), permitted=Permitted.USER, counted=Counted.USER),
+        ("/v3/lease/grant",), permitted=AccessLevel.USER, counted=RateLimitScope.USER),
     _lease_write(lease.LeaseRevokeRequest, lease.LeaseRevokeResponse, "/etcdserverpb.Lease/LeaseRevoke",
-        ("/v3/lease/revoke", "/v3/kv/lease/revoke"), counted=Counted.UNLESS_OWNER, forbidden=Forbidden.IF_CORRUPT),
+        ("/v3/lease/revoke", "/v3/kv/lease/revoke"), counted=RateLimitScope.UNLESS_OWNER,
+        forbidden=AlarmPolicy.IF_CORRUPT),
     _lease_read(lease.LeaseKeepAliveRequest, lease.LeaseKeepAliveResponse, "/etcdserverpb.Lease/LeaseKeepAlive",
-        ("/v3/lease/keepalive",), counted=Counted.RENEWAL, waits_for_fence=False, is_for_standbys=False),
+        ("/v3/lease/keepalive",), counted=RateLimitScope.RENEWAL, waits_for_fence=False, is_for_standbys=False),
     _lease_read(lease.LeaseTimeToLiveRequest, lease.LeaseTimeToLiveResponse, "/etcdserverpb.Lease/LeaseTimeToLive",
         ("/v3/lease/timetolive", "/v3/kv/lease/timetolive")),
     # When listing leases, the gateway also checks that the caller has read access to all attached keys.
@@ -210,7 +213,7 @@ _ROWS: Final = (
 
     # Members.
     _read(cluster.MemberListRequest, cluster.MemberListResponse, "/etcdserverpb.Cluster/MemberList",
-        ("/v3/cluster/member/list",), route=Route.MEMBER_TABLE, authorized=Authorized.FIRST),
+        ("/v3/cluster/member/list",), route=Route.MEMBER_TABLE, authorized=AuthStage.FIRST),
     _member_change(cluster.MemberAddRequest, cluster.MemberAddResponse, "/etcdserverpb.Cluster/MemberAdd",
         ("/v3/cluster/member/add",), shown=("peer_urls",)),
     _member_change(cluster.MemberRemoveRequest, cluster.MemberRemoveResponse, "/etcdserverpb.Cluster/MemberRemove",
@@ -226,10 +229,10 @@ _ROWS: Final = (
     # This call is public, like /health and /metrics, because users cannot log in without a quorum. Its HTTP path is
     # /health/cluster.
     _status(cluster.HealthRequest, cluster.HealthResponse, "/zetcdpb.Health/Verdict",
-        permitted=Permitted.ANYBODY, waits_for_fence=False),
-    Row(cluster.AlarmRequest, cluster.AlarmResponse, "/etcdserverpb.Maintenance/Alarm", ("/v3/maintenance/alarm",),
-        permitted=Permitted.BY_CHECK, counted=Counted.USER, shown=("action", "alarm", "member_id"),
-        repeated=Repeated.ALWAYS, is_for_standbys=True),
+        permitted=AccessLevel.ANYBODY, waits_for_fence=False),
+    CallSpec(cluster.AlarmRequest, cluster.AlarmResponse, "/etcdserverpb.Maintenance/Alarm", ("/v3/maintenance/alarm",),
+        permitted=AccessLevel.BY_CHECK, counted=RateLimitScope.USER, shown=("action", "alarm", "member_id"),
+        repeated=RetryPolicy.ALWAYS, is_for_standbys=True),
     _admin_read(cluster.HashKVRequest, cluster.HashKVResponse, "/etcdserverpb.Maintenance/HashKV",
         ("/v3/maintenance/hashkv",), route=Route.STORE),
     _maintenance(cluster.MoveLeaderRequest, cluster.MoveLeaderResponse, "/etcdserverpb.Maintenance/MoveLeader",
@@ -237,57 +240,57 @@ _ROWS: Final = (
     _maintenance(cluster.DefragmentRequest, cluster.DefragmentResponse, "/etcdserverpb.Maintenance/Defragment",
         ("/v3/maintenance/defragment",)),
     _maintenance(cluster.SnapshotReadRequest, cluster.SnapshotReadResponse, is_for_learners=True),
-    Row(cluster.DowngradeRequest, cluster.DowngradeResponse, "/etcdserverpb.Maintenance/Downgrade",
+    CallSpec(cluster.DowngradeRequest, cluster.DowngradeResponse, "/etcdserverpb.Maintenance/Downgrade",
         ("/v3/maintenance/downgrade",), shown=("action", "version")),
     # Clients never send this request. A gateway proposes it in place of the one above.
-    Row(cluster.ClusterVersionRequest, cluster.DowngradeResponse, shown=("log_version", "is_downgrade")),
+    CallSpec(cluster.ClusterVersionRequest, cluster.DowngradeResponse, shown=("log_version", "is_downgrade")),
     # A standby uses this call to pause its primary and take over. It is not available over the native protocol.
-    Row(standby.SwitchRequest, standby.SwitchResponse, "/zetcdpb.Standby/Switch", ("/v3/zetcd/switch",),
+    CallSpec(standby.SwitchRequest, standby.SwitchResponse, "/zetcdpb.Standby/Switch", ("/v3/zetcd/switch",),
         shown=("action", "attempt", "peer"), is_for_standbys=True),
     _admin_read(standby.ClusterRoleRequest, standby.ClusterRoleResponse, "/zetcdpb.Standby/ClusterRole"),
     _admin_read(standby.GrantedTTLsRequest, standby.GrantedTTLsResponse, "/zetcdpb.Standby/GrantedTTLs"),
     # This call is always audited because its response, like a snapshot, contains password hashes.
-    _admin_read(standby.UsersRequest, standby.UsersResponse, "/zetcdpb.Standby/Users", audited=Audited.ALWAYS),
+    _admin_read(standby.UsersRequest, standby.UsersResponse, "/zetcdpb.Standby/Users", audited=AuditPolicy.ALWAYS),
 
     # Users and roles.
-    Row(auth.AuthEnableRequest, auth.AuthEnableResponse, "/etcdserverpb.Auth/AuthEnable", ("/v3/auth/enable",),
-        repeated=Repeated.ALWAYS),
-    Row(auth.AuthDisableRequest, auth.AuthDisableResponse, "/etcdserverpb.Auth/AuthDisable", ("/v3/auth/disable",),
-        repeated=Repeated.ALWAYS),
+    CallSpec(auth.AuthEnableRequest, auth.AuthEnableResponse, "/etcdserverpb.Auth/AuthEnable", ("/v3/auth/enable",),
+        repeated=RetryPolicy.ALWAYS),
+    CallSpec(auth.AuthDisableRequest, auth.AuthDisableResponse, "/etcdserverpb.Auth/AuthDisable", ("/v3/auth/disable",),
+        repeated=RetryPolicy.ALWAYS),
     _user_read(auth.AuthStatusRequest, auth.AuthStatusResponse, "/etcdserverpb.Auth/AuthStatus", ("/v3/auth/status",),
-        permitted=Permitted.ANYBODY),
+        permitted=AccessLevel.ANYBODY),
     _read(auth.AuthenticateRequest, auth.AuthenticateResponse, "/etcdserverpb.Auth/Authenticate",
-        ("/v3/auth/authenticate",), route=Route.LOGIN, permitted=Permitted.ANYBODY, counted=Counted.LOGIN,
-        audited=Audited.VITAL, shown=("name",), waits_for_fence=False),
-    Row(auth.UserAddRequest, auth.UserAddResponse, "/etcdserverpb.Auth/UserAdd", ("/v3/auth/user/add",),
+        ("/v3/auth/authenticate",), route=Route.LOGIN, permitted=AccessLevel.ANYBODY, counted=RateLimitScope.LOGIN,
+        audited=AuditPolicy.VITAL, shown=("name",), waits_for_fence=False),
+    CallSpec(auth.UserAddRequest, auth.UserAddResponse, "/etcdserverpb.Auth/UserAdd", ("/v3/auth/user/add",),
         shown=("name",)),
     _user_read(auth.UserGetRequest, auth.UserGetResponse, "/etcdserverpb.Auth/UserGet", ("/v3/auth/user/get",),
         shown=("name",)),
     _admin_read(auth.UserListRequest, auth.UserListResponse, "/etcdserverpb.Auth/UserList", ("/v3/auth/user/list",)),
-    Row(auth.UserDeleteRequest, auth.UserDeleteResponse, "/etcdserverpb.Auth/UserDelete", ("/v3/auth/user/delete",),
-        shown=("name",)),
-    Row(auth.UserChangePasswordRequest, auth.UserChangePasswordResponse, "/etcdserverpb.Auth/UserChangePassword",
+    CallSpec(auth.UserDeleteRequest, auth.UserDeleteResponse, "/etcdserverpb.Auth/UserDelete",
+        ("/v3/auth/user/delete",), shown=("name",)),
+    CallSpec(auth.UserChangePasswordRequest, auth.UserChangePasswordResponse, "/etcdserverpb.Auth/UserChangePassword",
         ("/v3/auth/user/changepw",), shown=("name",)),
-    Row(auth.UserGrantRoleRequest, auth.UserGrantRoleResponse, "/etcdserverpb.Auth/UserGrantRole",
+    CallSpec(auth.UserGrantRoleRequest, auth.UserGrantRoleResponse, "/etcdserverpb.Auth/UserGrantRole",
         ("/v3/auth/user/grant",), shown=("user:name", "role")),
-    Row(auth.UserRevokeRoleRequest, auth.UserRevokeRoleResponse, "/etcdserverpb.Auth/UserRevokeRole",
+    CallSpec(auth.UserRevokeRoleRequest, auth.UserRevokeRoleResponse, "/etcdserverpb.Auth/UserRevokeRole",
         ("/v3/auth/user/revoke",), shown=("name", "role")),
-    Row(auth.RoleAddRequest, auth.RoleAddResponse, "/etcdserverpb.Auth/RoleAdd", ("/v3/auth/role/add",),
+    CallSpec(auth.RoleAddRequest, auth.RoleAddResponse, "/etcdserverpb.Auth/RoleAdd", ("/v3/auth/role/add",),
         shown=("name:role",)),
     _user_read(auth.RoleGetRequest, auth.RoleGetResponse, "/etcdserverpb.Auth/RoleGet", ("/v3/auth/role/get",),
         shown=("role",)),
     _admin_read(auth.RoleListRequest, auth.RoleListResponse, "/etcdserverpb.Auth/RoleList", ("/v3/auth/role/list",)),
-    Row(auth.RoleDeleteRequest, auth.RoleDeleteResponse, "/etcdserverpb.Auth/RoleDelete", ("/v3/auth/role/delete",),
-        shown=("role",)),
-    Row(auth.RoleGrantPermissionRequest, auth.RoleGrantPermissionResponse, "/etcdserverpb.Auth/RoleGrantPermission",
-        ("/v3/auth/role/grant",), shown=("name:role",)),
-    Row(auth.RoleRevokePermissionRequest, auth.RoleRevokePermissionResponse, "/etcdserverpb.Auth/RoleRevokePermission",
-        ("/v3/auth/role/revoke",), shown=("role", "key", "range_end")),
+    CallSpec(auth.RoleDeleteRequest, auth.RoleDeleteResponse, "/etcdserverpb.Auth/RoleDelete",
+        ("/v3/auth/role/delete",), shown=("role",)),
+    CallSpec(auth.RoleGrantPermissionRequest, auth.RoleGrantPermissionResponse,
+        "/etcdserverpb.Auth/RoleGrantPermission", ("/v3/auth/role/grant",), shown=("name:role",)),
+    CallSpec(auth.RoleRevokePermissionRequest, auth.RoleRevokePermissionResponse,
+        "/etcdserverpb.Auth/RoleRevokePermission", ("/v3/auth/role/revoke",), shown=("role", "key", "range_end")),
 
     # Calls used by the console. Anonymous callers see only the health verdict, and listings omit keys that the user may
     # not read.
     _status(browse.OverviewRequest, browse.OverviewResponse, "/zetcdpb.Console/Overview", ("/v3/zetcd/overview",),
-        permitted=Permitted.ANYBODY),
+        permitted=AccessLevel.ANYBODY),
     _key_read(browse.ChildrenRequest, browse.ChildrenResponse, "/zetcdpb.Console/Children", ("/v3/zetcd/children",),
         key_of=lambda request: request.prefix + request.beginning, shown=("prefix",)),
     _key_read(browse.HistoryRequest, browse.HistoryResponse, "/zetcdpb.Console/History", ("/v3/zetcd/history",),
@@ -299,21 +302,21 @@ _ROWS: Final = (
         key_of=attrgetter("prefix"), shown=("prefix",)),
 
     # Limits.
-    Row(limits.LimitSetRequest, limits.LimitSetResponse, "/zetcdpb.Limits/LimitSet", ("/v3/zetcd/limitset",)),
+    CallSpec(limits.LimitSetRequest, limits.LimitSetResponse, "/zetcdpb.Limits/LimitSet", ("/v3/zetcd/limitset",)),
     # Clients never send these two requests. A gateway proposes them in place of the one above.
-    Row(limits.ExtendedLimitSetRequest, limits.LimitSetResponse),
-    Row(limits.BudgetLimitSetRequest, limits.LimitSetResponse),
+    CallSpec(limits.ExtendedLimitSetRequest, limits.LimitSetResponse),
+    CallSpec(limits.BudgetLimitSetRequest, limits.LimitSetResponse),
     _admin_read(limits.LimitListRequest, limits.LimitListResponse, "/zetcdpb.Limits/LimitList",
-        ("/v3/zetcd/limitlist",), repeated=Repeated.NEVER),
+        ("/v3/zetcd/limitlist",), repeated=RetryPolicy.NEVER),
     # This is not treated as a status call, for two reasons. It reports on other members, and a member that is still
     # replaying its log might not know that any users exist.
     _admin_read(top.TopRequest, top.TopResponse, "/zetcdpb.Limits/Top", ("/v3/zetcd/top",),
-        route=Route.MAINTENANCE, authorized=Authorized.FIRST, waits_for_fence=False, is_for_learners=True),
+        route=Route.MAINTENANCE, authorized=AuthStage.FIRST, waits_for_fence=False, is_for_learners=True),
 )
 # fmt: on
 
 #: Maps each request type to its row.
-CALLS: Final[Mapping[type[Message], Row]] = {row.request: row for row in _ROWS}
+CALLS: Final[Mapping[type[Message], CallSpec]] = {row.request: row for row in _ROWS}
 
 #: The etcd methods that the gateway implements on top of other requests, mapped to their JSON paths.
 COMPOSED: Final[Mapping[str, tuple[str, ...]]] = {

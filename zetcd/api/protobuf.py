@@ -63,11 +63,16 @@ def encode(message: Message) -> bytes:
     """Encode one of our structs as protobuf. A response is encoded without its header."""
     if isinstance(message, Compare):
         return _compare(message)
-    return b"".join([_written(each, getattr(message, each.name)) for each in _sent(type(message))])
+    return b"".join(
+        [
+            _encode_field(each, getattr(message, each.name))
+            for each in _encoded_fields(type(message))
+        ]
+    )
 
 
 @cache
-def _sent(kind: type[Message]) -> tuple[Field, ...]:
+def _encoded_fields(kind: type[Message]) -> tuple[Field, ...]:
     """Return the fields that `encode` writes.
 
     The header is omitted, because our struct lacks the cluster and member ids.
@@ -77,22 +82,22 @@ def _sent(kind: type[Message]) -> tuple[Field, ...]:
     )
 
 
-def _written(field: Field, value: object) -> bytes:
+def _encode_field(field: Field, value: object) -> bytes:
     number = field.number
     if not value:
         return b""
     if isinstance(value, int):
-        return _wrapped(number, value) if field.is_wrapped else number_field(number, value)
+        return _wrap(number, value) if field.is_wrapped else number_field(number, value)
     if not (field.is_repeated and isinstance(value, Sequence)):
         return bytes_field(number, _to_bytes(value))
     if field.is_wrapped:
-        return b"".join([_wrapped(number, each) for each in value])
+        return b"".join([_wrap(number, each) for each in value])
     if isinstance(value[0], int):
         return bytes_field(number, b"".join(map(varint, value)))
     return b"".join([bytes_field(number, _to_bytes(each)) for each in value])
 
 
-def _wrapped(number: int, value: int) -> bytes:
+def _wrap(number: int, value: int) -> bytes:
     return bytes_field(number, number_field(1, value))
 
 
@@ -165,7 +170,7 @@ def _key_value(raw: int | bytes) -> KeyValue:
     )
 
 
-class _Plan(NamedTuple):
+class _DecodePlan(NamedTuple):
     """The precomputed tables for decoding one message type."""
 
     #: Maps a field number to the field's position in the struct, its reader, and whether it is repeated.
@@ -175,17 +180,17 @@ class _Plan(NamedTuple):
 
 
 @cache
-def _plan(kind: type[Message]) -> _Plan:
+def _plan(kind: type[Message]) -> _DecodePlan:
     fields = fields_of(kind)
     places = {
         field.number: (place, _reader(field), field.is_repeated)
         for place, field in enumerate(fields)
         if field.number
     }
-    return _Plan(places, [_missing(field) for field in fields])
+    return _DecodePlan(places, [_default_value(field) for field in fields])
 
 
-def _missing(field: Field) -> object:
+def _default_value(field: Field) -> object:
     """Return the default value of an omitted field."""
     if field.is_repeated:
         return ()
@@ -199,7 +204,7 @@ def _reader(field: Field) -> Callable[[int | bytes], object]:
     """Return a function that converts a single raw protobuf value to the field's type."""
     hint = field.hint
     if field.is_wrapped:
-        return _unwrapped
+        return _unwrap
     if not isinstance(hint, type):
         return _operation  # Transaction operations are the only union type.
     if hint is KeyValue:
@@ -235,7 +240,7 @@ def _operation(raw: int | bytes) -> Message:
     raise ValueError("transaction operation contains no response")
 
 
-def _unwrapped(raw: int | bytes) -> int:
+def _unwrap(raw: int | bytes) -> int:
     """Extract the number from a single-field wrapper message."""
     fields = dict(read_fields(_as_bytes(raw)))
     return signed(_as_number(fields.get(1, 0)))

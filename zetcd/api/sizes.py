@@ -12,7 +12,7 @@ def size_of(child: ChildSize) -> int:
     return child.live_bytes + child.history_bytes
 
 
-def _added(one: ChildSize, other: ChildSize) -> ChildSize:
+def _add_sizes(one: ChildSize, other: ChildSize) -> ChildSize:
     return replace(
         one,
         keys=one.keys + other.keys,
@@ -22,7 +22,7 @@ def _added(one: ChildSize, other: ChildSize) -> ChildSize:
     )
 
 
-class Largest:
+class LargestChildren:
     """Finds the largest children of a prefix.
 
     The caller repeatedly sends `request` and passes the response to `add`, until `request` is None.
@@ -47,13 +47,13 @@ class Largest:
     def add(self, page: SizesResponse) -> None:
         """Add the page that the server returned for `request`."""
         assert self.request is not None
-        self.total = _added(self.total, page.total)
+        self.total = _add_sizes(self.total, page.total)
         self.child_count += page.child_count
         children = [*self._last, *page.children]
         if self._last and page.children:
             last, first = children[:2]
             if (last.key, last.is_prefix) == (first.key, first.is_prefix):
-                children[:2] = [_added(last, first)]
+                children[:2] = [_add_sizes(last, first)]
                 self.child_count -= 1
         self._last = children[-1:]
         self._complete = self._largest(self._complete + children[:-1])

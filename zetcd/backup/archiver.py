@@ -19,32 +19,32 @@ from msgspec.structs import replace
 
 from zetcd.backup.base_schedule import BaseSchedule
 from zetcd.backup.continuity import (
-    AnotherHistory,
     ArchiveAhead,
-    LogFacts,
-    NotYet,
-    another_history,
+    HistoryDiverged,
+    LogInfo,
+    MemberNotReady,
     claim,
     compare,
     digest_of,
+    divergence_error,
     history_of,
     repair,
 )
-from zetcd.backup.join import Joiner
-from zetcd.backup.lines import folder_for, has_forked, note_alive
-from zetcd.backup.listing import Listed, listed
-from zetcd.backup.member_state import Seen
+from zetcd.backup.join import SegmentMerger
+from zetcd.backup.lines import folder_for, has_forked, record_alive
+from zetcd.backup.listing import ArchiveListing, list_archive
+from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.polls import Polls
 from zetcd.backup.repository import StoredArchive
 from zetcd.common.scalars import Index, Revision
 from zetcd.core.archive.committed import committed_index
-from zetcd.core.archive.cover import Contents, routes
+from zetcd.core.archive.cover import Contents, restore_chains
 from zetcd.core.archive.hold import HOLD_NAME, Hold
 from zetcd.core.archive.joining import SEGMENTS_KEPT
-from zetcd.core.archive.object_names import SegmentName, exact_name_of, short
-from zetcd.core.archive.schedule import SEGMENT_BYTES, Waiting, is_segment_due
-from zetcd.core.archive.segment import DIGEST_AT_START, Description, Timestamp
-from zetcd.core.archive.summary import Summary
+from zetcd.core.archive.object_names import SegmentName, exact_name_of, short_digest
+from zetcd.core.archive.schedule import SEGMENT_BYTES, PendingEntries, is_segment_due
+from zetcd.core.archive.segment import DIGEST_AT_START, SegmentDescription, Timestamp
+from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.core.archive.timestamps import PendingTimestamps
 from zetcd.errors import (
     ArchiveMismatch,
@@ -59,10 +59,10 @@ from zetcd.offline.owner import as_owner_of
 from zetcd.runtime.files.archive_hold import ArchiveHold, read_hold, read_summary, update_summary
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.runtime.files.log_tail import LogTail
+from zetcd.runtime.files.log_tail import LogTailer
 
 
-class LogReplaced(NotYet):
+class LogReplaced(MemberNotReady):
     """Raised when the member's log or history has been replaced and a new archiver must take over."""
 
 
@@ -76,7 +76,7 @@ class Archiver:
         self,
         paths: MemberPaths,
         archive: StoredArchive,
-        poll: Polls | Callable[[], Seen],
+        poll: Polls | Callable[[], MemberObservation],
         *,
         seconds_max: float,
         segments_kept: int = SEGMENTS_KEPT,
@@ -100,13 +100,13 @@ class Archiver:
             DataDirMismatch: another process is archiving this log, or the log directory is read-only.
             ArchiveMismatch: the archive belongs to a different history or uses a different format.
             NothingToRestore: the member does not yet have a checkpoint that is contiguous with its log.
-            OSError: the log or the archive is inaccessible, or archiving cannot start yet (`NotYet`).
+            OSError: the log or the archive is inaccessible, or archiving cannot start yet (`MemberNotReady`).
         """
         self.paths = paths
         self._polls = poll if isinstance(poll, Polls) else None
         self._poll = poll.poll if isinstance(poll, Polls) else poll
         #: The sequence number of the last poll that was converted to a timestamp.
-        self._noted_poll = 0
+        self._recorded_poll = 0
         self._is_extra = is_extra
         self._seconds_max = seconds_max
         self._waits_for_bases = waits_for_bases
@@ -119,7 +119,7 @@ class Archiver:
         self.revision: Revision = 0
         #: The index of the last entry known to be committed.
         self.committed: Index = 0
-        self.seen = Seen()
+        self.observation = MemberObservation()
         #: The number of times this archiver has found that none of the previously archived data can be restored.
         self.losses = 0
         #: Whether the last archive check found two divergent clones of this cluster running at the same time.
@@ -140,16 +140,16 @@ class Archiver:
 
     def _open(self, archive: StoredArchive, segments_kept: int, base_seconds: float) -> None:
         with ExitStack() as opened:
-            self._hold = opened.enter_context(closing(_hold_of(self.paths)))
+            self._hold = opened.enter_context(closing(_acquire_hold(self.paths)))
             # Open the log's newest segment for now. `_begin` reopens the log at the right position.
-            self._tail = self._opened(2**64)
+            self._tail = self._open_tail(2**64)
             opened.callback(self._close_tail)
             self._history = history_of(self.paths.wal_dir)
-            self.archive = self._chosen(archive)
-            self._joiner = Joiner(self.archive, segments_kept)
+            self.archive = self._choose_archive(archive)
+            self._joiner = SegmentMerger(self.archive, segments_kept)
             self.bases = BaseSchedule(self.archive, self.checkpoints, base_seconds)
             opened.callback(self.bases.close)
-            with self._leaving_another_line():
+            with self._switch_on_divergence():
                 self._begin()
             self._closing = opened.pop_all()
 
@@ -167,38 +167,38 @@ class Archiver:
 
     # --- finding the resume position -----------------------------------------------------------------
 
-    def _opened(self, low: Index) -> LogTail:
+    def _open_tail(self, low: Index) -> LogTailer:
         with ExitStack() as opened:
-            tail = LogTail(OSFileSystem(), str(self.paths.wal_dir), low)
+            tail = LogTailer(OSFileSystem(), str(self.paths.wal_dir), low)
             opened.callback(tail.close)
             tail.advance()
             opened.pop_all()
         return tail
 
     def _reopen(self, low: Index) -> None:
-        tail = self._opened(low)
+        tail = self._open_tail(low)
         self._tail.close()
         self._tail = tail
 
-    def _facts(self) -> LogFacts:
-        self._note(self._poll())
+    def _log_info(self) -> LogInfo:
+        self._record_progress(self._poll())
         hold = read_hold(str(self.paths.wal_dir / HOLD_NAME))
-        facts = LogFacts(self.paths.wal_dir, self.committed, self._history, False, poll=self._poll)
+        facts = LogInfo(self.paths.wal_dir, self.committed, self._history, False, poll=self._poll)
         if hold is None or self._is_extra:
             return facts
-        folder = (read_summary(self.paths.wal_dir) or Summary()).folder
+        folder = (read_summary(self.paths.wal_dir) or ArchiveSummary()).folder
         return facts._replace(was_archived=hold.archived > 0, folder=folder, compared=hold.released)
 
-    def _chosen(self, first: StoredArchive) -> StoredArchive:
-        facts, log = self._facts(), self._tail.index
-        is_unstarted = log.life.restored_revision and self.committed < log.first_index
+    def _choose_archive(self, first: StoredArchive) -> StoredArchive:
+        facts, log = self._log_info(), self._tail.index
+        is_unstarted = log.log_identity.restored_revision and self.committed < log.first_index
         if is_unstarted and log.hard_state.term <= 1:
-            raise NotYet(
+            raise MemberNotReady(
                 "archiving cannot begin until the restored cluster has elected a leader: start this member"
             )
         first.check_store()
         folder = folder_for(first, facts)
-        if self._polls is not None and folder.name != facts.folder and folder.line().fork_index:
+        if self._polls is not None and folder.name != facts.folder and folder.lineage().fork_index:
             self._polls.clear()
         self._report(folder=folder.name)
         return folder
@@ -208,43 +208,43 @@ class Archiver:
             update_summary(self.paths.wal_dir, **changes)
 
     @contextmanager
-    def _leaving_another_line(self) -> Iterator[None]:
+    def _switch_on_divergence(self) -> Iterator[None]:
         """Switch to another folder if a clone of this cluster has written to the current folder."""
         try:
             yield
-        except AnotherHistory as error:
+        except HistoryDiverged as error:
             if not self._history:
                 raise
             # If a restore has just replaced the log, the new log must not be mistaken for a competing clone.
             self._check_history()
-            folder = folder_for(self.archive, self._facts(), without=self.archive.name)
+            folder = folder_for(self.archive, self._log_info(), without=self.archive.name)
             self._report(folder=folder.name)
-            self._report(is_disputed=note_alive(self.archive) or note_alive(folder))
+            self._report(is_disputed=record_alive(self.archive) or record_alive(folder))
             raise LogReplaced(
                 f"a clone of this cluster is writing to {self.archive.name}"
             ) from error
 
     def _compare_new_segments(self, contents: Contents) -> None:
-        """Raise `AnotherHistory` if segments written by other archivers diverge from this log."""
+        """Raise `HistoryDiverged` if segments written by other archivers diverge from this log."""
         new = tuple(e for e in contents.segments if (e.last, e.after) not in self._compared)
         with suppress(ArchiveAhead):
             if new:
-                compare(self.archive, Contents(new, ()), self._facts()._replace(compared=0))
+                compare(self.archive, Contents(new, ()), self._log_info()._replace(compared=0))
             self._compared = {(each.last, each.after) for each in contents.segments}
 
     def _begin(self) -> None:
         """Resume from the end of the archive, or start over with a base backup."""
         if self._history and not claim(self.archive, self._history):
             raise LogReplaced("the archive folder has been claimed by a different cluster history")
-        contents, facts = self.archive.contents(), self._facts()
-        may_have_moved = self.index and has_forked(self.archive.lines(), self._history)
-        if may_have_moved and self._chosen(self.archive).name != self.archive.name:
+        contents, facts = self.archive.contents(), self._log_info()
+        may_have_moved = self.index and has_forked(self.archive.lineages(), self._history)
+        if may_have_moved and self._choose_archive(self.archive).name != self.archive.name:
             raise LogReplaced("this member's data is being archived in a different folder")
         compare(self.archive, contents, facts)
         self._compared = {(each.last, each.after) for each in contents.segments}
         # A forcibly recreated cluster gets a new folder, but still has the log from its previous history.
         is_expected = self.archive.is_later_history and not self.index
-        if facts.was_archived and not is_expected and not any(routes(contents)):
+        if facts.was_archived and not is_expected and not any(restore_chains(contents)):
             self.losses += 1
             self._log.error(
                 "this log was archived before, but nothing of that can be restored from the archive; beginning "
@@ -263,9 +263,9 @@ class Archiver:
         if last is not None and last.last + 1 >= self._tail.index.first_index:
             self._continue(last.last, last.after, last.marks[-1], held_from=last.first - 1)
         else:
-            self._begin_again(last)
+            self._restart_from_base(last)
 
-    def _end_of(self, contents: Contents) -> Description | None:
+    def _end_of(self, contents: Contents) -> SegmentDescription | None:
         """Return the newest archive segment and seek to it in the log.
 
         Return None if there is no segment to resume from.
@@ -277,7 +277,7 @@ class Archiver:
         ):
             self._reopen(segment.first)
             try:
-                return self.archive.checked(segment)
+                return self.archive.verify_segment(segment)
             except CorruptArchive as error:
                 self._log.error("the archive is damaged at its end", error=str(error))
             if segment.first < self._tail.index.first_index:
@@ -286,7 +286,7 @@ class Archiver:
         self._reopen(1)
         return None
 
-    def _begin_again(self, before: Description | None) -> None:
+    def _restart_from_base(self, before: SegmentDescription | None) -> None:
         """Write a base backup that is contiguous with the log, unless the log still goes back to the first entry."""
         first = self._tail.index.first_index
         if before is not None:
@@ -301,7 +301,7 @@ class Archiver:
             raise NothingToRestore(
                 f"no checkpoint in {self.checkpoints.directory} covers the log up to entry {first}"
             )
-        self.bases.note_written(fitting[0], self.archive.put_base(self.checkpoints, fitting[0]))
+        self.bases.record_written(fitting[0], self.archive.put_base(self.checkpoints, fitting[0]))
         index = fitting[0].index
         self._continue(index, DIGEST_AT_START, timestamp, held_from=index)
 
@@ -310,7 +310,7 @@ class Archiver:
     ) -> None:
         self.index, self._digest = index, digest
         self._timestamps = PendingTimestamps(None if last is None else replace(last, index=index))
-        self._noted_poll = 0
+        self._recorded_poll = 0
         self.revision = 0 if last is None else last.revision
         self._release(Hold(held_from, index))
         self._log.info("archiving", folder=self.archive.name, from_entry=index + 1)
@@ -334,52 +334,54 @@ class Archiver:
             OSError: the log or the archive is inaccessible. The next step will retry.
             ArchiveMismatch, NothingToRestore: see the constructor.
         """
-        with self._leaving_another_line():
+        with self._switch_on_divergence():
             self._step(now, wall_ms, is_last=is_last)
 
     def _step(self, now: float, wall_ms: int | None, *, is_last: bool) -> None:
         seen = self._poll()
         self._follow()
-        self._note(seen)
-        self._note_earlier_polls()
+        self._record_progress(seen)
+        self._record_earlier_polls()
         if wall_ms is None:
             # Read the clock after the poll, which may be slow, so that no timestamp predates its entries.
             wall_ms = time.time_ns() // 1_000_000
-        is_in_term = seen.said is None or self._tail.index.last_term >= seen.said.term
-        self._timestamps.note(
+        is_in_term = seen.reported is None or self._tail.index.last_term >= seen.reported.term
+        self._timestamps.record(
             wall_ms, self.committed, seen.applied, has_leader=seen.has_leader and is_in_term
         )
         self._write_due(now, is_last=is_last)
         if reason := self.bases.due(now, wall_ms, seen):
             self._write_due(now, is_last=True)
-            self.bases.ask(reason, self.index, now, seen)
+            self.bases.request_checkpoint(reason, self.index, now, seen)
         self.bases.step(now, self.index, seen, waits=self._waits_for_bases)
         if is_last:
             self._compare_new_segments(self.archive.contents())
         else:
             self.join()
 
-    def _note_earlier_polls(self) -> None:
+    def _record_earlier_polls(self) -> None:
         """Create timestamps from polls made before this archiver was created or while it was waiting."""
-        polls = [] if self._polls is None else self._polls.after(self._noted_poll)
+        polls = [] if self._polls is None else self._polls.after(self._recorded_poll)
         # Skip the last poll, which belongs to the current step.
         for each in polls[:-1]:
-            seen, committed = each.seen, min(each.committed, self.committed)
+            seen, committed = each.observation, min(each.committed, self.committed)
             if seen.history == self._history:
                 is_current = seen.has_leader and committed == each.committed
-                self._timestamps.note(each.wall_ms, committed, seen.applied, has_leader=is_current)
+                self._timestamps.record(
+                    each.wall_ms, committed, seen.applied, has_leader=is_current
+                )
             elif self.index:
                 # The member was down or starting up, possibly with a different log.
-                self._timestamps.note(each.wall_ms, 0, has_leader=False)
+                self._timestamps.record(each.wall_ms, 0, has_leader=False)
         if polls:
-            self._noted_poll = polls[-1].number
+            self._recorded_poll = polls[-1].number
 
-    def review(self) -> Listed:
+    def review(self) -> ArchiveListing:
         """List the archive and repair it if files are missing. Raises the same errors as `step`."""
-        with self._leaving_another_line():
+        with self._switch_on_divergence():
             found = self._review()
-        is_alive = self.seen.has_leader and self.seen.history == self._history
-        disputed = note_alive(self.archive) if is_alive else found.summary.is_disputed
+        is_alive = self.observation.has_leader and self.observation.history == self._history
+        disputed = record_alive(self.archive) if is_alive else found.summary.is_disputed
         if disputed and not self._is_disputed:
             self._log.error(
                 "two copies of this cluster use the archive; stop one, and run zetcd backup choose",
@@ -400,7 +402,7 @@ class Archiver:
             )
         self._has_reported_denial = bool(self.archive.denial)
 
-    def _review(self) -> Listed:
+    def _review(self) -> ArchiveListing:
         if self._history and not self.archive.is_later_history:
             later = self.archive.of_history(self._history)
             if later.records.history() is not None:
@@ -409,11 +411,11 @@ class Archiver:
                 )
         sizes = self.archive.sizes()
         self._compare_new_segments(Contents.of(sizes))
-        found = listed(self.archive, sizes)
+        found = list_archive(self.archive, sizes)
         reached = max((each.last_entry for each in found.restorable), default=0)
         if reached < self.index and not self.bases.is_broken:
             self._begin()
-            found = listed(self.archive)
+            found = list_archive(self.archive)
         else:
             self.bases.refresh(sizes)
         self._checks_for_others = True
@@ -423,14 +425,14 @@ class Archiver:
         """Merge small segments if enough have accumulated, and return whether more work remains."""
         return self._joiner.step()
 
-    def _note(self, seen: Seen) -> None:
+    def _record_progress(self, seen: MemberObservation) -> None:
         """Record the member's reported progress.
 
         Committed entries stay committed even if the member stops responding.
         """
         log = self._tail.index
-        found = committed_index(log, seen.said, seen.applied)
-        self.seen, self.committed = seen, min(max(self.committed, found), log.last_index)
+        found = committed_index(log, seen.reported, seen.applied)
+        self.observation, self.committed = seen, min(max(self.committed, found), log.last_index)
 
     def _follow(self) -> None:
         """Read new log entries, and start over if the next entry to archive is no longer in the log."""
@@ -457,12 +459,12 @@ class Archiver:
             self._history = history
 
     def _write_due(self, now: float, *, is_last: bool) -> None:
-        committed, applied = self.committed, self.seen.applied
+        committed, applied = self.committed, self.observation.applied
         if committed > self.index:
             if self._waits_since is None:
                 self._waits_since = now
             log_bytes = self._tail.read_bytes - self._done_bytes
-            waiting = Waiting(committed - self.index, log_bytes, now - self._waits_since)
+            waiting = PendingEntries(committed - self.index, log_bytes, now - self._waits_since)
             if is_segment_due(waiting, 0.0 if is_last else self._seconds_max):
                 # End the segment at an entry whose revision is known, unless the store is stalled.
                 is_known = not is_last and applied is not None and applied.index > self.index
@@ -481,7 +483,7 @@ class Archiver:
                 self._share_digest(committed)
             while self.index < committed:
                 # Another member may also be archiving. Skip any entries that it has already written.
-                written = self.archive.following(self.index, self._digest)
+                written = self.archive.next_segment(self.index, self._digest)
                 if written is None:
                     self._write(self._tail.entries(self.index + 1, committed + 1, SEGMENT_BYTES))
                 elif written.last <= committed:
@@ -509,7 +511,7 @@ class Archiver:
         for segment in contents.segments:
             if low <= segment.first <= self.index + 1 <= segment.last <= committed:
                 with suppress(CorruptArchive):
-                    found = self.archive.checked(segment)
+                    found = self.archive.verify_segment(segment)
                     if (
                         digest_of(self._tail, segment.first, segment.last, found.before)
                         == found.after
@@ -531,21 +533,21 @@ class Archiver:
             AnotherHistory: the segment's entries do not match this log.
         """
         try:
-            self.archive.checked(segment)
+            self.archive.verify_segment(segment)
         except CorruptArchive as error:
             self._log.error("repairing the damaged archive from the log", error=str(error))
             self.archive.remove(segment)
             return
         digest = digest_of(self._tail, segment.first, segment.last, self._digest)
-        if short(digest) != segment.after:
-            raise another_history(self.archive, segment.first)
+        if short_digest(digest) != segment.after:
+            raise divergence_error(self.archive, segment.first)
         self._advance(segment, digest, self.archive.size(segment))
 
     def _advance(self, segment: SegmentName, digest: bytes, size: int) -> None:
         """Record that a segment has been archived."""
         self._compared.add((segment.last, segment.after))
-        self._joiner.grown()
-        self.bases.grown(segment, size)
+        self._joiner.record_segment()
+        self.bases.record_segment(segment, size)
         timestamps = self._timestamps.up_to(segment.last)
         self._timestamps.forget(segment.last)
         if self._polls is not None:
@@ -558,11 +560,11 @@ class Archiver:
         self._tail.forget(segment.first - 1)
 
 
-def _hold_of(paths: MemberPaths) -> ArchiveHold:
+def _acquire_hold(paths: MemberPaths) -> ArchiveHold:
     """Acquire the hold file that makes the member retain its log. Raises the same errors as `Archiver`."""
     wal_file = min(paths.wal_dir.glob("*.wal"), default=None)
     if wal_file is None:
-        raise NotYet(f"no write-ahead log found in {paths.wal_dir}")
+        raise MemberNotReady(f"no write-ahead log found in {paths.wal_dir}")
     try:
         with as_owner_of(wal_file):
             return ArchiveHold(paths.wal_dir)

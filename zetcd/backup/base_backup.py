@@ -15,7 +15,7 @@ from typing import Final, cast
 from zetcd.backup.points import RestorePoint
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import replayed
+from zetcd.backup.restore import replay_to_point
 from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.common.scalars import Revision
 from zetcd.config.tree import MAP_BYTES_MIN
@@ -63,7 +63,7 @@ def write_base(
     with tempfile.TemporaryDirectory(prefix="zetcd-base-", dir=scratch) as name:
         store, compacted = Path(name) / "store", Path(name) / "compacted"
         store.mkdir()
-        with closing(replayed(archive, point, store, progress)) as replay:
+        with closing(replay_to_point(archive, point, store, progress)) as replay:
             revision, keys = replay.state.current_revision, replay.backend.keys
             if is_renewed := _use_one_key(replay, progress):
                 # Free pages still contain data encrypted with the old keys.
@@ -108,7 +108,7 @@ def _use_one_key(replay: ArchiveReplay, progress: Progress) -> bool:
         start: bytes | None = b""
         while start is not None:
             with backend.write() as writing:
-                _, start = cast(EncodedTable, writing.table(table)).renew(
+                _, start = cast(EncodedTable, writing.table(table)).reencrypt(
                     start, records_max=_RECORDS_PER_STEP, bytes_max=_BYTES_PER_STEP
                 )
             progress(0)

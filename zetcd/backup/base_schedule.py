@@ -19,11 +19,11 @@ from typing import Final
 
 import structlog
 
-from zetcd.backup.member_state import Seen
+from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.repository import StoredArchive
 from zetcd.common.keys.encryption import CLEAR, key_name, key_of
 from zetcd.common.scalars import Index, Revision
-from zetcd.core.archive.cover import Contents, is_broken, whole_from
+from zetcd.core.archive.cover import Contents, contiguous_from, is_broken
 from zetcd.core.archive.manifests import KeyPeriod, KeySet, needed_keys, next_keys
 from zetcd.core.archive.object_names import SegmentName
 from zetcd.core.archive.schedule import SinceBase, is_base_due
@@ -102,7 +102,7 @@ def is_checkpointing(files: CheckpointFiles) -> bool:
     return any(Path(files.directory).glob(f"own*{PARTIAL_SUFFIX}"))
 
 
-def staggered(seconds: float) -> float:
+def with_jitter(seconds: float) -> float:
     """Randomly shorten an interval by up to 5%.
 
     If there are several archivers, the jitter lets one of them run first, and the others then find the work already
@@ -123,7 +123,7 @@ class BaseSchedule:
         """
         self._archive = archive
         self._checkpoints = checkpoints
-        self._seconds = staggered(seconds)
+        self._seconds = with_jitter(seconds)
         self._upload = BaseUpload(archive, checkpoints)
         self._since = SinceBase(0, 0, 0, 0, 0)
         #: The encryption keys used by the newest base backup, or None if unknown. The set is empty if there is no base
@@ -134,7 +134,7 @@ class BaseSchedule:
         self._may_shrink = False
         #: The disk key and log index at the time of the last base backup request, and the earliest time to repeat the
         #: request.
-        self._asked: tuple[str | None, Index] = (None, -1)
+        self._requested: tuple[str | None, Index] = (None, -1)
         self._key_pause = self._keys_not_before = 0.0
         #: The minimum index of the next checkpoint to upload, or 0 if none has been requested.
         self.wanted: Index = 0
@@ -168,7 +168,9 @@ class BaseSchedule:
         self._since = SinceBase(index, size, last, len(behind), sum(behind))
         if is_broken(contents):
             # The newest entries can only be restored from a base backup taken after the last gap.
-            self._since = self._since._replace(base_index=whole_from(contents) - 1, is_broken=True)
+            self._since = self._since._replace(
+                base_index=contiguous_from(contents) - 1, is_broken=True
+            )
         manifests = self._archive.records.manifests(newest).values()
         manifest = max(manifests, key=lambda each: each.written_ms, default=None)
         self._base_keys = manifest.keys if manifest else None if newest else KeySet()
@@ -189,7 +191,7 @@ class BaseSchedule:
             self._periods.append(period)
         self._may_shrink = False
 
-    def grown(self, segment: SegmentName, size: int) -> None:
+    def record_segment(self, segment: SegmentName, size: int) -> None:
         """Record that a segment was added to the archive."""
         since = self._since
         self._since = since._replace(
@@ -209,28 +211,30 @@ class BaseSchedule:
         needed = needed_keys(since.base_index, self._base_keys, self._periods, since.last)
         return "keys" if needed.is_outdated(self._archive.keys.recipients, disk_key) else ""
 
-    def due(self, now: float, wall_ms: int, seen: Seen) -> str:
+    def due(self, now: float, wall_ms: int, seen: MemberObservation) -> str:
         """Return the reason to request a checkpoint from the member now, or an empty string if there is none."""
         if self.wanted or not self._since.last:
             return ""
         if self.newest_index < seen.downgrade_index:
             return "downgrade"
         reason = self._reason(wall_ms, seen.disk_key)
-        if reason == "keys" and self._asked[0] == seen.disk_key:
-            is_worth_it = self._since.last > self._asked[1] and now >= self._keys_not_before
+        if reason == "keys" and self._requested[0] == seen.disk_key:
+            is_worth_it = self._since.last > self._requested[1] and now >= self._keys_not_before
             return reason if is_worth_it else ""
         return reason
 
-    def ask(self, reason: str, index: Index, now: float, seen: Seen) -> None:
+    def request_checkpoint(
+        self, reason: str, index: Index, now: float, seen: MemberObservation
+    ) -> None:
         """Request a checkpoint at or after ``index``, the last archived entry."""
         self.wanted, self._wanted_since, self._may_shrink = index, now, True
         if reason == "keys":
-            pause = 2 * self._key_pause if self._asked[0] == seen.disk_key else 0.0
+            pause = 2 * self._key_pause if self._requested[0] == seen.disk_key else 0.0
             self._key_pause = min(max(pause, _KEY_PAUSE_SECONDS_MIN), _KEY_PAUSE_SECONDS_MAX)
-            self._asked, self._keys_not_before = (seen.disk_key, index), now + self._key_pause
+            self._requested, self._keys_not_before = (seen.disk_key, index), now + self._key_pause
         self._log.info("a base backup is due", reason=reason)
 
-    def step(self, now: float, index: Index, seen: Seen, *, waits: bool) -> None:
+    def step(self, now: float, index: Index, seen: MemberObservation, *, waits: bool) -> None:
         """If a base backup is due, upload a suitable checkpoint taken at or before ``index``.
 
         If ``waits`` is True, block until the upload finishes.
@@ -247,9 +251,9 @@ class BaseSchedule:
                 if self._is_overdue:
                     self._log.warning("cannot write a base backup", error=self.failure)
         if written := self._upload.finished(now, waits=waits):
-            self.note_written(*written)
+            self.record_written(*written)
 
-    def note_written(self, name: CheckpointName, size: int) -> None:
+    def record_written(self, name: CheckpointName, size: int) -> None:
         """Record that a base backup was written to the archive."""
         self._log.info("base backup written", entry=name.index, bytes=size)
         self.written_count += 1

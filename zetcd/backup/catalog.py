@@ -12,8 +12,8 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from zetcd.backup.lines import has_forked, last_time
-from zetcd.backup.listing import listed, ranges_text
-from zetcd.backup.repository import Keys, StoredArchive
+from zetcd.backup.listing import list_archive, ranges_text
+from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.client import Client
 from zetcd.common.scalars import Revision
@@ -22,14 +22,14 @@ from zetcd.core.archive.object_names import exact_name_of, parse_folder
 from zetcd.errors import NotArchived, ZetcdError
 
 
-class Named(NamedTuple):
+class NamedArchive(NamedTuple):
     """An archive paired with the ``--cluster`` value that selects it."""
 
     name: str
     archive: StoredArchive
 
 
-def archives_in(store: ObjectStore, keys: Keys | None = None) -> list[Named]:
+def archives_in(store: ObjectStore, keys: ArchiveKeys | None = None) -> list[NamedArchive]:
     """Return all archives, sorted by cluster id and then from the oldest history to the newest."""
     clusters: dict[int, list[StoredArchive]] = {}
     for cluster_id, history in filter(None, map(parse_folder, store.folders())):
@@ -43,13 +43,15 @@ def exact_name(archive: StoredArchive) -> str:
     return exact_name_of(archive.name)
 
 
-def _histories(archives: list[StoredArchive]) -> list[Named]:
+def _histories(archives: list[StoredArchive]) -> list[NamedArchive]:
     if len(archives) == 1:
-        return [Named(archives[0].name, archives[0])]
-    return [Named(exact_name(each), each) for each in sorted(archives, key=StoredArchive.line)]
+        return [NamedArchive(archives[0].name, archives[0])]
+    return [
+        NamedArchive(exact_name(each), each) for each in sorted(archives, key=StoredArchive.lineage)
+    ]
 
 
-def selected(there: list[Named], url: str, cluster: str) -> list[Named]:
+def select_archives(there: list[NamedArchive], url: str, cluster: str) -> list[NamedArchive]:
     """Return the archives that match ``cluster``.
 
     ``cluster`` is either the name of a single history, or a cluster id, which matches all of that cluster's histories.
@@ -74,7 +76,9 @@ def selected(there: list[Named], url: str, cluster: str) -> list[Named]:
     return found
 
 
-def newest_history(found: list[Named], url: str, note: Callable[[str], None]) -> StoredArchive:
+def newest_history(
+    found: list[NamedArchive], url: str, note: Callable[[str], None]
+) -> StoredArchive:
     """Return a cluster's newest archive.
 
     ``note`` is called with informational messages about the selected archive and any older ones.
@@ -88,9 +92,9 @@ def newest_history(found: list[Named], url: str, note: Callable[[str], None]) ->
             f"{url} contains archives for multiple clusters: select one with --cluster{_overview(found)}"
         )
     if older:
-        _refuse_a_dispute(found, url)
+        _check_undisputed(found, url)
         *ends, end = (last_time(each.archive) for each in found)
-        line = newest.archive.line()
+        line = newest.archive.lineage()
         if end and max(ends) > max(end, line.rank if line.is_chosen else 0):
             raise NotArchived(
                 f"{url} contains multiple histories for this cluster, and the newest history is not the most "
@@ -104,15 +108,15 @@ def newest_history(found: list[Named], url: str, note: Callable[[str], None]) ->
     return newest.archive
 
 
-def _refuse_a_dispute(found: list[Named], url: str) -> None:
-    if is_disputed(found[0].archive.lines()):
+def _check_undisputed(found: list[NamedArchive], url: str) -> None:
+    if is_disputed(found[0].archive.lineages()):
         raise NotArchived(
             f"{url} has been used by two clones of the cluster at the same time: select one with --cluster, or "
             f"resolve the conflict with zetcd backup choose{_overview(found)}"
         )
 
 
-def refuse_an_empty_start(found: list[Named], url: str) -> None:
+def reject_empty_start(found: list[NamedArchive], url: str) -> None:
     """Do not default to a history that may have been started by accident, for example after all disks were lost.
 
     Raises:
@@ -120,21 +124,26 @@ def refuse_an_empty_start(found: list[Named], url: str) -> None:
     """
     *older, newest = found
     record = newest.archive.records.history()
-    if older and record is not None and record.began_empty and not newest.archive.line().is_chosen:
+    if (
+        older
+        and record is not None
+        and record.began_empty
+        and not newest.archive.lineage().is_chosen
+    ):
         raise NotArchived(
             f"{url} contains multiple histories for this cluster, and the newest one started from an empty "
             f"store: select one with --cluster{_overview(found)}"
         )
 
 
-def highest_revision(found: list[Named], note: Callable[[str], None]) -> Revision:
+def highest_revision(found: list[NamedArchive], note: Callable[[str], None]) -> Revision:
     """Return the highest known revision in the given archives.
 
     Call ``note`` for each archive whose last revision is unknown.
     """
     highest = 0
     for name, archive in found:
-        ranges = listed(archive).restorable
+        ranges = list_archive(archive).restorable
         if ranges and not ranges[-1].last_revision:
             note(
                 f"the last revision of cluster {name} is unknown. Unless --bump-revision is greater than that "
@@ -144,7 +153,9 @@ def highest_revision(found: list[Named], note: Callable[[str], None]) -> Revisio
     return highest
 
 
-def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) -> StoredArchive:
+def archive_of(
+    client: Client, store: ObjectStore, url: str, keys: ArchiveKeys | None
+) -> StoredArchive:
     """Return the archive for the running cluster's current history.
 
     Raises:
@@ -155,14 +166,14 @@ def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) 
     with suppress(ZetcdError):
         history = client.health().history
     client.status()
-    found = selected(archives_in(store, keys), url, f"{client.cluster_id:x}")
+    found = select_archives(archives_in(store, keys), url, f"{client.cluster_id:x}")
     if not history and len(found) > 1:
         raise NotArchived(
             f"{url} contains multiple histories for this cluster, and the cluster does not report which one it "
             f"is using: select one with --cluster{_overview(found)}"
         )
-    if has_forked(found[0].archive.lines(), history):
-        _refuse_a_dispute(found, url)
+    if has_forked(found[0].archive.lineages(), history):
+        _check_undisputed(found, url)
     for _, archive in reversed(found):
         record = archive.records.history()
         if not history or record is None or record.history_id == history:
@@ -174,9 +185,9 @@ def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) 
     )
 
 
-def _overview(found: list[Named]) -> str:
+def _overview(found: list[NamedArchive]) -> str:
     """Return a one-line summary of each archive, sorted by when it was last updated."""
-    rows = [(listed(each.archive), each.name) for each in found]
+    rows = [(list_archive(each.archive), each.name) for each in found]
     rows.sort(key=lambda row: max((each.last_time for each in row[0].restorable), default=""))
     lines = "".join(f"\n  {name}  {ranges_text(contents)}" for contents, name in rows)
     return lines + ", most recently updated" * (len(found) > 1)

@@ -22,32 +22,32 @@ from typing import NamedTuple
 
 import structlog
 
-from zetcd.backup.member_state import Seen
+from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.polls import POLL_SECONDS
 from zetcd.backup.repository import StoredArchive
 from zetcd.common.scalars import Index
-from zetcd.core.archive.cover import Contents, is_broken, routes
+from zetcd.core.archive.cover import Contents, is_broken, restore_chains
 from zetcd.core.archive.lines import next_rank
 from zetcd.core.archive.manifests import HistoryRecord
-from zetcd.core.archive.object_names import SegmentName, short
+from zetcd.core.archive.object_names import SegmentName, short_digest
 from zetcd.core.archive.schedule import SEGMENT_BYTES
-from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp, extended
+from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp, extend_digest
 from zetcd.errors import ArchiveMismatch, CorruptArchive
 from zetcd.messages.raft import HistoryOrigin, LogEntry
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history
-from zetcd.runtime.files.log_tail import LogTail
+from zetcd.runtime.files.log_tail import LogTailer
 
 
-class AnotherHistory(ArchiveMismatch):
+class HistoryDiverged(ArchiveMismatch):
     """Raised when the archive contains entries that this cluster has not committed."""
 
 
-class NotYet(OSError):
+class MemberNotReady(OSError):
     """Raised when archiving cannot proceed until the member makes progress."""
 
 
-class ArchiveAhead(NotYet):
+class ArchiveAhead(MemberNotReady):
     """Raised when the newest archived entries cannot be verified because the member has not committed them yet."""
 
     def __init__(self, last: Index, committed: Index, *, agrees: bool) -> None:
@@ -63,7 +63,7 @@ class ArchiveAhead(NotYet):
         self.agrees = agrees
 
 
-class LogFacts(NamedTuple):
+class LogInfo(NamedTuple):
     """Information about a member's log, used to match it to an archive."""
 
     directory: Path
@@ -77,7 +77,7 @@ class LogFacts(NamedTuple):
     #: Segments that end at or before this index have already been compared with the log.
     compared: Index = 0
     #: A callback that polls the member's progress.
-    poll: Callable[[], Seen] = Seen
+    poll: Callable[[], MemberObservation] = MemberObservation
 
 
 def history_of(wal_dir: Path) -> str:
@@ -92,9 +92,9 @@ def awaits_history(wal_dir: Path) -> bool:
     return not history.id and history.origin is not HistoryOrigin.UPGRADED
 
 
-def another_history(archive: StoredArchive, index: Index) -> AnotherHistory:
+def divergence_error(archive: StoredArchive, index: Index) -> HistoryDiverged:
     """Return the error to raise when the log and the archive diverge at or before ``index``."""
-    return AnotherHistory(
+    return HistoryDiverged(
         f"the archive contains a different history for cluster {archive.cluster_id:016x}, diverging at or before "
         f"entry {index}: either the member was restored or it is using an old copy of its disk. Archive this "
         "member to a new directory"
@@ -103,11 +103,11 @@ def another_history(archive: StoredArchive, index: Index) -> AnotherHistory:
 
 def claim(archive: StoredArchive, history: str, *, began_empty: bool = False) -> bool:
     """Claim an unclaimed archive for a history, and return whether the archive now belongs to that history."""
-    rank = next_rank(archive.lines(), time.time_ns() // 1_000_000)
+    rank = next_rank(archive.lineages(), time.time_ns() // 1_000_000)
     return archive.records.claim(HistoryRecord(history, rank, began_empty))
 
 
-def continued(first: StoredArchive, log: LogFacts) -> StoredArchive:
+def archive_to_continue(first: StoredArchive, log: LogInfo) -> StoredArchive:
     """Return the archive that a log should be appended to, given the folder for its cluster id.
 
     Raises:
@@ -118,7 +118,7 @@ def continued(first: StoredArchive, log: LogFacts) -> StoredArchive:
     if not log.history:
         is_new = not log.was_archived and awaits_history(log.directory)
         if record is not None or (is_new and first.contents().segments):
-            raise NotYet(
+            raise MemberNotReady(
                 "cannot determine whether this archive belongs to the member, because the member has no history "
                 "id yet; it will get one once it is running version 0.3.0 or later and has a leader"
             )
@@ -133,20 +133,20 @@ def continued(first: StoredArchive, log: LogFacts) -> StoredArchive:
         )
     origin = read_history(OSFileSystem(), str(log.directory)).origin
     if not claim(own, log.history, began_empty=origin is HistoryOrigin.FOUNDED):
-        raise another_history(own, 1)
+        raise divergence_error(own, 1)
     return own
 
 
-def _belongs_to(archive: StoredArchive, log: LogFacts) -> bool:
+def _belongs_to(archive: StoredArchive, log: LogInfo) -> bool:
     """Return whether a log belongs to an archive that has no recorded history id."""
     contents = archive.contents()
     if not contents.segments:
         # The first folder is assumed to be the oldest. If it was removed and later folders still exist, do not reuse
         # it.
-        return not any(each.suffix and each.history for each in archive.lines())
+        return not any(each.suffix and each.history for each in archive.lineages())
     try:
         return compare(archive, contents, log) or log.was_archived
-    except AnotherHistory:
+    except HistoryDiverged:
         return False
     except ArchiveAhead as ahead:
         if ahead.agrees or log.was_archived:
@@ -154,7 +154,7 @@ def _belongs_to(archive: StoredArchive, log: LogFacts) -> bool:
         return False
 
 
-def compare(archive: StoredArchive, contents: Contents, log: LogFacts) -> bool:
+def compare(archive: StoredArchive, contents: Contents, log: LogInfo) -> bool:
     """Compare the newest entries that the log and the archive share, and return whether they share any.
 
     Raises:
@@ -171,8 +171,8 @@ def compare(archive: StoredArchive, contents: Contents, log: LogFacts) -> bool:
             agrees = _compare_segment(archive, segment, log)
             break
     if ordered and log.committed < ordered[0].last:
-        if _is_beyond_the_cluster(ordered[0].last, log):
-            raise another_history(archive, log.committed + 1)
+        if _is_ahead_of_cluster(ordered[0].last, log):
+            raise divergence_error(archive, log.committed + 1)
         raise ArchiveAhead(ordered[0].last, log.committed, agrees=agrees)
     # Compare earlier segments too, because diverged logs can end with identical entries, such as a new leader's empty
     # entry.
@@ -180,7 +180,7 @@ def compare(archive: StoredArchive, contents: Contents, log: LogFacts) -> bool:
     return agrees
 
 
-def _is_beyond_the_cluster(index: Index, log: LogFacts) -> bool:
+def _is_ahead_of_cluster(index: Index, log: LogInfo) -> bool:
     """Return whether the archive contains an entry that the cluster does not have.
 
     The check may poll the member for several seconds.
@@ -188,57 +188,61 @@ def _is_beyond_the_cluster(index: Index, log: LogFacts) -> bool:
     began = time.monotonic()
     while True:
         watched, seen = time.monotonic() - began, log.poll()
-        if seen.said is None or seen.lag_seconds_max is None or seen.said.committed >= index:
+        if (
+            seen.reported is None
+            or seen.lag_seconds_max is None
+            or seen.reported.committed >= index
+        ):
             return False
         if not log.history or seen.history != log.history:
             return False
         if watched >= seen.lag_seconds_max:
             # Check the log itself, because the member's report can be up to a second old.
-            with closing(LogTail(OSFileSystem(), str(log.directory), 2**64)) as tail:
+            with closing(LogTailer(OSFileSystem(), str(log.directory), 2**64)) as tail:
                 tail.advance()
                 return tail.index.last_index < index
         time.sleep(POLL_SECONDS)
 
 
-def _compare_digests(archive: StoredArchive, segments: list[SegmentName], log: LogFacts) -> None:
-    """Raise `AnotherHistory` if a segment's digest does not match the log.
+def _compare_digests(archive: StoredArchive, segments: list[SegmentName], log: LogInfo) -> None:
+    """Raise `HistoryDiverged` if a segment's digest does not match the log.
 
     Only segments whose entries are all in the log are checked.
     """
     if not segments:
         return
-    with closing(LogTail(OSFileSystem(), str(log.directory), segments[0].first)) as tail:
+    with closing(LogTailer(OSFileSystem(), str(log.directory), segments[0].first)) as tail:
         tail.advance()
         digest = DIGEST_AT_START
         for each in segments:
             if each.first < tail.index.first_index or each.last > tail.index.last_index:
                 continue
             with suppress(CorruptArchive, FileNotFoundError):
-                if short(digest) != each.before:
+                if short_digest(digest) != each.before:
                     digest = archive.description(each).before
                 digest = digest_of(tail, each.first, each.last, digest)
                 # Also check the segment's description, so that a renamed file is detected as damaged.
-                if short(digest) != each.after and archive.description(each).after != digest:
-                    raise another_history(archive, each.first)
+                if short_digest(digest) != each.after and archive.description(each).after != digest:
+                    raise divergence_error(archive, each.first)
 
 
-def _compare_segment(archive: StoredArchive, segment: SegmentName, log: LogFacts) -> bool:
-    with closing(LogTail(OSFileSystem(), str(log.directory), segment.first)) as tail:
+def _compare_segment(archive: StoredArchive, segment: SegmentName, log: LogInfo) -> bool:
+    with closing(LogTailer(OSFileSystem(), str(log.directory), segment.first)) as tail:
         tail.advance()
         low, last = max(segment.first, tail.index.first_index), min(segment.last, log.committed)
         # If the log ends before its commit index, it is damaged.
         if not low <= last <= tail.index.last_index or (segment.is_sealed and low > segment.first):
             return False
         if segment.is_sealed:
-            found = archive.checked(segment)
+            found = archive.verify_segment(segment)
             if digest_of(tail, low, last, found.before) != found.after:
-                raise another_history(archive, low)
+                raise divergence_error(archive, low)
             return True
         entries = archive.segment(segment).entries
         while low <= last:
             own = tail.entries(low, last + 1, SEGMENT_BYTES)
             if own != entries[low - segment.first : low - segment.first + len(own)]:
-                raise another_history(archive, low)
+                raise divergence_error(archive, low)
             low += len(own)
         return True
 
@@ -262,7 +266,7 @@ def repair(archive: StoredArchive, wal_dir: Path) -> None:
 
 def _fill(archive: StoredArchive, contents: Contents, wal_dir: Path) -> None:
     """Fill the first gap with entries from the log, provided they match the running digests on both sides."""
-    end = max((each.last for each in routes(contents)), default=0)
+    end = max((each.last for each in restore_chains(contents)), default=0)
     after = archive.description(min(each for each in contents.segments if each.last > end))
     # The gap may begin before the newest base backup.
     earlier = (each for each in contents.segments if each.last <= end)
@@ -271,7 +275,7 @@ def _fill(archive: StoredArchive, contents: Contents, wal_dir: Path) -> None:
     if before is not None:
         low, digest = before.last + 1, archive.description(before).after
     last = after.first - 1
-    with closing(LogTail(OSFileSystem(), str(wal_dir), low)) as tail:
+    with closing(LogTailer(OSFileSystem(), str(wal_dir), low)) as tail:
         tail.advance()
         is_in_log = tail.index.first_index <= low <= last <= tail.index.last_index
         if not is_in_log or digest_of(tail, low, last, digest) != after.before:
@@ -285,14 +289,14 @@ def _fill(archive: StoredArchive, contents: Contents, wal_dir: Path) -> None:
     )
 
 
-def digest_of(tail: LogTail, low: Index, last: Index, digest: bytes) -> bytes:
+def digest_of(tail: LogTailer, low: Index, last: Index, digest: bytes) -> bytes:
     """Extend the running digest with log entries ``low`` through ``last``, and return the result."""
     for entries in _groups(tail, low, last):
-        digest = extended(digest, entries)
+        digest = extend_digest(digest, entries)
     return digest
 
 
-def _groups(tail: LogTail, low: Index, last: Index) -> Iterator[tuple[LogEntry, ...]]:
+def _groups(tail: LogTailer, low: Index, last: Index) -> Iterator[tuple[LogEntry, ...]]:
     while low <= last:
         entries = tail.entries(low, last + 1, SEGMENT_BYTES)
         yield entries

@@ -9,7 +9,7 @@ from zetcd.config import Config
 from zetcd.core.archive.hold import HOLD_NAME
 from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.archive_hold import ArchiveHold
-from zetcd.supervision.status_query import ask
+from zetcd.supervision.status_query import query_status
 
 
 def end_archiving(config: Config) -> None:
@@ -30,7 +30,7 @@ def end_archiving(config: Config) -> None:
             raise OSError(
                 "the member's archiver (zetcd backup run) is still running: stop the archiver first"
             ) from None
-    reply = ask(config, ends_archiving=True)
+    reply = query_status(config, ends_archiving=True)
     # A stopped member will notice on its next start that the hold file is gone.
     if reply.status is None and not was_archived:
         raise OSError(

@@ -9,7 +9,7 @@ from pathlib import Path
 from zetcd.backup.points import RestorePoint
 from zetcd.backup.replay import Progress
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import replayed
+from zetcd.backup.restore import replay_to_point
 from zetcd.common.scalars import Revision
 from zetcd.offline.stopped import snapshot_file
 
@@ -26,7 +26,7 @@ def export(
     with (
         snapshot_file(file) as write,
         tempfile.TemporaryDirectory(prefix="zetcd-export-", dir=file.parent) as name,
-        closing(replayed(archive, point, Path(name), progress)) as replay,
+        closing(replay_to_point(archive, point, Path(name), progress)) as replay,
     ):
         replay.clear_alarms()
         return replay.state.current_revision, write(replay.backend)

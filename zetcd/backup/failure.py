@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from zetcd.backup.continuity import NotYet
+from zetcd.backup.continuity import MemberNotReady
 from zetcd.errors import DataDirMismatch, ZetcdError
 from zetcd.runtime.files.archive_hold import update_summary
 
@@ -19,7 +19,7 @@ _PATH: Final = re.compile(r"\S*/\S*")
 
 def public_text(error: Exception) -> str:
     """Describe an error without revealing paths, URLs or object store responses, since the verdict is public."""
-    if isinstance(error, ZetcdError | NotYet):
+    if isinstance(error, ZetcdError | MemberNotReady):
         return _PATH.sub("…", str(error))[:_TEXT_MAX]
     if isinstance(error, OSError) and error.errno:
         return os.strerror(error.errno)

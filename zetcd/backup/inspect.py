@@ -13,12 +13,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from zetcd.backup.points import RestorePoint, Target, find
+from zetcd.backup.points import RestorePoint, RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import begun, naming_the_last_good, replayed
+from zetcd.backup.restore import annotate_last_good, begin_restore, replay_to_point
 from zetcd.common.scalars import Revision
-from zetcd.core.archive.cover import routes, spans
+from zetcd.core.archive.cover import restore_chains, spans
 from zetcd.core.archive.times import time_text
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.range import execute_range
@@ -75,13 +75,13 @@ def keys_at(
     """
     with (
         tempfile.TemporaryDirectory(prefix=_PREFIX) as name,
-        closing(replayed(archive, point, Path(name), progress)) as replay,
+        closing(replay_to_point(archive, point, Path(name), progress)) as replay,
         replay.backend.read() as transaction,
     ):
-        yield replay.state.current_revision, _in_pages(View(transaction), wanted)
+        yield replay.state.current_revision, _paginate(View(transaction), wanted)
 
 
-def _in_pages(view: View, wanted: KeyRange) -> Iterator[KeyValue]:
+def _paginate(view: View, wanted: KeyRange) -> Iterator[KeyValue]:
     key = wanted.key
     while found := execute_range(view, RangeRequest(key, wanted.end, limit=_PAGE_KEYS)).kvs:
         yield from found
@@ -92,8 +92,8 @@ def _in_pages(view: View, wanted: KeyRange) -> Iterator[KeyValue]:
 
 def changes(
     archive: StoredArchive,
-    since: Target,
-    until: Target,
+    since: RestoreTarget,
+    until: RestoreTarget,
     wanted: KeyRange,
     progress: Progress,
     *,
@@ -118,13 +118,15 @@ def changes(
     if end.revision is None and start.route.last < end.index:
         raise NotArchived("the archive has a gap between the start and end points")
     with tempfile.TemporaryDirectory(prefix=_PREFIX) as name:
-        route, replay = begun(archive, replace(start, revision=end.revision), Path(name), progress)
+        route, replay = begin_restore(
+            archive, replace(start, revision=end.revision), Path(name), progress
+        )
         with closing(replay):
             times = _Times(replay, replace(start, route=route), end)
-            with naming_the_last_good(replay, end.revision):
+            with annotate_last_good(replay, end.revision):
                 times.execute(archive, progress)
             note(end.note)
-            if since == Target() and route.first:
+            if since == RestoreTarget() and route.first:
                 note(f"changes before revision {times.first_revision} are not listed")
             with replay.backend.read() as transaction:
                 table = transaction.table(Table.REV)
@@ -135,23 +137,23 @@ def changes(
                         yield Change(revision, times.of(revision), event)
 
 
-def _start(archive: StoredArchive, since: Target, end: RestorePoint) -> RestorePoint:
+def _start(archive: StoredArchive, since: RestoreTarget, end: RestorePoint) -> RestorePoint:
     """Return the point at which to start replaying.
 
     The replay starts just before the first requested change. By default, it starts at the earliest point from which the
     log can be replayed up to ``end``.
     """
     if since.revision is not None:
-        before = find(archive, Target(revision=max(1, since.revision - 1)))
+        before = find(archive, RestoreTarget(revision=max(1, since.revision - 1)))
         return replace(before, revision=since.revision)
-    if since.wall_ms is not None and not _is_before_everything(archive, since.wall_ms):
+    if since.wall_ms is not None and not _predates_history(archive, since.wall_ms):
         return find(archive, since)
-    leading = [each for each in routes(archive.contents()) if each.last >= end.route.last]
+    leading = [each for each in restore_chains(archive.contents()) if each.last >= end.route.last]
     route = min(leading, key=lambda each: each.first)
     return RestorePoint(route, route.first)
 
 
-def _is_before_everything(archive: StoredArchive, wall_ms: int) -> bool:
+def _predates_history(archive: StoredArchive, wall_ms: int) -> bool:
     """Return whether the archive contains the cluster's entire history and the given time predates it."""
     contents = archive.contents()
     if [each.first for each in spans(contents)] != [0]:

@@ -17,14 +17,14 @@ from zetcd.backup.repository import StoredArchive, check_continues, overlap_is_e
 from zetcd.core.archive.cover import Contents
 from zetcd.core.archive.joining import (
     SEGMENTS_KEPT,
-    Covered,
+    CoveringSegment,
     joined_timestamps,
     parts_of,
     plan,
     sealed_parts_of,
 )
 from zetcd.core.archive.object_names import SegmentName
-from zetcd.core.archive.segment import ArchiveSegment, Description
+from zetcd.core.archive.segment import ArchiveSegment, SegmentDescription
 from zetcd.errors import CorruptArchive
 from zetcd.messages.raft import LogEntry
 
@@ -33,7 +33,7 @@ from zetcd.messages.raft import LogEntry
 _CONTENT_BYTES_MAX: Final = 32 * 1024 * 1024
 
 
-class Joiner:
+class SegmentMerger:
     """Merges segments whenever enough new ones have accumulated."""
 
     def __init__(self, archive: StoredArchive, kept: int = SEGMENTS_KEPT) -> None:
@@ -46,12 +46,12 @@ class Joiner:
         self._archive = archive
         self._kept = kept
         self._new = kept
-        self._jobs: deque[Covered | tuple[SegmentName, ...]] = deque()
+        self._jobs: deque[CoveringSegment | tuple[SegmentName, ...]] = deque()
         #: Segments that cannot be merged.
-        self._left_alone: set[SegmentName] = set()
+        self._skipped: set[SegmentName] = set()
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
-    def grown(self) -> None:
+    def record_segment(self) -> None:
         """Record that a segment was added to the archive."""
         self._new += 1
 
@@ -65,7 +65,7 @@ class Joiner:
                 self._scan()
             elif self._jobs:
                 job = self._jobs.popleft()
-                if isinstance(job, Covered):
+                if isinstance(job, CoveringSegment):
                     self._remove(job)
                 else:
                     self._join(job)
@@ -81,23 +81,23 @@ class Joiner:
         self._new = 0
         sizes = self._archive.sizes()
         segments = Contents.of(sizes).segments
-        sizes |= {str(each): sys.maxsize for each in self._left_alone}
+        sizes |= {str(each): sys.maxsize for each in self._skipped}
         found = plan(segments, sizes, self._kept)
-        self._jobs.extend(each for each in found.covered if each.outer not in self._left_alone)
+        self._jobs.extend(each for each in found.covered if each.outer not in self._skipped)
         self._jobs.extend(found.groups)
 
-    def _remove(self, job: Covered) -> None:
+    def _remove(self, job: CoveringSegment) -> None:
         """Verify a merged segment, then remove the segments that it replaces."""
         try:
             if job.outer.is_sealed:
-                parts = sealed_parts_of(self._archive.checked(job.outer), job.inner)
+                parts = sealed_parts_of(self._archive.verify_segment(job.outer), job.inner)
             else:
                 parts = parts_of(self._archive.segment(job.outer), job.inner)
         except CorruptArchive as error:
             self._log.error("the archive is damaged", error=str(error))
             parts = ()
         if len(parts) < len(job.inner):
-            self._left_alone.add(job.outer)
+            self._skipped.add(job.outer)
         for each in parts:
             self._archive.remove(each)
 
@@ -113,13 +113,13 @@ class Joiner:
                 segment = self._archive.segment(name)
                 check_continues(read[-1].description if read else None, segment)
             except CorruptArchive as error:
-                self._left_alone.add(name)
+                self._skipped.add(name)
                 if segment is None or not overlap_is_equal(read[-1], segment):
                     self._log.error("the archive is damaged", error=str(error))
                 break
             total += segment.description.content_bytes
             if total > _CONTENT_BYTES_MAX:
-                self._left_alone.update(names[:1] if len(read) == 1 else ())
+                self._skipped.update(names[:1] if len(read) == 1 else ())
                 break
             read.append(segment)
         if len(read) > 1:
@@ -128,18 +128,18 @@ class Joiner:
 
     def _join_sealed(self, names: tuple[SegmentName, ...]) -> None:
         """Merge encrypted segments by concatenating their encrypted parts. No key is required."""
-        read: list[tuple[Description, bytes]] = []
+        read: list[tuple[SegmentDescription, bytes]] = []
         total = 0
         for name in names:
             try:
                 description, body = self._archive.sealed_body(name)
             except CorruptArchive as error:
-                self._left_alone.add(name)
+                self._skipped.add(name)
                 self._log.error("the archive is damaged", error=str(error))
                 break
             total += description.content_bytes
             if total > _CONTENT_BYTES_MAX or (read and read[-1][0].after != description.before):
-                self._left_alone.update(names[:1] if len(read) == 1 else ())
+                self._skipped.update(names[:1] if len(read) == 1 else ())
                 break
             read.append((description, body))
         if len(read) > 1:

@@ -12,11 +12,11 @@ from enum import Enum, auto
 
 import structlog
 
-from zetcd.backup.continuity import AnotherHistory, LogFacts, compare, continued
+from zetcd.backup.continuity import HistoryDiverged, LogInfo, archive_to_continue, compare
 from zetcd.backup.repository import StoredArchive
-from zetcd.core.archive.cover import routes
+from zetcd.core.archive.cover import restore_chains
 from zetcd.core.archive.lines import (
-    Line,
+    Lineage,
     chosen_name,
     dispute_name,
     is_disputed,
@@ -27,7 +27,7 @@ from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.errors import ArchiveMismatch
 
 
-class _Fit(Enum):
+class _Match(Enum):
     """The outcome of comparing a folder with a log."""
 
     SAME = auto()
@@ -39,12 +39,12 @@ class _Fit(Enum):
     UNKNOWN = auto()
 
 
-def has_forked(lines: list[Line], history: str) -> bool:
+def has_forked(lines: list[Lineage], history: str) -> bool:
     """Return whether a history has forked."""
     return any(each.fork_index and each.history == history for each in lines)
 
 
-def folder_for(archive: StoredArchive, log: LogFacts, *, without: str = "") -> StoredArchive:
+def folder_for(archive: StoredArchive, log: LogInfo, *, without: str = "") -> StoredArchive:
     """Return the folder that a log should be archived to, creating a new one if necessary.
 
     Args:
@@ -58,18 +58,18 @@ def folder_for(archive: StoredArchive, log: LogFacts, *, without: str = "") -> S
         OSError: the archive is unreachable.
     """
     if not log.history:
-        return continued(archive, log)
-    lines = archive.lines(log.history)
+        return archive_to_continue(archive, log)
+    lines = archive.lineages(log.history)
     if has_forked(lines, log.history):
-        return _among_forks(archive, lines, log, without) or _new_line(archive, lines, log)
-    only = continued(archive.of_history(""), log)
-    if only.name == without or _fit(only, log) is _Fit.DIFFERENT:
-        return _new_line(archive, lines, log)
+        return _find_fork(archive, lines, log, without) or _new_lineage(archive, lines, log)
+    only = archive_to_continue(archive.of_history(""), log)
+    if only.name == without or _match(only, log) is _Match.DIFFERENT:
+        return _new_lineage(archive, lines, log)
     return only
 
 
-def _among_forks(
-    archive: StoredArchive, lines: list[Line], log: LogFacts, without: str
+def _find_fork(
+    archive: StoredArchive, lines: list[Lineage], log: LogInfo, without: str
 ) -> StoredArchive | None:
     """Find the folder that matches this log.
 
@@ -78,35 +78,35 @@ def _among_forks(
     own = [each for each in reversed(lines) if each.history == log.history]
     folders = {each: archive.of_history(each.suffix) for each in own}
     last = next((each for each in own if folders[each].name == log.folder), None)
-    fits: dict[Line | None, _Fit] = {}
+    fits: dict[Lineage | None, _Match] = {}
     for line in sorted(own, key=lambda each: each != last):
         folder = folders[line]
-        fit = fits[line] = _Fit.DIFFERENT if folder.name == without else _fit(folder, log, line)
-        if fit is _Fit.SAME or (fit is _Fit.UNFILLED and line == last):
+        fit = fits[line] = _Match.DIFFERENT if folder.name == without else _match(folder, log, line)
+        if fit is _Match.SAME or (fit is _Match.UNFILLED and line == last):
             return folder
     # No folder could be matched by comparing entries. This can happen after the member receives a snapshot, in which
     # case it belongs to the fork that is known to be active. However, a log that has moved out of its history's
     # original folder never moves back.
     would_return = last is not None and not own[0].fork_index
     likely = last if is_disputed(lines) or would_return else own[0]
-    if likely and fits[likely] is _Fit.UNKNOWN and fits.get(last) is not _Fit.DIFFERENT:
+    if likely and fits[likely] is _Match.UNKNOWN and fits.get(last) is not _Match.DIFFERENT:
         return folders[likely]
-    return next((folders[each] for each in own if fits[each] is _Fit.UNFILLED), None)
+    return next((folders[each] for each in own if fits[each] is _Match.UNFILLED), None)
 
 
-def _fit(folder: StoredArchive, log: LogFacts, line: Line | None = None) -> _Fit:
+def _match(folder: StoredArchive, log: LogInfo, line: Lineage | None = None) -> _Match:
     contents = folder.contents()
     try:
         if compare(folder, contents, log):
-            return _Fit.SAME
-    except AnotherHistory:
-        return _Fit.DIFFERENT
-    reached = max((each.last for each in routes(contents)), default=0)
+            return _Match.SAME
+    except HistoryDiverged:
+        return _Match.DIFFERENT
+    reached = max((each.last for each in restore_chains(contents)), default=0)
     is_unfilled = line is not None and line.fork_index > 0 and reached <= line.fork_index
-    return _Fit.UNFILLED if is_unfilled else _Fit.UNKNOWN
+    return _Match.UNFILLED if is_unfilled else _Match.UNKNOWN
 
 
-def _new_line(archive: StoredArchive, lines: list[Line], log: LogFacts) -> StoredArchive:
+def _new_lineage(archive: StoredArchive, lines: list[Lineage], log: LogInfo) -> StoredArchive:
     folder = archive.of_history(next_suffix(lines, log.history))
     rank = next_rank(lines, time.time_ns() // 1_000_000)
     try:
@@ -123,9 +123,9 @@ def _new_line(archive: StoredArchive, lines: list[Line], log: LogFacts) -> Store
     return folder
 
 
-def note_alive(folder: StoredArchive) -> bool:
+def record_alive(folder: StoredArchive) -> bool:
     """Mark the archive as disputed if this folder is not the current one. Return whether the archive is disputed."""
-    lines = folder.lines()
+    lines = folder.lineages()
     if len(lines) < 2 or lines[-1].suffix == folder.suffix:
         return is_disputed(lines)
     if not is_disputed(lines):
@@ -141,7 +141,7 @@ def last_time(folder: StoredArchive) -> int:
 
 def choose(folder: StoredArchive) -> None:
     """Make a folder the current one, resolving any dispute between clones of the cluster."""
-    lines = folder.lines()
+    lines = folder.lineages()
     # A restore does not trust the chosen folder if another folder was modified after the choice was made. The other
     # folder's timestamps may be ahead of our clock, so take them into account.
     ends = [

@@ -10,18 +10,18 @@ import msgspec
 from zetcd.backup.repository import StoredArchive
 from zetcd.common.go_text import size_text
 from zetcd.common.scalars import Index, Revision
-from zetcd.core.archive.cover import Contents, Span, is_broken, spans
+from zetcd.core.archive.cover import Contents, RestorableRange, is_broken, spans
 from zetcd.core.archive.lines import is_disputed
 from zetcd.core.archive.manifests import KeyPeriod, KeySet, Manifest, needed_keys
 from zetcd.core.archive.named_points import NamedPoint
 from zetcd.core.archive.object_names import BaseName, SegmentName
 from zetcd.core.archive.segment import Timestamp
-from zetcd.core.archive.summary import Summary, last_proof
+from zetcd.core.archive.summary import ArchiveSummary, last_proof
 from zetcd.core.archive.times import parse_time, time_text
 from zetcd.errors import CorruptArchive
 
 
-class Restorable(msgspec.Struct, frozen=True):
+class RestorablePeriod(msgspec.Struct, frozen=True):
     """A continuous range within which the cluster can be restored to any revision or any second."""
 
     #: The first restorable revision, or 0 if unknown.
@@ -46,7 +46,7 @@ class Restorable(msgspec.Struct, frozen=True):
         return self.first_revision <= point.revision <= self.last_revision
 
 
-class KeysFrom(msgspec.Struct, frozen=True):
+class RequiredKeys(msgspec.Struct, frozen=True):
     """The encryption keys required to restore any point from ``first_entry`` until the next key change."""
 
     first_entry: Index
@@ -60,7 +60,7 @@ class KeysFrom(msgspec.Struct, frozen=True):
     is_complete: bool
 
 
-class Listed(msgspec.Struct, frozen=True):
+class ArchiveListing(msgspec.Struct, frozen=True):
     """A summary of the archive for a single cluster history."""
 
     cluster_id: str
@@ -69,24 +69,24 @@ class Listed(msgspec.Struct, frozen=True):
     #: The number of archive segments. This field name is part of the `--json` output.
     pieces: int
     #: The daily and weekly base backups, followed by the disjoint restorable ranges, in ascending order.
-    restorable: tuple[Restorable, ...]
+    restorable: tuple[RestorablePeriod, ...]
     #: The named restore points, keyed by name.
     marks: dict[str, NamedPoint]
     #: Any damage that could be detected without reading the entire archive.
     damage: tuple[str, ...] = ()
     #: Whether an age identity is required to read the archive.
     is_encrypted: bool = False
-    summary: Summary = Summary()
+    summary: ArchiveSummary = ArchiveSummary()
     #: The value of ``--cluster`` that selects this archive.
     name: str = ""
     #: The archive's history id, or an empty string if none is recorded.
     history_id: str = ""
-    keys: tuple[KeysFrom, ...] = ()
+    keys: tuple[RequiredKeys, ...] = ()
 
 
-def listed(
+def list_archive(
     archive: StoredArchive, sizes: Mapping[str, int] | None = None, name: str = ""
-) -> Listed:
+) -> ArchiveListing:
     """Summarize an archive's contents. Pass ``sizes`` to reuse a recent object listing.
 
     Raises:
@@ -103,7 +103,7 @@ def listed(
     begin = restorable[-1].first_time if restorable and not has_hole else ""
     gaps = len(_ranges(restorable)[1:]) + has_hole
     keys = _keys(contents, manifests, archive.records.periods(sizes))
-    return Listed(
+    return ArchiveListing(
         f"{archive.cluster_id:016x}",
         sum(sizes.values()),
         len(contents.bases),
@@ -114,12 +114,12 @@ def listed(
         bool(contents.bases or contents.segments)
         and all(each.is_sealed for each in contents.bases)
         and all(each.is_sealed for each in contents.segments),
-        Summary(
+        ArchiveSummary(
             parse_time(begin, "") // 1000 if begin else 0,
             gaps,
             *last_proof(sizes),
             folder=archive.name,
-            is_disputed=is_disputed(archive.lines()),
+            is_disputed=is_disputed(archive.lineages()),
         ),
         name or archive.name,
         record.history_id if record else "",
@@ -127,14 +127,14 @@ def listed(
     )
 
 
-def _ranges(restorable: Sequence[Restorable]) -> list[Restorable]:
+def _ranges(restorable: Sequence[RestorablePeriod]) -> list[RestorablePeriod]:
     """Exclude the daily and weekly base backups, since the pruned periods between them do not count as gaps."""
     return list(dropwhile(lambda each: each.is_one_point, restorable))
 
 
 def _restorable(
-    archive: StoredArchive, contents: Contents, span: Span, damage: list[str]
-) -> Restorable:
+    archive: StoredArchive, contents: Contents, span: RestorableRange, damage: list[str]
+) -> RestorablePeriod:
     """Describe a restorable span of the archive, and add any unreadable files to ``damage``."""
 
     def timestamps_of(segments: Iterable[SegmentName]) -> Iterator[tuple[Timestamp, ...]]:
@@ -168,7 +168,7 @@ def _restorable(
     # Round up, so that both times are valid values for --to-time.
     ends = (time_text(each + 999) if each else "" for each in (first_ms, last_ms or first_ms))
     last = begin if span.first == span.last else revision
-    return Restorable(begin, last, next(ends), next(ends), span.first, span.last)
+    return RestorablePeriod(begin, last, next(ends), next(ends), span.first, span.last)
 
 
 def _first_revision(
@@ -185,7 +185,7 @@ def _first_revision(
 
 def _keys(
     contents: Contents, manifests: Mapping[BaseName, Manifest], periods: Sequence[KeyPeriod]
-) -> tuple[KeysFrom, ...]:
+) -> tuple[RequiredKeys, ...]:
     """Return the required encryption keys at each point where they change."""
     starts: dict[Index, tuple[Revision, KeySet | None]] = {}
     ranges = spans(contents)
@@ -198,7 +198,7 @@ def _keys(
         starts[base.index] = (manifest.revision, manifest.keys) if manifest else (0, None)
     points = {each.first: each.revision + 1 for each in periods}
     points |= {index: revision for index, (revision, _) in starts.items()}
-    found: list[KeysFrom] = []
+    found: list[RequiredKeys] = []
     for index in sorted(points):
         span = next((each for each in ranges if each.first <= index <= each.last), None)
         if span is None:
@@ -213,33 +213,33 @@ def _keys(
             found[-1].recipients,
             found[-1].is_complete,
         ):
-            found.append(KeysFrom(index, revision, *needed))
+            found.append(RequiredKeys(index, revision, *needed))
     return tuple(found)
 
 
-def text_of(found: Sequence[Listed]) -> str:
+def text_of(found: Sequence[ArchiveListing]) -> str:
     """Format the listing as text, with one paragraph per archive."""
     return "\n".join(map(_paragraph, found))
 
 
-def ranges_text(found: Listed) -> str:
+def ranges_text(found: ArchiveListing) -> str:
     """Return a one-line description of the time range that an archive covers."""
     if not found.restorable:
         return "nothing can be restored yet"
     return _range_text(found.restorable[0], found.restorable[-1])
 
 
-def _range_text(first: Restorable, last: Restorable) -> str:
+def _range_text(first: RestorablePeriod, last: RestorablePeriod) -> str:
     return (
         f"revision {first.first_revision or 'unknown'} to {last.last_revision or 'unknown'}, "
         f"{first.first_time or 'unknown'} to {last.last_time or 'unknown'}"
     )
 
 
-def _paragraph(found: Listed) -> str:
+def _paragraph(found: ArchiveListing) -> str:
     has_disk_keys = any(each.disk_keys for each in found.keys)
     secrecy = "values encrypted with disk keys" if has_disk_keys else "unencrypted"
-    counts = f"{_counted(found.bases, 'base backup')}, {_counted(found.pieces, 'segment')}"
+    counts = f"{_pluralize(found.bases, 'base backup')}, {_pluralize(found.pieces, 'segment')}"
     secrecy = "encrypted" if found.is_encrypted else secrecy
     counts += f", {secrecy}" if found.bases or found.pieces else ""
     lines = [f"cluster {found.name}: {size_text(found.bytes)}, {counts}"]
@@ -271,11 +271,11 @@ def _paragraph(found: Listed) -> str:
     return "".join(f"{line if line.isprintable() else ascii(line)[1:-1]}\n" for line in lines)
 
 
-def _counted(count: int, noun: str) -> str:
+def _pluralize(count: int, noun: str) -> str:
     return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
-def _keys_text(keys: KeysFrom) -> str:
+def _keys_text(keys: RequiredKeys) -> str:
     parts = [f"disk key {each}" for each in keys.disk_keys]
     parts += [f"the secret key for {' or '.join(group)}" for group in keys.recipients]
     if not keys.is_complete:

@@ -17,12 +17,12 @@ import structlog
 from msgspec.structs import replace
 
 from zetcd.backup.archiver import Archiver, LogReplaced
-from zetcd.backup.base_schedule import staggered
+from zetcd.backup.base_schedule import with_jitter
 from zetcd.backup.prove import prove_with_checkpoint
 from zetcd.backup.prune import prune
 from zetcd.common.scalars import Index
 from zetcd.core.archive.retention import Retention
-from zetcd.core.archive.summary import Summary
+from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.core.archive.times import parse_time
 from zetcd.core.checkpoint.checkpoint_format import CheckpointName
 from zetcd.errors import CorruptArchive, NothingToRestore
@@ -64,7 +64,7 @@ class ArchiveMaintenance:
         is None. For a cluster made by ``zetcd init``, ``why_unrestorable`` checks the archive of a cluster id.
         """
         self._why_unrestorable = why_unrestorable
-        self._proof_seconds = staggered(proof_seconds)
+        self._proof_seconds = with_jitter(proof_seconds)
         self._retention = retention
         self._scratch = scratch
         self._destination = destination
@@ -75,7 +75,7 @@ class ArchiveMaintenance:
         #: The error from each task whose most recent attempt failed.
         self._failures: dict[str, Exception] = {}
         #: The summary from the latest listing, or None if the archive has not been listed yet.
-        self._summary: Summary | None = None
+        self._summary: ArchiveSummary | None = None
         self._review_at = self._prove_at = self._prune_at = 0.0
         self._bases_seen = 0
         #: The last observed offset between the wall clock and the monotonic clock. If it jumps, pruning is paused until
@@ -178,7 +178,11 @@ class ArchiveMaintenance:
         # After a key change, the secret key (the age identity) may be unable to decrypt anything older than the
         # upcoming base backup.
         awaits_base = archiver.bases.wanted and not archiver.bases.failure
-        names = archiver.checkpoints.names() if archiver.seen.has_leader and not awaits_base else ()
+        names = (
+            archiver.checkpoints.names()
+            if archiver.observation.has_leader and not awaits_base
+            else ()
+        )
         fitting = [each for each in names if self._proof_index <= each.index <= archiver.index]
         if not fitting:
             if now - self._proof_since > _PROOF_WAIT_SECONDS_MAX and _PROOF not in self._failures:
@@ -228,7 +232,7 @@ class ArchiveMaintenance:
         """Write the archive summary for the member, including any request for a checkpoint."""
         directory = archiver.paths.wal_dir
         failing = (*self._failures, *([BASE_TASK] if archiver.bases.failure else []))
-        before = read_summary(directory) or Summary()
+        before = read_summary(directory) or ArchiveSummary()
         summary = replace(
             self._summary or before,
             folder=before.folder,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from zetcd.backup.listing import listed
+from zetcd.backup.listing import list_archive
 from zetcd.backup.repository import StoredArchive
 from zetcd.client import Client
 from zetcd.common.scalars import Index, Revision
@@ -18,7 +18,7 @@ from zetcd.messages.auth import AuthStatusRequest, AuthStatusResponse
 _PAUSE_SECONDS: Final = 1.0
 
 
-def present_of(client: Client) -> tuple[Revision, Index]:
+def current_position(client: Client) -> tuple[Revision, Index]:
     """Return a revision and a log index that cover every write acknowledged before this call."""
     try:
         revision = client.get(b"\0").header.revision
@@ -53,4 +53,4 @@ def is_archived(archive: StoredArchive, point: NamedPoint, seconds: float) -> bo
 def _has(archive: StoredArchive, point: NamedPoint) -> bool:
     if point.index:
         return any(each.first <= point.index <= each.last for each in spans(archive.contents()))
-    return any(each.has(point) for each in listed(archive).restorable)
+    return any(each.has(point) for each in list_archive(archive).restorable)

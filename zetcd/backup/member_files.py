@@ -40,7 +40,7 @@ def restored_checkpoint(
     """
     with tempfile.TemporaryDirectory(prefix="zetcd-checkpoint-", dir=scratch) as directory:
         files.restore(name, directory, keys)
-        with closing(_opened(Path(directory, TABLES_NAME), keys, has_values=True)) as backend:
+        with closing(_open(Path(directory, TABLES_NAME), keys, has_values=True)) as backend:
             yield backend
 
 
@@ -62,7 +62,7 @@ def _keys_in_pages(path: Path) -> tuple[int, ...]:
     The caller must verify the file first, because LMDB does not.
     """
     try:
-        with closing(_opened(path, None, has_values=False)) as backend, backend.read() as tables:
+        with closing(_open(path, None, has_values=False)) as backend, backend.read() as tables:
             return load_encryption_keys(tables)
     except NotCapable:
         raise FileNotFoundError(f"the member has removed {path}") from None
@@ -70,7 +70,7 @@ def _keys_in_pages(path: Path) -> tuple[int, ...]:
         raise CorruptCheckpoint(f"{path.name}: {error}") from None
 
 
-def _opened(path: Path, keys: EncryptionKeys | None, *, has_values: bool) -> LmdbBackend:
+def _open(path: Path, keys: EncryptionKeys | None, *, has_values: bool) -> LmdbBackend:
     return LmdbBackend(
         path,
         map_bytes=MAP_BYTES_MIN,

@@ -8,22 +8,22 @@ from typing import Final, NamedTuple
 from zetcd.backup.member_files import state_at_clean_stop
 from zetcd.common.scalars import Index
 from zetcd.config import Config
-from zetcd.core.archive.committed import Said
-from zetcd.core.archive.timestamps import Applied
+from zetcd.core.archive.committed import ReportedCommit
+from zetcd.core.archive.timestamps import AppliedPosition
 from zetcd.health import MemberState, Verdict, Writes
 from zetcd.messages.state import EncryptionProgress
 from zetcd.supervision.node_status import NodeStatus
-from zetcd.supervision.status_query import ask
+from zetcd.supervision.status_query import query_status
 
 #: The maximum time it takes for the health verdict to show that a member is lagging.
 _REPORT_SECONDS_MAX: Final = 10.0
 
 
-class Seen(NamedTuple):
+class MemberObservation(NamedTuple):
     """The observed state of a member. A field is None if its value is unknown."""
 
-    said: Said | None = None
-    applied: Applied | None = None
+    reported: ReportedCommit | None = None
+    applied: AppliedPosition | None = None
     has_leader: bool = False
     #: The id of the disk key that the whole store is encrypted with. It is empty if no key is required, and None if the
     #: key is unknown or being changed.
@@ -40,18 +40,18 @@ class Seen(NamedTuple):
     @property
     def is_running(self) -> bool:
         """Whether the member responded to the poll."""
-        return self.said is not None
+        return self.reported is not None
 
 
-def seen_of(status: NodeStatus | None) -> Seen:
+def observation_of(status: NodeStatus | None) -> MemberObservation:
     """Extract the log position from a node's status. ``status`` is None if the node did not respond."""
     if status is None:
-        return Seen()
+        return MemberObservation()
     raft, wal, apply = status.states.raft, status.states.wal, status.states.apply
     encryption = None if apply is None else apply.encryption or EncryptionProgress()
-    return Seen(
-        None if raft is None else Said(raft.term, raft.committed),
-        None if apply is None else Applied(apply.applied, apply.revision),
+    return MemberObservation(
+        None if raft is None else ReportedCommit(raft.term, raft.committed),
+        None if apply is None else AppliedPosition(apply.applied, apply.revision),
         has_leader=raft is not None and raft.leader != 0,
         disk_key=encryption.key if encryption and encryption.is_done else None,
         downgrade_index=0 if wal is None else wal.downgrade_index,
@@ -71,16 +71,18 @@ def _lag_seconds_max(verdict: Verdict | None, config: Config) -> float | None:
     return _REPORT_SECONDS_MAX + 2 * config.election_timeout / 1000
 
 
-def poll(config: Config, every: float = 0.0) -> Seen:
+def poll(config: Config, every: float = 0.0) -> MemberObservation:
     """Query the member's progress.
 
     A continuous archiver also reports its archiving interval, ``every``, to the member.
     """
-    status = ask(config, archives_every=every).status
+    status = query_status(config, archives_every=every).status
     if status is not None:
-        return seen_of(status)._replace(lag_seconds_max=_lag_seconds_max(status.verdict, config))
+        return observation_of(status)._replace(
+            lag_seconds_max=_lag_seconds_max(status.verdict, config)
+        )
     stopped = state_at_clean_stop(Path(config.store_dir()))
     if stopped is None:
-        return Seen()
+        return MemberObservation()
     last, revision = stopped
-    return Seen(applied=Applied(last.index, revision, last.term))
+    return MemberObservation(applied=AppliedPosition(last.index, revision, last.term))

@@ -9,7 +9,14 @@ from typing import Final
 
 from zetcd.backup.repository import StoredArchive
 from zetcd.common.scalars import Index, Revision
-from zetcd.core.archive.cover import Contents, Route, is_broken, route_to, routes, spans
+from zetcd.core.archive.cover import (
+    Contents,
+    RestoreChain,
+    chain_to,
+    is_broken,
+    restore_chains,
+    spans,
+)
 from zetcd.core.archive.object_names import SegmentName
 from zetcd.core.archive.segment import Timestamp
 from zetcd.core.archive.times import time_text
@@ -23,7 +30,7 @@ _SEGMENTS_AHEAD: Final = 16
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class RestoreTarget:
     """The point that the user asked to restore to. If no field is set, the latest state is restored."""
 
     revision: Revision | None = None
@@ -37,7 +44,7 @@ class Target:
 class RestorePoint:
     """A point in the archive that the store can be restored to."""
 
-    route: Route
+    route: RestoreChain
     index: Index
     #: The last revision to restore, or None for no limit.
     revision: Revision | None = None
@@ -50,7 +57,7 @@ class RestorePoint:
         return f"at-{self.index}" if self.revision is None else f"revision-{self.revision}"
 
 
-def find(archive: StoredArchive, target: Target) -> RestorePoint:
+def find(archive: StoredArchive, target: RestoreTarget) -> RestorePoint:
     """Resolve a target to a restore point in the archive.
 
     Raises:
@@ -63,13 +70,13 @@ def find(archive: StoredArchive, target: Target) -> RestorePoint:
     if target.wall_ms is not None:
         return _at_time(archive, contents, target.wall_ms)
     if target.index:
-        if (found := route_to(contents, target.index)) is None:
+        if (found := chain_to(contents, target.index)) is None:
             there = ", ".join(f"{each.first} to {each.last}" for each in spans(contents))
             raise NotArchived(
                 f"entry {target.index} is not in the archive; available entries: {there or 'none'}"
             )
         return RestorePoint(found, target.index)
-    route = max(routes(contents), key=lambda each: (each.last, each.first), default=None)
+    route = max(restore_chains(contents), key=lambda each: (each.last, each.first), default=None)
     if route is None:
         raise NotArchived("the archive has no base backup yet")
     note = "a segment is missing from the archive, so the last state before the gap is used"
@@ -80,7 +87,7 @@ def _at_revision(
     archive: StoredArchive, contents: Contents, revision: Revision, index: Index
 ) -> RestorePoint:
     first, damage = 0, None
-    for route in routes(contents):
+    for route in restore_chains(contents):
         try:
             # An empty store is at revision 1.
             first = 1 if route.base is None else archive.revision_of(route.base)
@@ -114,7 +121,7 @@ def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> Restor
             damage = timestamp
         elif timestamp.wall_ms > wall_ms:
             later, damage = timestamp, None
-        elif (route := route_to(contents, timestamp.index)) is not None:
+        elif (route := chain_to(contents, timestamp.index)) is not None:
             note = _note(route, timestamp, later, wall_ms)
             if damage is not None:
                 note = f"changes after {time_text(timestamp.wall_ms)} may be missing. {damage}"
@@ -165,7 +172,7 @@ def _at_base(
             f"{time_text(wall_ms)} is too early: the archive begins at {time_text(min(begins) + 999)}"
         )
     base = older[-1]
-    manifest, route = manifests[base], route_to(contents, base.index)
+    manifest, route = manifests[base], chain_to(contents, base.index)
     assert route is not None, "the archive must be restorable to the index of a base backup"
     note = (
         "only base backups are retained for that period: using the base backup from "
@@ -176,7 +183,7 @@ def _at_base(
     return RestorePoint(route, base.index, note=note)
 
 
-def _note(route: Route, timestamp: Timestamp, later: Timestamp | None, wall_ms: int) -> str:
+def _note(route: RestoreChain, timestamp: Timestamp, later: Timestamp | None, wall_ms: int) -> str:
     """Return a note explaining what may be missing when restoring to a time between two timestamps."""
     seen = time_text(timestamp.wall_ms)
     if later is None:

@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 from threading import Event, Lock, Thread
 from typing import Final, NamedTuple
 
-from zetcd.backup.member_state import Seen
+from zetcd.backup.member_state import MemberObservation
 from zetcd.common.scalars import Index
 
 #: The interval between log polls. This also determines the precision of point-in-time restores.
@@ -30,12 +30,12 @@ class Poll(NamedTuple):
     #: The poll's sequence number, which increases even if the clock moves backward.
     number: int
     wall_ms: int
-    seen: Seen
+    observation: MemberObservation
 
     @property
     def committed(self) -> Index:
         """The highest index that the member reported as committed or applied."""
-        said, applied = self.seen.said, self.seen.applied
+        said, applied = self.observation.reported, self.observation.applied
         return max(said.committed if said else 0, applied.index if applied else 0)
 
 
@@ -46,26 +46,28 @@ def _wall_ms() -> int:
 class Polls:
     """Stores poll results until the corresponding entries are archived. This class is thread-safe."""
 
-    def __init__(self, ask: Callable[[], Seen], wall_ms: Callable[[], int] = _wall_ms) -> None:
-        self._ask = ask
+    def __init__(
+        self, query_member: Callable[[], MemberObservation], wall_ms: Callable[[], int] = _wall_ms
+    ) -> None:
+        self._query_member = query_member
         self._wall_ms = wall_ms
         self._lock = Lock()
-        self._kept: list[Poll] = []
+        self._results: list[Poll] = []
         self._count = 0
         self._history = ""
         self._polled_at = float("-inf")
 
-    def poll(self) -> Seen:
+    def poll(self) -> MemberObservation:
         """Poll the member and record its response with a timestamp."""
         with self._lock:
             self._polled_at = time.monotonic()
-            seen, kept = self._ask(), self._kept
+            seen, kept = self._query_member(), self._results
             if seen.history and seen.history != self._history:
                 if self._history:
                     kept.clear()
                 self._history = seen.history
             # In a run of identical responses, only the first and last need to be kept.
-            if [each.seen for each in kept[-2:]] == [seen, seen]:
+            if [each.observation for each in kept[-2:]] == [seen, seen]:
                 kept.pop()
             if len(kept) >= POLLS_MAX:
                 del kept[1 : POLLS_MAX // 2 : 2]
@@ -76,7 +78,9 @@ class Polls:
     def after(self, number: int) -> list[Poll]:
         """Return the polls whose sequence number is greater than ``number``."""
         with self._lock:
-            return self._kept[bisect_right(self._kept, number, key=lambda each: each.number) :]
+            return self._results[
+                bisect_right(self._results, number, key=lambda each: each.number) :
+            ]
 
     def forget(self, archived: Index) -> None:
         """Discard the poll results for archived entries.
@@ -84,14 +88,14 @@ class Polls:
         The latest result for an archived entry is kept, as a lower bound on the time of the next change.
         """
         with self._lock:
-            kept = self._kept
+            kept = self._results
             newer = (at for at, each in enumerate(kept) if each.committed > archived)
             del kept[: max(0, next(newer, len(kept)) - 1)]
 
     def clear(self) -> None:
         """Discard all poll results, because they may belong to a different fork of the history."""
         with self._lock:
-            self._kept.clear()
+            self._results.clear()
 
     @contextmanager
     def every_second(self) -> Iterator[None]:

@@ -16,14 +16,14 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from zetcd.backup.listing import listed
+from zetcd.backup.listing import list_archive
 from zetcd.backup.member_files import restored_checkpoint
-from zetcd.backup.points import RestorePoint, Target, find
+from zetcd.backup.points import RestorePoint, RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay, Progress, disk_keys
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import replayed
+from zetcd.backup.restore import replay_to_point
 from zetcd.common.scalars import Revision
-from zetcd.core.archive.cover import routes
+from zetcd.core.archive.cover import restore_chains
 from zetcd.core.archive.segment import Timestamp
 from zetcd.core.checkpoint.checkpoint_format import CheckpointName
 from zetcd.errors import (
@@ -60,7 +60,7 @@ class Proof(NamedTuple):
     hash: int
 
 
-class Live(NamedTuple):
+class LiveCluster(NamedTuple):
     """The running cluster that the restored store is compared with."""
 
     #: The cluster's revision at the start of the trial restore. The archive must catch up to this revision.
@@ -68,12 +68,12 @@ class Live(NamedTuple):
     #: A function that returns the cluster's hash at a revision.
     hash_at: Callable[[Revision], HashKVResponse]
     #: How long to wait for the archive to catch up, in seconds.
-    patience: float = 30.0
+    timeout: float = 30.0
 
 
 def prove(
     archive: StoredArchive,
-    live: Live,
+    live: LiveCluster,
     scratch: Path | None,
     progress: Progress,
     pause: Callable[[float], None] = time.sleep,
@@ -86,15 +86,15 @@ def prove(
         ZetcdError: the cluster did not respond or rejected the request.
         OSError: the archive is unreachable, or there is not enough disk space.
     """
-    point, revision, theirs = _caught_up(archive, live, scratch, progress, pause)
-    with _restored(archive, point, scratch, progress) as replay:
+    point, revision, theirs = _await_catch_up(archive, live, scratch, progress, pause)
+    with _trial_restore(archive, point, scratch, progress) as replay:
         replay.compact_to(theirs.compact_revision)
-        return _compared(replay, revision, theirs.hash)
+        return _compare(replay, revision, theirs.hash)
 
 
-def _caught_up(
+def _await_catch_up(
     archive: StoredArchive,
-    live: Live,
+    live: LiveCluster,
     scratch: Path | None,
     progress: Progress,
     pause: Callable[[float], None],
@@ -104,14 +104,14 @@ def _caught_up(
     Return the restore point, its revision and the cluster's hash at that revision.
     """
     reason, counted = "", Timestamp(0, 0, 0)
-    for left in reversed(range(int(live.patience / _PAUSE_SECONDS) + 1)):
-        end = find(archive, Target())
+    for left in reversed(range(int(live.timeout / _PAUSE_SECONDS) + 1)):
+        end = find(archive, RestoreTarget())
         known = _newest_known(archive, end)
         if known.revision < live.revision and known.index < end.index:
             # The member did not report a revision for the latest entries, so the only way to find it is to restore
             # them.
             if not counted.index or (not left and counted.index != end.index):
-                with _restored(archive, end, scratch, progress) as replay:
+                with _trial_restore(archive, end, scratch, progress) as replay:
                     counted = Timestamp(0, 0, end.index, replay.state.current_revision)
             known = max(known, counted, key=lambda each: each.index)
         reason = f"the archive ends at revision {known.revision}, but the cluster is at revision {live.revision}"
@@ -133,7 +133,7 @@ def _caught_up(
         if left:
             pause(_PAUSE_SECONDS)
     raise NotArchived(
-        f"{reason}; gave up after waiting {live.patience:g} s. Make sure that the archiver (zetcd backup run) is "
+        f"{reason}; gave up after waiting {live.timeout:g} s. Make sure that the archiver (zetcd backup run) is "
         "running for this cluster, and check the archiver's log"
     )
 
@@ -171,11 +171,11 @@ def prove_with_checkpoint(
     revision = files.info(name).description.revision
 
     def compared(point: RestorePoint) -> Proof:
-        with _restored(archive, point, scratch, progress) as replay:
-            return _compared(replay, revision, theirs)
+        with _trial_restore(archive, point, scratch, progress) as replay:
+            return _compare(replay, revision, theirs)
 
-    with recording(archive) as record:
-        leading = [e for e in routes(archive.contents()) if e.first <= name.index <= e.last]
+    with proof_recorder(archive) as record:
+        leading = [e for e in restore_chains(archive.contents()) if e.first <= name.index <= e.last]
         if not leading:
             raise NotArchived(f"entry {name.index} cannot be restored: a segment is missing")
         earlier = next((each for each in leading if each.first < name.index), leading[0])
@@ -187,7 +187,7 @@ def prove_with_checkpoint(
 
 
 @contextmanager
-def recording(
+def proof_recorder(
     archive: StoredArchive, note: Callable[[str], None] | None = None
 ) -> Iterator[Callable[[Proof], Proof]]:
     """Yield a function that records a successful trial restore in the archive. Failures are recorded automatically.
@@ -217,17 +217,17 @@ def recording(
 
 
 @contextmanager
-def _restored(
+def _trial_restore(
     archive: StoredArchive, point: RestorePoint, scratch: Path | None, progress: Progress
 ) -> Iterator[ArchiveReplay]:
     with (
         tempfile.TemporaryDirectory(prefix="zetcd-prove-", dir=scratch) as name,
-        closing(replayed(archive, point, Path(name), progress)) as replay,
+        closing(replay_to_point(archive, point, Path(name), progress)) as replay,
     ):
         yield replay
 
 
-def _compared(replay: ArchiveReplay, revision: Revision, theirs: int) -> Proof:
+def _compare(replay: ArchiveReplay, revision: Revision, theirs: int) -> Proof:
     state = replay.state
     if state.current_revision != revision:
         raise CorruptArchive(
@@ -249,7 +249,7 @@ def write_metrics(file: Path, archive: StoredArchive, proof: Proof | None, now: 
     Raises:
         OSError: the file cannot be written.
     """
-    summary = listed(archive).summary
+    summary = list_archive(archive).summary
     values = (
         *((0, 0) if proof is None else (int(now), proof.revision)),
         summary.window_start,

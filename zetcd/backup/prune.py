@@ -9,26 +9,26 @@ from __future__ import annotations
 import time
 from typing import NamedTuple
 
-from zetcd.backup.points import Target, find
+from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.replay import Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.core.archive.cover import Contents
 from zetcd.core.archive.manifests import Manifest
 from zetcd.core.archive.object_names import BaseName, SegmentName
-from zetcd.core.archive.retention import BASES_KEPT, Retention, dispensable, long_term
+from zetcd.core.archive.retention import BASES_KEPT, Retention, expired_objects, long_term
 from zetcd.core.archive.summary import last_proof, proofs_before
 from zetcd.core.archive.times import time_text
 from zetcd.errors import CorruptArchive, NotArchived
 
 
-class Pruned(NamedTuple):
+class PruneResult(NamedTuple):
     """The result of pruning an archive."""
 
     #: The number of base backups and segments removed.
     files: int = 0
     bytes: int = 0
     #: True if nothing could be removed because the archive has too few base backups.
-    lacks_bases: bool = False
+    has_too_few_bases: bool = False
     #: Marks that can no longer be restored.
     marks: tuple[str, ...] = ()
     #: How many of the removed files were daily or weekly base backups that an earlier pruning run had retained.
@@ -37,7 +37,7 @@ class Pruned(NamedTuple):
 
 def prune(
     archive: StoredArchive, retention: Retention, now: float, progress: Progress, *, removes: bool
-) -> Pruned:
+) -> PruneResult:
     """Remove the files that have expired as of ``now`` (Unix time in seconds).
 
     If ``removes`` is False, the expired files are counted but not removed.
@@ -51,7 +51,7 @@ def prune(
     """
     sizes, cutoff_ms = archive.sizes(), int((now - retention.seconds) * 1000)
     contents = Contents.of(sizes)
-    old = _outside(archive, contents, cutoff_ms)
+    old = _expired_files(archive, contents, cutoff_ms)
     left = contents.bases[len(old.bases) :]
     indexes = sorted({each.index for each in left})[:BASES_KEPT]
     kept = [each for each in left if each.index in indexes]
@@ -62,7 +62,9 @@ def prune(
         *old.segments,
     )
     if not gone:
-        return Pruned(lacks_bases=len({each.index for each in contents.bases}) < BASES_KEPT)
+        return PruneResult(
+            has_too_few_bases=len({each.index for each in contents.bases}) < BASES_KEPT
+        )
     _require_no_failed_proof(sizes)
     # Daily and weekly base backups are verified before their segments are removed.
     losing = [each for each in spared if old.segments and each.index + 1 >= old.segments[0].first]
@@ -78,15 +80,17 @@ def prune(
             archive.remove(each)
     first = contents.segments[0].first if contents.segments else 0
     alone = sum(each.index + 1 < first for each in old.bases if each not in spared)
-    return Pruned(len(gone), sum(sizes[str(each)] for each in gone), marks=marks, long_term=alone)
+    return PruneResult(
+        len(gone), sum(sizes[str(each)] for each in gone), marks=marks, long_term=alone
+    )
 
 
-def _outside(archive: StoredArchive, contents: Contents, cutoff_ms: int) -> Contents:
+def _expired_files(archive: StoredArchive, contents: Contents, cutoff_ms: int) -> Contents:
     """Return the files that are needed only for restoring to a point before the given time."""
     if len(contents.bases) < BASES_KEPT or cutoff_ms < 0:
         return Contents((), ())
     try:
-        return dispensable(contents, find(archive, Target(wall_ms=cutoff_ms)).index)
+        return expired_objects(contents, find(archive, RestoreTarget(wall_ms=cutoff_ms)).index)
     except NotArchived:
         # The cutoff time is before the start of the archive or falls within a gap.
         return Contents((), ())

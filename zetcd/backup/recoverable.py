@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from zetcd.backup.continuity import NotYet
+from zetcd.backup.continuity import MemberNotReady
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.config.installation import KEYS_FOLDER, MOVED_SUFFIX, ArchiveTarget
@@ -16,7 +16,7 @@ class MountedArchive(DirectoryStore):
 
     def _require_disk(self, name: str) -> None:
         if not (self._root / KEYS_FOLDER).is_dir():
-            raise NotYet(
+            raise MemberNotReady(
                 f"the archive's setup folder is not in {self._root}: waiting for its disk to be mounted"
             )
 
@@ -46,7 +46,7 @@ def why_unrestorable(
         return "it is not encrypted for this cluster's recovery file"
     # If only root can list the folder, it exists, and nothing more is known.
     with suppress(PermissionError):
-        names = [each.name for each in store.listed(KEYS_FOLDER)]
+        names = [each.name for each in store.list_objects(KEYS_FOLDER)]
         if not any(f"-{cluster_id:016x}-" in each for each in names):
             return "its setup folder does not contain this cluster's keys"
         if any(each.endswith(MOVED_SUFFIX) for each in names):

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from zetcd.common.keys.encryption import EncryptionKeys, keys_of_environment, read_keys
 from zetcd.common.scalars import Index, Revision
 from zetcd.core.apply import Identity
-from zetcd.core.apply.encrypted_entries import decrypted
-from zetcd.core.apply.tables import refound
+from zetcd.core.apply.encrypted_entries import decrypt_entries
+from zetcd.core.apply.tables import reset_for_new_cluster
 from zetcd.core.mvcc.backend import (
     BackendSize,
     ReadTransaction,
@@ -32,7 +32,7 @@ from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.fence import WRITE_ID_BYTES
 from zetcd.messages.lease import LeaseExpireRequest
 from zetcd.messages.node import Proposal, ProposalBatch
-from zetcd.messages.raft import FOUNDING_TERM, EntryType, LogEntry
+from zetcd.messages.raft import BOOTSTRAP_TERM, EntryType, LogEntry
 from zetcd.messages.standby import ReplayRequest
 from zetcd.offline.restore import restored_index
 from zetcd.offline.temporary_store import NOBODY, finish_compaction, new_applier, open_store
@@ -55,7 +55,7 @@ def disk_keys(file: str) -> EncryptionKeys | None:
     keys = read_keys(file)
     if keys is None:
         return keys_of_environment()
-    keys.use(keys.choice(keys.ids))
+    keys.use(keys.preferred_key(keys.ids))
     return keys
 
 
@@ -167,14 +167,14 @@ class ArchiveReplay:
             known = max(0, self.state.consistent_index + 1 - group[0].index)
             wanted = group[known : max(0, last + 1 - group[0].index)]
             for start in range(0, len(wanted), _ENTRIES_PER_STEP):
-                entries = decrypted(wanted[start : start + _ENTRIES_PER_STEP], self._keys)
-                if not self._is_done(entries):
-                    self._go_to_the_limit(entries)
+                entries = decrypt_entries(wanted[start : start + _ENTRIES_PER_STEP], self._keys)
+                if not self._try_apply(entries):
+                    self._apply_to_revision(entries)
                     return False
                 progress(self.state.consistent_index)
         return True
 
-    def _is_done(self, entries: Sequence[LogEntry]) -> bool:
+    def _try_apply(self, entries: Sequence[LogEntry]) -> bool:
         """Apply entries in one transaction. If they exceed the target revision, roll back and return False."""
         try:
             self._applier.apply_entries(entries, now=0.0)
@@ -183,17 +183,17 @@ class ArchiveReplay:
             return False
         return True
 
-    def _go_to_the_limit(self, entries: Sequence[LogEntry]) -> None:
+    def _apply_to_revision(self, entries: Sequence[LogEntry]) -> None:
         """Apply entries one at a time up to the target revision.
 
         The entry that would exceed the target revision is split into individual requests.
         """
         for entry in entries:
-            if not self._is_done([entry]):
+            if not self._try_apply([entry]):
                 for request in requests_of(entry):
                     # The replay ends here, so these requests can safely use the indexes of later entries.
                     index = self.state.consistent_index + 1
-                    if not self._is_done([replace(request, index=index)]):
+                    if not self._try_apply([replace(request, index=index)]):
                         return
 
     def finish_compaction(self) -> None:
@@ -213,7 +213,7 @@ class ArchiveReplay:
             for key in [key for key, _ in table.scan(b"", None)]:
                 table.delete(key)
 
-    def found(self, identity: Identity, founders: tuple[Member, ...], bump: int) -> None:
+    def bootstrap(self, identity: Identity, founders: tuple[Member, ...], bump: int) -> None:
         """Prepare the store for a member of a new cluster, as if it had just applied the bootstrap entries.
 
         Args:
@@ -224,9 +224,9 @@ class ArchiveReplay:
         state = self.state
         if bump:
             bump_revision(state, bump)
-        state.consistent_index, state.applied_term = restored_index(founders), FOUNDING_TERM
+        state.consistent_index, state.applied_term = restored_index(founders), BOOTSTRAP_TERM
         with self.backend.write() as transaction:
-            refound(transaction, identity, founders)
+            reset_for_new_cluster(transaction, identity, founders)
             save_state(transaction, state)
 
     def close(self) -> None:
@@ -245,14 +245,14 @@ def requests_of(entry: LogEntry) -> Iterator[LogEntry]:
     for position, request in enumerate(batch.requests):
         caller = batch.caller_of[position : position + 1]
         write_id = batch.write_ids[position * WRITE_ID_BYTES : (position + 1) * WRITE_ID_BYTES]
-        for single in _single(request):
+        for single in _split_request(request):
             data = encode(
                 replace(batch, requests=(single,), caller_of=caller, write_ids=write_id, fences=())
             )
             yield replace(entry, data=data)
 
 
-def _single(request: Proposal) -> Iterator[Proposal]:
+def _split_request(request: Proposal) -> Iterator[Proposal]:
     """Split a request into parts of one revision each. Leases that expire together are revoked one by one."""
     if isinstance(request, LeaseExpireRequest):
         for lease_id in request.ids:

@@ -21,10 +21,10 @@ from zetcd.backup.records import Records
 from zetcd.backup.stores.object_store import ObjectStore, StoredFile
 from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.common.scalars import Index, Revision
-from zetcd.core.archive.cover import Contents, Route, path_from
+from zetcd.core.archive.cover import Contents, RestoreChain, path_from
 from zetcd.core.archive.joining import joined_parts
 from zetcd.core.archive.lines import FOLDER as LINES_FOLDER
-from zetcd.core.archive.lines import Line, likely_suffixes, line_of
+from zetcd.core.archive.lines import Lineage, likely_suffixes, lineage_of
 from zetcd.core.archive.manifests import KeySet, Manifest, manifest_name
 from zetcd.core.archive.named_points import (
     FOLDER,
@@ -41,22 +41,22 @@ from zetcd.core.archive.object_names import (
     names_from,
     parse_folder,
     parse_segment_name,
-    short,
+    short_digest,
 )
-from zetcd.core.archive.sealed_base import TRAILER_BYTES, decode_index, index_bytes, sealed
+from zetcd.core.archive.sealed_base import TRAILER_BYTES, decode_index, index_bytes, seal_base
 from zetcd.core.archive.segment import (
     DESCRIPTION_READ_BYTES,
     NEEDS_KEY,
     ArchiveSegment,
     Cipher,
-    Description,
+    SegmentDescription,
     Timestamp,
     decode_body,
     decode_description,
     decode_segment,
     description_end,
     encode_segment,
-    extended,
+    extend_digest,
 )
 from zetcd.core.archive.summary import proof_name
 from zetcd.core.checkpoint.checkpoint_format import CheckpointInfo, CheckpointName, encode_trailer
@@ -104,13 +104,13 @@ class SealedFile:
         found = bytearray()
         while len(found) < size and offset + len(found) < self.index.content_bytes:
             number, at = divmod(offset + len(found), self.index.slice_bytes)
-            part = self._decrypted(number)[at : at + size - len(found)]
+            part = self._decrypt(number)[at : at + size - len(found)]
             if not part:
                 break
             found += part
         return bytes(found)
 
-    def _decrypted(self, number: int) -> bytes:
+    def _decrypt(self, number: int) -> bytes:
         if self._slice[0] != number:
             if self._unseal is None:
                 raise ArchiveMismatch(NEEDS_KEY)
@@ -125,7 +125,7 @@ class SealedFile:
         """Do nothing, since there are no resources to release."""
 
 
-class Keys(NamedTuple):
+class ArchiveKeys(NamedTuple):
     """The keys used to encrypt and decrypt an archive."""
 
     #: Encrypts new files. If None, they are written unencrypted.
@@ -142,14 +142,18 @@ class StoredArchive:
     """Provides access to the archive for a single cluster history."""
 
     def __init__(
-        self, store: ObjectStore, cluster_id: int, keys: Keys | None = None, history: str = ""
+        self,
+        store: ObjectStore,
+        cluster_id: int,
+        keys: ArchiveKeys | None = None,
+        history: str = "",
     ) -> None:
         """Open an archive folder, which does not have to exist yet.
 
         ``history`` is empty for the cluster's first history.
         """
         self._store = store
-        self.keys = keys or Keys()
+        self.keys = keys or ArchiveKeys()
         self._folder = folder_of(cluster_id, history)
         self.cluster_id = cluster_id
         self.suffix = history
@@ -157,7 +161,7 @@ class StoredArchive:
         #: Called with a message when a restore works around a damaged file.
         self.note: Callable[[str], None] = structlog.get_logger().warning
         self.records = Records(store, self._folder)
-        #: The permission error from the last call to `lines`, or an empty string if all folders were accessible.
+        #: The permission error from the last call to `lineages`, or an empty string if all folders were accessible.
         self.denial = ""
 
     @property
@@ -169,8 +173,8 @@ class StoredArchive:
         """Return the archive for a later history with the same cluster id."""
         return StoredArchive(self._store, self.cluster_id, self.keys, history)
 
-    def lines(self, history: str = "") -> list[Line]:
-        """Return the `Line` record for each folder that has this cluster id. The current folder comes last.
+    def lineages(self, history: str = "") -> list[Lineage]:
+        """Return the `Lineage` record for each folder that has this cluster id. The current folder comes last.
 
         If the credentials do not allow listing all folders, set `denial` and fall back to looking folders up by name.
         The fallback finds the cluster's first folder and the folders for ``history``, which defaults to this folder's
@@ -179,27 +183,27 @@ class StoredArchive:
         try:
             folders = filter(None, map(parse_folder, self._store.folders()))
             own = (suffix for cluster_id, suffix in folders if cluster_id == self.cluster_id)
-            found, self.denial = [self.of_history(each).line() for each in own], ""
+            found, self.denial = [self.of_history(each).lineage() for each in own], ""
         except PermissionError as error:
-            found, self.denial = self._lines_by_name(history), str(error)
+            found, self.denial = self._lineages_by_name(history), str(error)
         return sorted(found)
 
-    def _lines_by_name(self, history: str) -> list[Line]:
-        own = self.line()
+    def _lineages_by_name(self, history: str) -> list[Lineage]:
+        own = self.lineage()
         found, tried, history = [own], {own.suffix}, history or own.history
         while untried := set(likely_suffixes(found, history)) - tried:
             tried |= untried
             for folder in map(self.of_history, untried):
                 with suppress(PermissionError):
                     if folder.records.history() is not None or not folder.suffix:
-                        found.append(folder.line())
+                        found.append(folder.lineage())
         return found
 
-    def line(self) -> Line:
-        """Return the `Line` record that describes which history or fork this folder contains."""
-        listed = self._store.listed(self._folder + LINES_FOLDER)
+    def lineage(self) -> Lineage:
+        """Return the `Lineage` record that describes which history or fork this folder contains."""
+        listed = self._store.list_objects(self._folder + LINES_FOLDER)
         names = (each.name.removeprefix(self._folder) for each in listed)
-        return line_of(self.suffix, self.records.history(), names)
+        return lineage_of(self.suffix, self.records.history(), names)
 
     def check_store(self) -> None:
         """Verify that the object store accepts writes and actually stores them. Raise `OSError` otherwise."""
@@ -209,7 +213,7 @@ class StoredArchive:
 
     def sizes(self) -> dict[str, int]:
         """Return the size of each object, keyed by its name relative to the cluster's folder."""
-        listed = self._store.listed(self._folder)
+        listed = self._store.list_objects(self._folder)
         return {each.name.removeprefix(self._folder): each.size for each in listed}
 
     def contents(self) -> Contents:
@@ -220,7 +224,7 @@ class StoredArchive:
         """Return the size of an object in bytes."""
         return self._store.size(self._folder + str(name))
 
-    def description(self, name: SegmentName) -> Description:
+    def description(self, name: SegmentName) -> SegmentDescription:
         """Return a segment's description without reading its entries.
 
         Raises:
@@ -244,7 +248,7 @@ class StoredArchive:
     def _content(self, name: SegmentName) -> bytes:
         return self._store.read(self._folder + str(name), self.size(name))
 
-    def checked(self, name: SegmentName) -> Description:
+    def verify_segment(self, name: SegmentName) -> SegmentDescription:
         """Verify a segment as far as possible without a key, and return its description.
 
         Raises:
@@ -254,11 +258,11 @@ class StoredArchive:
             return self.sealed_body(name)[0]
         return self.segment(name).description
 
-    def sealed_body(self, name: SegmentName) -> tuple[Description, bytes]:
-        """Return a segment's description and its still-encrypted entries. Raises the same errors as `checked`."""
+    def sealed_body(self, name: SegmentName) -> tuple[SegmentDescription, bytes]:
+        """Return a segment's description and still-encrypted entries. Raises the same errors as `verify_segment`."""
         return decode_body(self._content(name), name, self.cluster_id)
 
-    def segments(self, route: Route) -> Iterator[ArchiveSegment]:
+    def segments(self, route: RestoreChain) -> Iterator[ArchiveSegment]:
         """Yield the segments in ``route``, verifying that each one is intact and contiguous with the previous one.
 
         Raises:
@@ -297,9 +301,10 @@ class StoredArchive:
             )
         except CorruptCheckpoint as error:
             raise CorruptArchive(f"{base}: {error.detail}") from None
-        if short(info.digest) != base.digest:
+        if short_digest(info.digest) != base.digest:
             raise CorruptArchive(
-                f"{base} was renamed: the digest in its name does not match its actual digest, {short(info.digest)}"
+                f"{base} was renamed: the digest in its name does not match its actual digest, "
+                f"{short_digest(info.digest)}"
             )
         return info
 
@@ -402,16 +407,18 @@ class StoredArchive:
         except CorruptCheckpoint as error:
             raise CorruptArchive(f"{base}: {error.detail}") from None
 
-    def following(self, index: Index, digest: bytes) -> SegmentName | None:
+    def next_segment(self, index: Index, digest: bytes) -> SegmentName | None:
         """Return the longest segment that another member has written directly after ``index``, or None."""
-        listed = self._store.listed(self._folder + names_from(index + 1))
+        listed = self._store.list_objects(self._folder + names_from(index + 1))
         names = (parse_segment_name(each.name.removeprefix(self._folder)) for each in listed)
-        fitting = (each for each in names if each is not None and each.before == short(digest))
+        fitting = (
+            each for each in names if each is not None and each.before == short_digest(digest)
+        )
         return max(fitting, default=None)
 
     def named_points(self) -> dict[str, NamedPoint]:
         """Return all named restore points, sorted by name."""
-        listed = self._store.listed(self._folder + FOLDER)
+        listed = self._store.list_objects(self._folder + FOLDER)
         names = (name_of(each.name.removeprefix(self._folder)) for each in listed)
         return {each: self.named_point(each) for each in names if each is not None}
 
@@ -434,7 +441,7 @@ class StoredArchive:
 
     def put_segment(
         self, entries: Sequence[LogEntry], before: bytes, timestamps: tuple[Timestamp, ...]
-    ) -> tuple[Description, int]:
+    ) -> tuple[SegmentDescription, int]:
         """Write an archive segment, unless another member has already written it.
 
         Returns:
@@ -445,7 +452,7 @@ class StoredArchive:
         is_new = self._put_new(description.name, [content])
         return description, len(content) if is_new else self.size(description.name)
 
-    def put_joined(self, segments: Sequence[tuple[Description, bytes]]) -> None:
+    def put_joined(self, segments: Sequence[tuple[SegmentDescription, bytes]]) -> None:
         """Write consecutive encrypted segments as a single segment."""
         description, content = joined_parts(segments)
         self._put_new(description.name, [content])
@@ -485,7 +492,7 @@ class StoredArchive:
     def _was_replaced(self, name: SegmentName, size: int) -> bool:
         """Return whether a segment that has an unexpected size is another archiver's version of the same entries."""
         try:
-            self.checked(name)
+            self.verify_segment(name)
         except CorruptArchive:
             if self.size(name) == size:
                 return False
@@ -541,7 +548,7 @@ class StoredArchive:
         if is_new:
             content = _checkpoint_bytes(files, info, stop)
             if self.keys.seal is not None:
-                content = sealed(content, self.keys.seal, self.cluster_id, revision)
+                content = seal_base(content, self.keys.seal, self.cluster_id, revision)
             # An encrypted backup has a unique name, so it can only already exist if its own request was retried.
             is_new = self._put_new(base, _hashed(content, digest.update)) or base.is_sealed
         if is_new or not base.is_sealed:
@@ -556,7 +563,9 @@ class StoredArchive:
         Encryption yields different bytes each time, and large uploads cannot be conditional. Each encrypted upload
         therefore gets a random name, so that it cannot replace a backup whose checksum is already in a manifest.
         """
-        base = BaseName(info.name.index, info.name.term, short(info.digest), bool(self.keys.seal))
+        base = BaseName(
+            info.name.index, info.name.term, short_digest(info.digest), bool(self.keys.seal)
+        )
         if not base.is_sealed:
             return base
         copies = (each for each in contents.bases if replace(each, copy="") == base)
@@ -591,7 +600,7 @@ def overlap_is_equal(before: ArchiveSegment, segment: ArchiveSegment) -> bool:
     )
 
 
-def check_continues(before: Description | None, segment: ArchiveSegment) -> None:
+def check_continues(before: SegmentDescription | None, segment: ArchiveSegment) -> None:
     """Check that a segment directly follows or overlaps the previous segment, if any.
 
     Raises:
@@ -600,7 +609,7 @@ def check_continues(before: Description | None, segment: ArchiveSegment) -> None
     if before is not None:
         description = segment.description
         overlap = segment.entries[: before.last + 1 - description.first]
-        if extended(description.before, overlap) != before.after:
+        if extend_digest(description.before, overlap) != before.after:
             raise CorruptArchive(
                 f"{description.name} is not a continuation of {before.name}: the entries differ"
             )

@@ -13,10 +13,10 @@ from zetcd.backup.repository import StoredArchive
 from zetcd.common.scalars import Revision
 from zetcd.config import Config
 from zetcd.core.apply import Identity
-from zetcd.core.archive.cover import Route, routes
+from zetcd.core.archive.cover import RestoreChain, restore_chains
 from zetcd.errors import ArchiveMismatch, CorruptArchive, MissingEncryptionKey, NotArchived
-from zetcd.offline.restore import founders_of, make_member
-from zetcd.runtime.files.disk_errors import no_room
+from zetcd.offline.restore import initial_members_of, make_member
+from zetcd.runtime.files.disk_errors import no_space_error
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
@@ -55,12 +55,12 @@ def restore(
 
     def fill(tables: Path) -> LmdbBackend:
         nonlocal reached
-        replay = replayed(archive, point, tables, progress)
+        replay = replay_to_point(archive, point, tables, progress)
         try:
             reached = replay.state.current_revision
             identity = Identity(config.cluster_id(), config.member_id())
-            replay.found(
-                identity, founders_of(config), repeated_bump(reached, bump_revision, above)
+            replay.bootstrap(
+                identity, initial_members_of(config), repeated_bump(reached, bump_revision, above)
             )
         except BaseException:
             replay.close()
@@ -72,14 +72,14 @@ def restore(
     return reached
 
 
-def replayed(
+def replay_to_point(
     archive: StoredArchive, point: RestorePoint, directory: Path, progress: Progress
 ) -> ArchiveReplay:
     """Rebuild the store as of a restore point, in an empty directory. Raises the same errors as `restore`."""
-    route, replay = begun(archive, point, directory, progress)
+    route, replay = begin_restore(archive, point, directory, progress)
     try:
         groups = (segment.entries for segment in archive.segments(route))
-        with naming_the_last_good(replay, point.revision):
+        with annotate_last_good(replay, point.revision):
             is_whole = replay.advance(groups, point.index, progress)
             _check_end(replay, point, is_whole=is_whole)
         replay.finish_compaction()
@@ -89,37 +89,39 @@ def replayed(
     return replay
 
 
-def begun(
+def begin_restore(
     archive: StoredArchive, point: RestorePoint, directory: Path, progress: Progress
-) -> tuple[Route, ArchiveReplay]:
-    """Create the initial store for a restore, and return it with the `Route` (base backup and segments) to use.
+) -> tuple[RestoreChain, ArchiveReplay]:
+    """Create the initial store for a restore, and return it with the `RestoreChain` (base backup and segments) to use.
 
     If the nearest base backup is damaged or its key is unavailable, an earlier one is used. Raises the same errors as
     `restore`.
     """
     try:
-        return point.route, opened_store(archive, point.route, directory, point.revision, progress)
+        return point.route, open_initial_store(
+            archive, point.route, directory, point.revision, progress
+        )
     except (CorruptArchive, ArchiveMismatch, MissingEncryptionKey) as error:
         first = point.route.first
         needed = first if point.revision is not None else point.index
         # Earlier segments require the same keys or older ones. If a key is missing, the only fallback is therefore
         # another copy of this base backup.
         lowest = 0 if isinstance(error, CorruptArchive) else first
-        for route in routes(archive.contents()):
+        for route in restore_chains(archive.contents()):
             if lowest <= route.first <= first and route.last >= needed and route != point.route:
                 shutil.rmtree(directory)
                 directory.mkdir(mode=0o700)
                 with suppress(CorruptArchive, ArchiveMismatch, MissingEncryptionKey):
-                    replay = opened_store(archive, route, directory, point.revision, progress)
+                    replay = open_initial_store(archive, route, directory, point.revision, progress)
                     if isinstance(error, CorruptArchive):
                         archive.note(f"skipped a damaged base backup: {error.detail}")
                     return route, replay
         raise
 
 
-def opened_store(
+def open_initial_store(
     archive: StoredArchive,
-    route: Route,
+    route: RestoreChain,
     directory: Path,
     revision_max: Revision | None,
     progress: Progress,
@@ -127,7 +129,7 @@ def opened_store(
     """Create the initial store for ``route`` in an empty directory. Raises the same errors as `restore`."""
     key_file = archive.keys.disk_key_file
     if route.base is not None:
-        _require_room(directory, archive.info(route.base).store_bytes)
+        _require_disk_space(directory, archive.info(route.base).store_bytes)
         archive.write_tables(route.base, directory, disk_keys(key_file), progress)
     return ArchiveReplay(
         directory, archive.cluster_id, revision_max=revision_max, key_file=key_file
@@ -135,7 +137,7 @@ def opened_store(
 
 
 @contextmanager
-def naming_the_last_good(replay: ArchiveReplay, wanted: Revision | None = None) -> Iterator[None]:
+def annotate_last_good(replay: ArchiveReplay, wanted: Revision | None = None) -> Iterator[None]:
     """Add the last good revision to any `CorruptArchive` error. Damage after the ``wanted`` revision is ignored.
 
     Raises:
@@ -169,8 +171,8 @@ def _check_end(replay: ArchiveReplay, point: RestorePoint, *, is_whole: bool) ->
         )
 
 
-def _require_room(directory: Path, store_bytes: int) -> None:
+def _require_disk_space(directory: Path, store_bytes: int) -> None:
     """Raise an error if there is not enough disk space for the store and its checkpoint."""
-    room, needed = OSFileSystem().room(str(directory)), 2 * store_bytes
-    if room < needed:
-        raise no_room(str(directory), needed, room)
+    capacity, needed = OSFileSystem().free_bytes(str(directory)), 2 * store_bytes
+    if capacity < needed:
+        raise no_space_error(str(directory), needed, capacity)

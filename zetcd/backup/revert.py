@@ -34,7 +34,7 @@ class RevertOptions(NamedTuple):
     writes: bool = False
 
 
-class Reverted(NamedTuple):
+class RevertResult(NamedTuple):
     """The key counts for a revert, broken down by outcome."""
 
     written: int = 0
@@ -44,8 +44,8 @@ class Reverted(NamedTuple):
     #: The number of keys that were skipped because they are or were attached to a lease.
     skipped: int = 0
 
-    def plus(self, other: Reverted) -> Reverted:
-        return Reverted(*(one + more for one, more in zip(self, other, strict=True)))
+    def plus(self, other: RevertResult) -> RevertResult:
+        return RevertResult(*(one + more for one, more in zip(self, other, strict=True)))
 
 
 #: A callback that receives each leased key and a description of how it was handled.
@@ -54,14 +54,14 @@ Report = Callable[[bytes, str], None]
 
 def revert(
     client: Client, wanted: Iterable[KeyValue], options: RevertOptions, report: Report
-) -> Reverted:
+) -> RevertResult:
     """Compare the archived keys with the cluster's current keys, and restore the missing ones.
 
     Raises:
         ZetcdError: the cluster rejected a request or did not respond, or the keys kept changing. Some keys may already
             have been restored.
     """
-    total = Reverted()
+    total = RevertResult()
     for batch in _batches(wanted):
         total = total.plus(_revert(client, batch, options, report))
     return total
@@ -69,13 +69,15 @@ def revert(
 
 def _revert(
     client: Client, batch: Sequence[KeyValue], options: RevertOptions, report: Report
-) -> Reverted:
+) -> RevertResult:
     for _ in range(_TRIES):
-        answers = client.txn().then(*(get(each.key) for each in batch)).commit().responses
-        now = {kv.key: kv for each in answers if isinstance(each, RangeResponse) for kv in each.kvs}
+        responses = client.txn().then(*(get(each.key) for each in batch)).commit().responses
+        now = {
+            kv.key: kv for each in responses if isinstance(each, RangeResponse) for kv in each.kvs
+        }
         differing = [e for e in batch if e.key not in now or now[e.key].value != e.value]
         wrong = [each for each in differing if options.overwrites or each.key not in now]
-        alive = _alive(client, wrong) if options.leased == "reattach" else frozenset()
+        alive = _live_leases(client, wrong) if options.leased == "reattach" else frozenset()
         plans = [(each, *_lease_for(each, now.get(each.key), options, alive)) for each in wrong]
         puts = [put(kv.key, kv.value, lease=lease) for kv, lease, _ in plans if lease is not None]
         unchanged = [
@@ -94,11 +96,13 @@ def _revert(
                 if outcome:
                     report(kv.key, outcome)
             equal = len(batch) - len(differing)
-            return Reverted(len(puts), len(differing) - len(wrong), equal, len(wrong) - len(puts))
+            return RevertResult(
+                len(puts), len(differing) - len(wrong), equal, len(wrong) - len(puts)
+            )
     raise ZetcdError(f"other clients keep changing keys such as {batch[0].key!r}")
 
 
-def _alive(client: Client, keys: Iterable[KeyValue]) -> frozenset[LeaseID]:
+def _live_leases(client: Client, keys: Iterable[KeyValue]) -> frozenset[LeaseID]:
     leases = sorted({each.lease for each in keys if each.lease})
     return frozenset(each for each in leases if client.time_to_live(each).ttl >= 0)
 

@@ -14,12 +14,12 @@ import structlog
 
 from zetcd.backup.archiver import Archiver, LogReplaced
 from zetcd.backup.base_schedule import NO_CHECKPOINT, is_checkpointing
-from zetcd.backup.continuity import ArchiveAhead, NotYet
+from zetcd.backup.continuity import ArchiveAhead, MemberNotReady
 from zetcd.backup.failure import report_failure, reporting_exit
 from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.member_state import poll
 from zetcd.backup.polls import POLL_SECONDS, Polls
-from zetcd.backup.repository import Keys, StoredArchive
+from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.common.scalars import Index, Revision
 from zetcd.config import Config
@@ -92,7 +92,7 @@ class RunOptions(NamedTuple):
         )
 
 
-class Archived(NamedTuple):
+class ArchivedPosition(NamedTuple):
     """The last log entry and revision that have been archived."""
 
     entry: Index
@@ -100,11 +100,11 @@ class Archived(NamedTuple):
     revision: Revision
 
 
-def opened_archiver(  # noqa: PLR0913 - as `Archiver`
+def open_archiver(  # noqa: PLR0913 - as `Archiver`
     config: Config,
     store: ObjectStore,
     seconds_max: float,
-    keys: Keys | None = None,
+    keys: ArchiveKeys | None = None,
     *,
     waits_for_bases: bool = True,
     base_seconds: float = 0.0,
@@ -140,12 +140,12 @@ def opened_archiver(  # noqa: PLR0913 - as `Archiver`
 
 
 def archive_once(
-    config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions
-) -> Archived:
+    config: Config, store: ObjectStore, keys: ArchiveKeys | None, options: RunOptions
+) -> ArchivedPosition:
     """Archive all committed entries, and then run any base backup, trial restore or pruning that is due.
 
     Raises:
-        ZetcdError, OSError: the archiver could not be opened (see `opened_archiver`), or one of the tasks failed.
+        ZetcdError, OSError: the archiver could not be opened (see `open_archiver`), or one of the tasks failed.
     """
     if other := _other_destination(config, options):
         structlog.get_logger().warning(
@@ -165,16 +165,21 @@ def archive_once(
 
 
 def _archive_once(
-    config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions, *, is_extra: bool
-) -> Archived:
+    config: Config,
+    store: ObjectStore,
+    keys: ArchiveKeys | None,
+    options: RunOptions,
+    *,
+    is_extra: bool,
+) -> ArchivedPosition:
     try:
-        archiver = _opened_once(config, store, keys, options, is_extra=is_extra)
+        archiver = _open_for_one_run(config, store, keys, options, is_extra=is_extra)
     except ArchiveAhead as ahead:
         is_all_done = not (options.base_seconds or options.prove_every)
         if not (ahead.agrees and is_all_done) or poll(config).is_running:
             raise
         structlog.get_logger().warning("nothing to archive", reason=str(ahead))
-        return Archived(ahead.committed, 0)
+        return ArchivedPosition(ahead.committed, 0)
     # Writing to a secondary archive must not affect the status reported for the member's main archive.
     summary = read_summary(Path(config.wal_dir))
     every = summary.every_seconds if is_extra and summary else 0.0
@@ -193,7 +198,7 @@ def _archive_once(
                 "a base backup is due but has not been written", error=reason
             )
         maintenance.raise_failure()
-        return Archived(archiver.index, archiver.revision)
+        return ArchivedPosition(archiver.index, archiver.revision)
 
 
 def _other_destination(config: Config, options: RunOptions) -> str:
@@ -205,8 +210,13 @@ def _other_destination(config: Config, options: RunOptions) -> str:
     return summary.destination if summary and summary.destination != options.destination else ""
 
 
-def _opened_once(
-    config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions, *, is_extra: bool
+def _open_for_one_run(
+    config: Config,
+    store: ObjectStore,
+    keys: ArchiveKeys | None,
+    options: RunOptions,
+    *,
+    is_extra: bool,
 ) -> Archiver:
     """Open an archiver for a single run.
 
@@ -216,7 +226,7 @@ def _opened_once(
     while True:
         try:
             seconds = options.base_seconds
-            return opened_archiver(
+            return open_archiver(
                 config, store, _LAST_SECONDS, keys, base_seconds=seconds, is_extra=is_extra
             )
         except ArchiveAhead:
@@ -233,7 +243,9 @@ def _maintain_once(archiver: Archiver, maintenance: ArchiveMaintenance) -> None:
     until = 0.0
     while maintenance.step(archiver, time.monotonic(), waits=True):
         # A busy member can miss a poll, so keep waiting if it does not respond, but do not extend the deadline.
-        if archiver.seen.is_running and (not until or is_checkpointing(archiver.checkpoints)):
+        if archiver.observation.is_running and (
+            not until or is_checkpointing(archiver.checkpoints)
+        ):
             until = time.monotonic() + _CHECKPOINT_SECONDS
         if time.monotonic() > until or archiver.bases.failure:
             return
@@ -251,16 +263,16 @@ def _finish(archiver: Archiver) -> None:
     end = archiver.log_end
 
     def is_settled() -> bool:
-        applied = archiver.seen.applied
+        applied = archiver.observation.applied
         reached = min(archiver.committed, applied.index if applied else 0)
-        return not archiver.seen.is_running or reached >= min(end, archiver.log_end)
+        return not archiver.observation.is_running or reached >= min(end, archiver.log_end)
 
     while not is_settled() and time.monotonic() < until:
         time.sleep(_LAST_PAUSE_SECONDS)
         archiver.step(time.monotonic())
     archiver.step(time.monotonic(), is_last=True)
     _warn_of_unconfirmed(archiver, min(end, archiver.log_end))
-    if archiver.seen.is_running and not archiver.seen.has_leader:
+    if archiver.observation.is_running and not archiver.observation.has_leader:
         structlog.get_logger().warning(
             "the member has no leader: the cluster may have later changes than its log"
         )
@@ -284,7 +296,9 @@ def waiting_seconds(seconds_max: float) -> float:
     return max(POLL_SECONDS, seconds_max - _RESERVE_SECONDS)
 
 
-def follow(config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions) -> None:
+def follow(
+    config: Config, store: ObjectStore, keys: ArchiveKeys | None, options: RunOptions
+) -> None:
     """Archive continuously until SIGTERM or SIGINT, then flush the remaining committed entries and return.
 
     Raises:
@@ -295,7 +309,7 @@ def follow(config: Config, store: ObjectStore, keys: Keys | None, options: RunOp
 
     def begin() -> Archiver:
         seconds, bases = waiting_seconds(options.every), options.base_seconds
-        return opened_archiver(
+        return open_archiver(
             config, store, seconds, keys, waits_for_bases=False, base_seconds=bases, polls=polls
         )
 
@@ -310,16 +324,16 @@ def follow(config: Config, store: ObjectStore, keys: Keys | None, options: RunOp
         reporting_exit(Path(config.wal_dir)),
         stop_signals() as signals,
         polls.every_second(),
-        closing(Following(begin, options, Path(config.wal_dir))) as following,
+        closing(ArchiverLoop(begin, options, Path(config.wal_dir))) as following,
     ):
         with suppress(OSError):
             store.remove_leftovers()
-        while not select.select([signals], [], [], following.turn(is_last=False))[0]:
+        while not select.select([signals], [], [], following.run_once(is_last=False))[0]:
             pass
-        following.turn(is_last=True)
+        following.run_once(is_last=True)
 
 
-class Following:
+class ArchiverLoop:
     """Starts an archiver as soon as possible, and recreates it whenever the member's log is replaced."""
 
     def __init__(
@@ -348,7 +362,7 @@ class Following:
         self.close()
         self._maintenance = self._new_maintenance()
 
-    def turn(self, *, is_last: bool) -> float:
+    def run_once(self, *, is_last: bool) -> float:
         """Run one archiving step, and return the delay before the next one."""
         try:
             try:
@@ -381,7 +395,7 @@ class Following:
         archiver.step(now)
         if archiver.index:
             self._maintenance.step(archiver, now, waits=False)
-        if archiver.seen.is_running or archiver.committed >= archiver.log_end:
+        if archiver.observation.is_running or archiver.committed >= archiver.log_end:
             self._confirmed_at = now
         elif now - self._confirmed_at > _QUIET_SECONDS:
             _warn_of_unconfirmed(archiver, archiver.log_end)
@@ -401,7 +415,7 @@ class Following:
             if self._wal_dir is not None:
                 report_failure(self._wal_dir, error)
         # Keep the delay short while waiting for the member, so that its first writes are archived promptly.
-        is_waiting = isinstance(error, NoLogYet | NotYet | UnreadableLog)
+        is_waiting = isinstance(error, NoLogYet | MemberNotReady | UnreadableLog)
         self._pause = POLL_SECONDS if is_waiting else min(2 * self._pause, _PAUSE_SECONDS_MAX)
         return self._pause
 

@@ -24,7 +24,7 @@ _TIMES: Final = (
 )
 
 
-def typed_duration(text: str, field: str) -> float:
+def parse_user_duration(text: str, field: str) -> float:
     """Parse a duration such as ``90m``, ``7d``, ``1d12h`` or ``2 weeks`` into seconds.
 
     Raises:
@@ -37,7 +37,7 @@ def typed_duration(text: str, field: str) -> float:
     return seconds
 
 
-def typed_time(text: str, field: str, now: float) -> int:
+def parse_user_time(text: str, field: str, now: float) -> int:
     """Parse a time into milliseconds since the Unix epoch.
 
     ``now`` is given in seconds. Relative times are truncated to whole seconds.

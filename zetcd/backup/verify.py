@@ -11,16 +11,16 @@ from typing import NamedTuple
 
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import naming_the_last_good, opened_store
+from zetcd.backup.restore import annotate_last_good, open_initial_store
 from zetcd.common.scalars import Index, Revision
-from zetcd.core.archive.cover import Contents, Route, is_broken, routes
+from zetcd.core.archive.cover import Contents, RestoreChain, is_broken, restore_chains
 from zetcd.core.archive.manifests import manifest_name
-from zetcd.core.archive.segment import Description
+from zetcd.core.archive.segment import SegmentDescription
 from zetcd.errors import CorruptArchive, InvariantViolation, NotArchived
 from zetcd.messages.raft import LogEntry
 
 
-class Proved(NamedTuple):
+class VerifiedRange(NamedTuple):
     """A range of archived entries that has been verified as restorable."""
 
     first: Index
@@ -30,7 +30,9 @@ class Proved(NamedTuple):
     compared: int
 
 
-def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> tuple[Proved, ...]:
+def verify(
+    archive: StoredArchive, scratch: Path | None, progress: Progress
+) -> tuple[VerifiedRange, ...]:
     """Read every base backup and segment, and run a trial restore of the entire archive.
 
     Raises:
@@ -39,7 +41,7 @@ def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> 
         OSError: the archive is unreachable, or there is not enough disk space.
     """
     contents = archive.contents()
-    wanted = _longest(contents)
+    wanted = _covering_routes(contents)
     if not wanted:
         raise NotArchived("the archive does not contain any restorable data yet")
     started = [route.base for route in wanted]
@@ -51,7 +53,7 @@ def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> 
     for name in contents.segments:
         if name not in read:
             archive.segment(name)
-    proved = tuple(_proved(archive, route, scratch, progress) for route in wanted)
+    proved = tuple(_verify_route(archive, route, scratch, progress) for route in wanted)
     archive.records.history()
     archive.records.manifests(contents.bases)
     archive.records.periods(archive.sizes())
@@ -74,7 +76,7 @@ def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> 
     return proved
 
 
-def gaps_between(proved: Sequence[Proved]) -> list[tuple[Index, Index]]:
+def gaps_between(proved: Sequence[VerifiedRange]) -> list[tuple[Index, Index]]:
     """Return the first and last entry of each gap in the archive.
 
     Pruned entries that follow a daily or weekly base backup do not count as a gap.
@@ -83,32 +85,35 @@ def gaps_between(proved: Sequence[Proved]) -> list[tuple[Index, Index]]:
     return [(a.last + 1, b.first) for a, b in pairwise(ranges) if a.last + 1 < b.first]
 
 
-def _longest(contents: Contents) -> list[Route]:
+def _covering_routes(contents: Contents) -> list[RestoreChain]:
     """Return restore routes that together cover the entire archive, in ascending order.
 
     Each restore route starts from the oldest possible base backup.
     """
-    found: list[Route] = []
-    for route in sorted(routes(contents), key=lambda each: each.first):
+    found: list[RestoreChain] = []
+    for route in sorted(restore_chains(contents), key=lambda each: each.first):
         if not found or route.last > found[-1].last:
             found.append(route)
     return found
 
 
-def _proved(
-    archive: StoredArchive, route: Route, scratch: Path | None, progress: Progress
-) -> Proved:
+def _verify_route(
+    archive: StoredArchive, route: RestoreChain, scratch: Path | None, progress: Progress
+) -> VerifiedRange:
     with tempfile.TemporaryDirectory(prefix="zetcd-verify-", dir=scratch) as name:
-        replay = opened_store(archive, route, Path(name), None, progress)
-        with closing(replay), naming_the_last_good(replay):
+        replay = open_initial_store(archive, route, Path(name), None, progress)
+        with closing(replay), annotate_last_good(replay):
             compared = 0
             for segment in archive.segments(route):
                 compared += _execute(replay, segment.description, segment.entries, progress)
-            return Proved(route.first, route.last, replay.state.current_revision, compared)
+            return VerifiedRange(route.first, route.last, replay.state.current_revision, compared)
 
 
 def _execute(
-    replay: ArchiveReplay, description: Description, entries: Sequence[LogEntry], progress: Progress
+    replay: ArchiveReplay,
+    description: SegmentDescription,
+    entries: Sequence[LogEntry],
+    progress: Progress,
 ) -> int:
     """Replay a segment and verify the revision recorded at each timestamp.
 

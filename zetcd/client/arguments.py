@@ -99,7 +99,7 @@ def check_function(field: str, function: object) -> None:
         )
 
 
-def checked(request: M) -> tuple[M, bytes]:
+def validate_and_encode(request: M) -> tuple[M, bytes]:
     """Convert a request's text fields to bytes, and return both the request and its encoded form.
 
     Raises:
@@ -115,7 +115,7 @@ def checked(request: M) -> tuple[M, bytes]:
         except (TypeError, ValueError, OverflowError, BufferError):
             result, body = None, b""
         if result is None:
-            result = _converted("request", request, kind)
+            result = _convert("request", request, kind)
             body = encode(result)
         if type(result) is TxnRequest:
             _check_operands(result)
@@ -135,7 +135,7 @@ def _fields(kind: type) -> tuple[tuple[str, object], ...]:
     return tuple((name, hints[name]) for name in cast(type[Message], kind).__struct_fields__)
 
 
-def _converted(field: str, value: object, hint: object) -> object:
+def _convert(field: str, value: object, hint: object) -> object:
     """Convert ``value`` to the type ``hint``, or raise an error that identifies ``field``."""
     if type(value) is hint and not isinstance(value, Message):
         return _encodable(field, value)
@@ -144,14 +144,14 @@ def _converted(field: str, value: object, hint: object) -> object:
         if not isinstance(value, tuple | list | set | frozenset):
             raise wrong_type(field, value, "a tuple or a list")
         inner = get_args(hint)[0]
-        return tuple(_converted(field, each, inner) for each in value)
+        return tuple(_convert(field, each, inner) for each in value)
     for kind in get_args(hint) if isinstance(hint, UnionType) else (cast(type, hint),):
         if kind is bytes and isinstance(value, bytes | str | bytearray | memoryview):
             return as_bytes(field, value)
         if issubclass(kind, IntEnum) and type(value) is int:
             return _member(field, value, kind)
         if isinstance(value, kind) and isinstance(value, Message):
-            return kind(*[_converted(name, getattr(value, name), of) for name, of in _fields(kind)])
+            return kind(*[_convert(name, getattr(value, name), of) for name, of in _fields(kind)])
         if isinstance(value, kind) and isinstance(value, bool) == (kind is bool):
             return _encodable(field, value)
     raise wrong_type(field, value, _DESCRIPTIONS.get(hint) or str(getattr(hint, "__name__", hint)))

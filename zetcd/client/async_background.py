@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 
-from zetcd.client.forks import Owner
+from zetcd.client.forks import OwnerProcess
 from zetcd.errors import Canceled
 
 
@@ -15,7 +15,7 @@ class AsyncBackground:
     def __init__(self, name: str, loop: Callable[[], Coroutine[None, None, None]]) -> None:
         self._name = name
         self._loop = loop
-        self.owner = Owner()
+        self.owner = OwnerProcess()
         self.is_stopped = False
 
     def start(self) -> None:

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final, Self, TypeVar, overload
 
 from zetcd.client.arguments import as_bytes
 from zetcd.client.async_background import AsyncBackground
-from zetcd.client.connection import Connection, doubling_pause
+from zetcd.client.connection import Connection, backoff_delay
 from zetcd.client.log import logger
 from zetcd.client.requests import prefix_range
 from zetcd.common.scalars import Revision
@@ -123,15 +123,15 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
 
     def _locked(self) -> threading.RLock:
         if self._background.owner.is_parent:
-            self._background.restart_in_child(self._leave_parent)
+            self._background.restart_in_child(self._reset_after_fork)
         return self._mutex
 
-    async def _leave_parent(self) -> None:
+    async def _reset_after_fork(self) -> None:
         """Refresh the cache before the first read in a forked child, since it may be long out of date."""
         self._mutex, self._watch = threading.RLock(), None
         if self._applying is not None:
             self._apply(self._applying)
-        if self._is_wanted():
+        if self._should_run():
             with contextlib.suppress(ZetcdError):
                 await self._connect()
 
@@ -140,28 +140,28 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
         self._background.start()
         return self
 
-    def _is_wanted(self) -> bool:
+    def _should_run(self) -> bool:
         return not self._background.is_stopped and not self._client.is_closed
 
     def _is_on_connection(self) -> bool:
         connection = self._client._session.connection
-        return self._is_wanted() and connection is not None and connection is self._connection
+        return self._should_run() and connection is not None and connection is self._connection
 
     async def _keep_current(self) -> None:
         options, failures, rng = self._client.options, 0, random.Random()  # noqa: S311 - jitter
-        while self._is_wanted():
+        while self._should_run():
             try:
                 watch = self._watch or await self._connect()
                 failures = 0
                 await self._follow(watch)
             except ZetcdError as error:
-                if not failures and self._is_wanted():
+                if not failures and self._should_run():
                     logger().warning("the cache of %r is disconnected: %s", self._prefix, error)
                 failures += 1
             finally:
                 self._end_watch()
             await self._background.pause(
-                doubling_pause(rng, options.reconnect_pause, options.reconnect_pause_max, failures)
+                backoff_delay(rng, options.reconnect_pause, options.reconnect_pause_max, failures)
             )
 
     async def _connect(self) -> AsyncWatch:

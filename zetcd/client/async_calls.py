@@ -26,7 +26,7 @@ from zetcd.client.requests import (
     put_ttl,
     watch_request,
 )
-from zetcd.client.snapshot import saving
+from zetcd.client.snapshot import download_steps
 from zetcd.client.txn import Conditions
 from zetcd.common.scalars import LeaseID, NodeID, Revision
 from zetcd.errors import InvalidArgument, LeaseNotFound, ZetcdError
@@ -193,7 +193,7 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     ) -> LeaseRevokeResponse:
         """Revoke a lease and delete its keys."""
         if (clock := self._lease_clocks.get(lease_id)) is not None:
-            clock.give_up()
+            clock.mark_lost()
         return await self.call(LeaseRevokeRequest(lease_id), LeaseRevokeResponse, timeout)
 
     async def keep_alive_once(
@@ -281,7 +281,7 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
         Raises:
             CorruptSnapshot: the snapshot was corrupted in transit.
         """
-        reads = saving(write)
+        reads = download_steps(write)
         request = next(reads)
         while True:
             response = await self.call(request, SnapshotReadResponse, timeout)

@@ -19,7 +19,7 @@ from typing import cast
 
 from zetcd.client.async_calls import AsyncCalls, AsyncTxn
 from zetcd.client.async_watch import AsyncWatch
-from zetcd.client.call import Call, closed
+from zetcd.client.call import Call, closed_error
 from zetcd.client.connection import SessionState
 from zetcd.client.requests import Request, Response
 from zetcd.client.transport import RECEIVE_FRAMES_MAX
@@ -48,7 +48,7 @@ class AsyncClient(AsyncCalls):
 
     def close(self) -> None:
         """Close the session and its sockets, and cancel pending calls and watches."""
-        self._notice_fork()
+        self._check_fork()
         if self._session.state is SessionState.CLOSED:
             return
         self._unwatch()
@@ -61,7 +61,7 @@ class AsyncClient(AsyncCalls):
         self._transport.close()
 
     async def call_any(self, request: Request, timeout: float | None = None) -> Response:
-        self._notice_fork()
+        self._check_fork()
         self._check_open()
         call = Call(request, self._deadline(timeout))
         now = self._now()
@@ -75,7 +75,7 @@ class AsyncClient(AsyncCalls):
         except Canceled:
             if call.is_done:
                 raise
-            raise closed((call,)) from None
+            raise closed_error((call,)) from None
         except asyncio.CancelledError:
             self._session.cancel(call, time.monotonic())
             self._flush()
@@ -85,7 +85,7 @@ class AsyncClient(AsyncCalls):
         """Sleep without blocking other tasks."""
         await asyncio.sleep(seconds)
 
-    async def _wait_news(
+    async def _wait_readable(
         self, stream: WatchStream, until: float, *, is_opening: bool = False
     ) -> None:
         self._check_open()
@@ -127,7 +127,7 @@ class AsyncClient(AsyncCalls):
             )
         self._loop = loop
 
-    def _turn(self) -> None:
+    def _run_once(self) -> None:
         """Read all available frames and process any expired timers."""
         self._is_turn_planned = False
         session, transport = self._session, self._transport
@@ -135,7 +135,7 @@ class AsyncClient(AsyncCalls):
             return
         number, now = transport.number, time.monotonic()
         # The order matters: frames received before a disconnect must be processed before the disconnect itself.
-        loss = transport.loss()
+        loss = transport.disconnect_reason()
         frames = transport.receive()
         for frame in frames:
             if session.connection is None or session.connection.number != number:
@@ -146,13 +146,13 @@ class AsyncClient(AsyncCalls):
         if now >= session.wake_at:
             session.handle_timer(now)
         if len(frames) >= RECEIVE_FRAMES_MAX:
-            self._plan_turn()
+            self._schedule_iteration()
         self._flush()
 
-    def _plan_turn(self) -> None:
+    def _schedule_iteration(self) -> None:
         if not self._is_turn_planned and self._loop is not None:
             self._is_turn_planned = True
-            self._loop.call_soon(self._turn)
+            self._loop.call_soon(self._run_once)
 
     def _flush(self) -> None:
         """Open a new connection if the session has requested one, and send any queued frames."""
@@ -166,7 +166,7 @@ class AsyncClient(AsyncCalls):
             transport.send(session.outbox)
             session.outbox.clear()
             # Check for input, because sending may have consumed ZeroMQ's edge-triggered notification.
-            self._plan_turn()
+            self._schedule_iteration()
         if session.completed:
             self._finish_calls()
         if session.watches.woken:
@@ -193,14 +193,14 @@ class AsyncClient(AsyncCalls):
         self._unwatch()
         connection = self._session.connection
         if connection is None:
-            self._transport.shut()
+            self._transport.disconnect()
             return
         self._transport.open(connection.number, connection.endpoint)
         for socket in self._transport.sockets:
             descriptor = socket.fileno()
             self._descriptors += (descriptor,)
-            self._loop.add_reader(descriptor, self._turn)
-        self._plan_turn()
+            self._loop.add_reader(descriptor, self._run_once)
+        self._schedule_iteration()
 
     def _unwatch(self) -> None:
         for descriptor in self._descriptors:
@@ -219,7 +219,7 @@ class AsyncClient(AsyncCalls):
     def _on_timer(self) -> None:
         self._timer = None
         self._timer_at = float("inf")
-        self._turn()
+        self._run_once()
 
 
 def _wake(waiter: object) -> None:

@@ -88,7 +88,7 @@ class AsyncLeaseSession:
         """Revoke the lease, deleting all keys attached to it."""
         if self._is_closed or self._clock.owner.is_parent:
             return
-        self._clock.give_up()
+        self._clock.mark_lost()
         self._task.cancel()
         if not self.lost.is_set():
             await clean_up(self._client, self._revoke)
@@ -97,7 +97,7 @@ class AsyncLeaseSession:
     async def _revoke(self, client: AsyncCalls) -> None:
         with contextlib.suppress(LeaseNotFound):
             await client.lease_revoke(self.lease_id)
-        self._clock.gone()
+        self._clock.mark_gone()
 
     async def orphan(self) -> None:
         """Stop renewing the lease without revoking it, so that it expires after its TTL."""
@@ -121,10 +121,10 @@ class AsyncLeaseSession:
                 self._clock.renewed(begun + renewal.ttl)
                 pause = self.ttl * RENEW_SHARE
             except LeaseNotFound:
-                self._clock.gone()
+                self._clock.mark_gone()
             except ZetcdError:
                 pause = RENEW_RETRY_SECONDS
-        self._clock.give_up()
+        self._clock.mark_lost()
         logger().warning("lease %x is lost, and with it its locks", self.lease_id)
         self.lost.set()
         if self._on_lost is not None and inspect.isawaitable(result := self._on_lost()):
@@ -169,7 +169,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
         if self._nest(caller):
             return True
         if (claim := self._take_from(caller)) is None:
-            if not waits and self._session._claims.is_wanted(self._name):
+            if not waits and self._session._claims.is_in_use(self._name):
                 return False
             claim = await self._take_claim()
         own = await self._compete(claim, value, waits=waits)
@@ -188,7 +188,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
         joining = GracefulTask(run(claim.join(value)))
         try:
             own, is_owner = await joining.outcome()
-            return await run(claim.take_turn(own, is_owner=is_owner, waits=waits))
+            return await run(claim.wait_for_ownership(own, is_owner=is_owner, waits=waits))
         except BaseException:
             await GracefulTask(self._withdraw(claim, joining)).wait_briefly()
             raise
@@ -225,7 +225,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
             self._session._end(claim)
 
     async def _release(self) -> None:
-        claim, own = self._let_go()
+        claim, own = self._record_release()
         if claim is not None:
             await finish(self._leave(claim))
         elif own is not None and not self._clock.is_gone:

@@ -94,7 +94,7 @@ class AsyncRegistration:
 
     async def _deregister(self, client: AsyncCalls) -> None:
         await self._background.stop()
-        self._clock.give_up()
+        self._clock.mark_lost()
         try:
             await self._check_key(client, None)
         finally:
@@ -117,11 +117,11 @@ class AsyncRegistration:
         await client.put(self.key, self._value, lease=self.lease_id, timeout=timeout)
         self._clock = LeaseClock(begun + self._ttl)
 
-    def _is_wanted(self) -> bool:
+    def _should_run(self) -> bool:
         return not self._background.is_stopped and not self._client.is_closed
 
     async def _maintain(self) -> None:
-        while self._is_wanted():
+        while self._should_run():
             await self._renew_until_lost()
             self._report("lost", self._on_lost)
             await self._restore()
@@ -131,13 +131,13 @@ class AsyncRegistration:
         pause = self._ttl * RENEW_SHARE
         while self.is_registered:
             await self._background.pause(pause)
-            if not self._is_wanted():
+            if not self._should_run():
                 return
             try:
                 await self._renew()
                 pause = self._ttl * RENEW_SHARE
             except LeaseNotFound:
-                self._clock.gone()
+                self._clock.mark_gone()
             except ZetcdError:
                 pause = RENEW_RETRY_SECONDS
 
@@ -153,13 +153,13 @@ class AsyncRegistration:
         with contextlib.suppress(PermissionDenied):
             found = (await client.get(self.key, timeout=timeout)).kvs
             if not found:
-                self._clock.give_up()
+                self._clock.mark_lost()
             elif not found[0].lease:
                 txn = client.txn().when(mod_revision(self.key) == found[0].mod_revision)
                 await txn.then(put(self.key, found[0].value, lease=self.lease_id)).commit(timeout)
 
     async def _restore(self) -> None:
-        while self._is_wanted():
+        while self._should_run():
             try:
                 await self._register(None)
                 return
@@ -168,7 +168,7 @@ class AsyncRegistration:
             await self._background.pause(RENEW_RETRY_SECONDS)
 
     def _report(self, change: str, callback: Callable[[], object] | None) -> None:
-        if not self._is_wanted():
+        if not self._should_run():
             return
         logger().warning("the registration of %r is %s", self.key, change)
         try:

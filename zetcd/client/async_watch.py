@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from zetcd.client.arguments import as_seconds
 from zetcd.client.async_base import AsyncClientBase
-from zetcd.client.forks import Owner
+from zetcd.client.forks import OwnerProcess
 from zetcd.client.recipe import CloseWatch, Emit, NextResponse, OpenWatch, Step, StepResult
 from zetcd.client.watch_stream import WatchStream
 from zetcd.common.scalars import Revision
@@ -34,7 +34,7 @@ class AsyncWatch:
     def __init__(self, client: AsyncClientBase, stream: WatchStream) -> None:
         self._client = client
         self._stream = stream
-        self._owner = Owner()
+        self._owner = OwnerProcess()
         #: The response that `events` is currently iterating over, along with its remaining events.
         self._begun: WatchResponse | None = None
         self._unread: deque[Event] = deque()
@@ -100,7 +100,7 @@ class AsyncWatch:
                     client._flush()
             if response is not None or now >= until:
                 return response
-            await client._wait_news(stream, until)
+            await client._wait_readable(stream, until)
         return None
 
     async def wait_created(self, deadline: float) -> None:
@@ -113,7 +113,7 @@ class AsyncWatch:
         while not stream.is_created and stream.error is None:
             if time.monotonic() >= deadline:
                 raise stream.last_error or self._client._session.last_error or DeadlineExceeded()
-            await self._client._wait_news(stream, deadline, is_opening=True)
+            await self._client._wait_readable(stream, deadline, is_opening=True)
         # Errors that occur after the watch is created are deferred until all preceding responses have been read.
         if stream.error is not None and not stream.is_created:
             raise stream.error
@@ -121,7 +121,7 @@ class AsyncWatch:
     async def wait_news(self, until: float) -> None:
         """Wait until the watch is ready to be read or the monotonic time ``until`` is reached."""
         self._check_process()
-        await self._client._wait_news(self._stream, until)
+        await self._client._wait_readable(self._stream, until)
 
     def request_progress(self) -> None:
         """Request a progress notification, which reports the revision up to which all events have been sent.

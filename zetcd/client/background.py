@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 
-from zetcd.client.forks import Owner, wait_in_process
+from zetcd.client.forks import OwnerProcess, wait_in_process
 from zetcd.client.log import logger
 
 
@@ -16,7 +16,7 @@ class Background:
         """Prepare to run ``loop``, which must return once `is_stopped` is true."""
         self._name = name
         self._loop = loop
-        self.owner = Owner()
+        self.owner = OwnerProcess()
         self.is_stopped = False
         # Import logging before starting the thread. If the process forked while the thread was importing it, the child
         # would inherit a held import lock.

@@ -17,11 +17,11 @@ from typing import TYPE_CHECKING, Self, TypeVar
 from weakref import WeakValueDictionary
 
 from zetcd.client.arguments import as_seconds
-from zetcd.client.call import wrong_answer
+from zetcd.client.call import unexpected_response
 from zetcd.client.connection import SessionState
 from zetcd.client.curve import with_absolute_paths
-from zetcd.client.forks import Owner
-from zetcd.client.options import ClientOptions, merged
+from zetcd.client.forks import OwnerProcess
+from zetcd.client.options import ClientOptions, merge_options
 from zetcd.client.requests import Request, Response
 from zetcd.client.session import ClientSession
 from zetcd.client.transport import Link, close_when_collected, transport_for
@@ -61,13 +61,13 @@ class ClientBase(ABC):
         Raises:
             InvalidArgument: an endpoint is invalid.
         """
-        self._options = merged(
+        self._options = merge_options(
             options, endpoints, timeout, user=user, password=password, token=token
         )
         #: Options for opening additional connections, including the credentials from the most recent `authenticate`
         #: call.
         self._login_options = self._options
-        self._owner = Owner()
+        self._owner = OwnerProcess()
         self._prepare(transport_for)
         # Lease sessions and forked children read the key files again.
         self._options = self._login_options = replace(
@@ -81,7 +81,7 @@ class ClientBase(ABC):
         # The mutex is reentrant because the client may be called from a signal handler or a finalizer.
         self._mutex = threading.RLock()
         self._session = ClientSession(self._login_options, random.Random())  # noqa: S311 - jitter
-        self._transport = make_transport(self._login_options, self._session.frames_owed)
+        self._transport = make_transport(self._login_options, self._session.frames_expected)
         self._prepare_waiting()
         close_when_collected(self, self._transport, self._session)
         #: Tracks the expiry time of each lease session that uses this client.
@@ -139,7 +139,7 @@ class ClientBase(ABC):
         """
         response = self.call_any(request, timeout)
         if type(response) is not kind:
-            raise wrong_answer(request, response)
+            raise unexpected_response(request, response)
         return response
 
     def _locked(self) -> threading.RLock:
@@ -147,14 +147,14 @@ class ClientBase(ABC):
 
         In a forked child, the mutex, the session and the transport are recreated first.
         """
-        self._notice_fork()
+        self._check_fork()
         return self._mutex
 
-    def _notice_fork(self) -> None:
+    def _check_fork(self) -> None:
         if self._owner.is_parent:
-            self._owner.take_over(self._leave_parent)
+            self._owner.take_over(self._reset_after_fork)
 
-    def _leave_parent(self) -> None:
+    def _reset_after_fork(self) -> None:
         if self.is_closed:
             self._mutex = threading.RLock()
         else:
@@ -201,7 +201,9 @@ class ClientBase(ABC):
         """Open a new connection if the session has requested one, and send any queued frames."""
 
     @abstractmethod
-    def _wait_news(self, stream: WatchStream, until: float, *, is_opening: bool = False) -> None:
+    def _wait_readable(
+        self, stream: WatchStream, until: float, *, is_opening: bool = False
+    ) -> None:
         """Wait until ``stream`` is ready to be read or the monotonic time ``until`` is reached.
 
         If ``is_opening`` is true, also return as soon as the watch has been created.

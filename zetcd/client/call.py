@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from zetcd.api.calls import CALLS, Repeated, kinds_with
-from zetcd.client.arguments import checked
-from zetcd.client.connection import answer_seconds
+from zetcd.api.calls import CALLS, RetryPolicy, kinds_with
+from zetcd.client.arguments import validate_and_encode
+from zetcd.client.connection import response_margin_seconds
 from zetcd.client.requests import Request, Response
 from zetcd.errors import (
     BadFrame,
@@ -23,8 +23,8 @@ from zetcd.messages.cluster import MoveLeaderRequest
 from zetcd.messages.kv import KeyValue, RangeRequest, TxnRequest
 from zetcd.messages.limits import LimitSetRequest
 
-_REPEATABLE: Final = kinds_with(Repeated.ALWAYS)
-_TRACEABLE: Final = kinds_with(Repeated.IF_NOT_EXECUTED)
+_IDEMPOTENT: Final = kinds_with(RetryPolicy.ALWAYS)
+_TRACEABLE: Final = kinds_with(RetryPolicy.IF_NOT_EXECUTED)
 _NEVER_HELD: Final = frozenset([kind for kind, row in CALLS.items() if not row.waits_for_fence])
 
 
@@ -47,13 +47,13 @@ class CanceledInFlight(Canceled, UnknownOutcome):
         self.number = Canceled.number
 
 
-def is_repeatable(request: Request) -> bool:
+def is_idempotent(request: Request) -> bool:
     """Return whether the request is idempotent."""
     kind = type(request)
     if kind is TxnRequest:
         assert isinstance(request, TxnRequest)
         return all(type(each) is RangeRequest for each in request.success + request.failure)
-    return kind in _REPEATABLE
+    return kind in _IDEMPOTENT
 
 
 class Call:
@@ -73,7 +73,7 @@ class Call:
         "error",
         "feature",
         "is_done",
-        "is_repeatable",
+        "is_idempotent",
         "is_retried",
         "is_sent",
         "last_error",
@@ -92,10 +92,10 @@ class Call:
         Raises:
             InvalidArgument: the request cannot be encoded.
         """
-        request, self.body = checked(request)
+        request, self.body = validate_and_encode(request)
         self.request = request
         self.deadline = self._retry_until = deadline
-        self.is_repeatable = is_repeatable(request)
+        self.is_idempotent = is_idempotent(request)
         #: Whether to retry the call if it is rejected. Leadership transfers are not retried, because the caller needs
         #: to see the "not leader" error.
         self.is_retried = type(request) is not MoveLeaderRequest
@@ -138,8 +138,8 @@ class Call:
 
     def has_time_to_retry(self, at: float) -> bool:
         """Return whether retrying a rejected call at time ``at`` would leave enough time before its deadline."""
-        if not self.is_repeatable:
-            reserve = answer_seconds(self.deadline - self.sent_at)
+        if not self.is_idempotent:
+            reserve = response_margin_seconds(self.deadline - self.sent_at)
             self._retry_until = min(self._retry_until, self.deadline - reserve)
         return at < self._retry_until
 
@@ -151,9 +151,9 @@ class Call:
         assert self.result is not None
         return self.result
 
-    def expired(self, connection_error: ZetcdError | None) -> ZetcdError:
+    def timeout_error(self, connection_error: ZetcdError | None) -> ZetcdError:
         """Return the error to raise when the call's deadline has passed."""
-        if self.is_sent and not self.is_repeatable:
+        if self.is_sent and not self.is_idempotent:
             if isinstance(self.last_error, UnknownOutcome):
                 return self.last_error
             return UnknownOutcome("timed out waiting for a response; the outcome is unknown")
@@ -175,17 +175,17 @@ def unknown_outcome(cause: ZetcdError) -> UnknownOutcome:
     return error
 
 
-def closed(calls: Iterable[Call]) -> Canceled:
+def closed_error(calls: Iterable[Call]) -> Canceled:
     """Return the error to raise when the client is closed while a caller is waiting for ``calls``."""
-    if any(call.is_sent and not call.is_repeatable for call in calls):
+    if any(call.is_sent and not call.is_idempotent for call in calls):
         return CanceledInFlight("the client was closed; the outcome of the write is unknown")
     return Canceled("the client was closed")
 
 
-def wrong_answer(request: Request, response: Response) -> ZetcdError:
+def unexpected_response(request: Request, response: Response) -> ZetcdError:
     """Return the error to raise when the response type does not match the request."""
     error = BadFrame(f"{type(response).__name__} answers {type(request).__name__}")
-    return error if is_repeatable(request) else unknown_outcome(error)
+    return error if is_idempotent(request) else unknown_outcome(error)
 
 
 def lost_in_flight(reason: str) -> UnknownOutcome:

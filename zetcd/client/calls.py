@@ -23,7 +23,7 @@ from zetcd.client.requests import (
     put_ttl,
     watch_request,
 )
-from zetcd.client.snapshot import saving
+from zetcd.client.snapshot import download_steps
 from zetcd.client.txn import Conditions
 from zetcd.client.update import compare_and_swap
 from zetcd.client.users import UserCalls
@@ -193,7 +193,7 @@ class Calls(WatchCalls, UserCalls):
     ) -> LeaseRevokeResponse:
         """Revoke a lease and delete its keys."""
         if (clock := self._lease_clocks.get(lease_id)) is not None:
-            clock.give_up()
+            clock.mark_lost()
         return self.call(LeaseRevokeRequest(lease_id), LeaseRevokeResponse, timeout)
 
     def keep_alive_once(
@@ -279,7 +279,7 @@ class Calls(WatchCalls, UserCalls):
         Raises:
             CorruptSnapshot: the snapshot was corrupted in transit.
         """
-        reads = saving(write)
+        reads = download_steps(write)
         request = next(reads)
         while True:
             response = self.call(request, SnapshotReadResponse, timeout)

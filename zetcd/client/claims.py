@@ -17,7 +17,7 @@ from typing import Final, Generic, TypeVar
 from zetcd.client import recipe
 from zetcd.client.caller import Caller
 from zetcd.client.fence import Fence
-from zetcd.client.forks import Owner
+from zetcd.client.forks import OwnerProcess
 from zetcd.client.log import logger
 from zetcd.client.recipe import Contender, Ownership, Step, StepResult
 from zetcd.client.txn import create_revision
@@ -46,7 +46,7 @@ class LeaseClock:
         self._is_lost = False
         #: The process that owns the lease. A forked child does not hold its parent's lease, and never deletes the keys
         #: attached to it.
-        self.owner = Owner()
+        self.owner = OwnerProcess()
         #: Whether the cluster has confirmed that the lease and its keys no longer exist.
         self.is_gone = False
 
@@ -62,11 +62,11 @@ class LeaseClock:
         if not self.is_lost:
             self._expiry = expiry
 
-    def give_up(self) -> None:
+    def mark_lost(self) -> None:
         """Mark the lease as lost."""
         self._is_lost = True
 
-    def gone(self) -> None:
+    def mark_gone(self) -> None:
         """Record that the lease no longer exists in the cluster."""
         self._is_lost = self.is_gone = True
 
@@ -125,7 +125,7 @@ class Claim(Generic[Mutex]):
         Return None if another contender is the owner and ``waits`` is false. The caller must eventually call `abandon`.
         """
         own, is_owner = yield from self.join(value)
-        return (yield from self.take_turn(own, is_owner=is_owner, waits=waits))
+        return (yield from self.wait_for_ownership(own, is_owner=is_owner, waits=waits))
 
     def join(self, value: bytes) -> Generator[Step, StepResult, tuple[Ownership, bool]]:
         """Run the part of `acquire` that writes. Return the key, and whether it is first in the queue."""
@@ -134,7 +134,7 @@ class Claim(Generic[Mutex]):
             yield from self.clean_up()
         return (yield from self._enqueue(value))
 
-    def take_turn(
+    def wait_for_ownership(
         self, own: Ownership, *, is_owner: bool, waits: bool
     ) -> Generator[Step, StepResult, Ownership | None]:
         """Run the part of `acquire` that only reads and waits."""
@@ -230,7 +230,7 @@ class Claims(Generic[Mutex]):
             if not claim.attempts_count and not claim.needs_clean_up:
                 del self._by_name[claim.contender.name]
 
-    def is_wanted(self, name: bytes) -> bool:
+    def is_in_use(self, name: bytes) -> bool:
         """Return whether any caller is holding or waiting for the lock or election called ``name``."""
         claim = self._by_name.get(name)
         return claim is not None and claim.attempts_count > 0
@@ -329,7 +329,7 @@ class Holding(Generic[Mutex]):
             claim, self._claim, self._holder, self._inner_count = self._claim, None, None, 0
             return claim
 
-    def _let_go(self) -> tuple[Claim[Mutex] | None, Ownership | None]:
+    def _record_release(self) -> tuple[Claim[Mutex] | None, Ownership | None]:
         """Record a release, and return the claim and the key to give up, if any."""
         if self._clock.owner.is_parent:
             return None, None

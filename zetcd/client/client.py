@@ -19,7 +19,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from zetcd.client.arguments import WrongType, as_seconds
-from zetcd.client.call import Call, closed
+from zetcd.client.call import Call, closed_error
 from zetcd.client.calls import Calls, Txn
 from zetcd.client.connection import SessionState
 from zetcd.client.forks import keep_inherited
@@ -83,8 +83,10 @@ class Client(Calls):
         """Sleep while continuing to service the session and its watches."""
         self._wait_for(lambda: False, time.monotonic() + as_seconds(seconds, field="seconds"))
 
-    def _wait_news(self, stream: WatchStream, until: float, *, is_opening: bool = False) -> None:
-        self._wait_for(lambda: stream.has_news or (is_opening and stream.is_created), until)
+    def _wait_readable(
+        self, stream: WatchStream, until: float, *, is_opening: bool = False
+    ) -> None:
+        self._wait_for(lambda: stream.is_readable or (is_opening and stream.is_created), until)
 
     def _end_watch(self, stream: WatchStream) -> None:
         if not self.is_closed:
@@ -103,7 +105,7 @@ class Client(Calls):
                     self._expire(call)
         except BaseException as error:
             if isinstance(error, Canceled) and self.is_closed:
-                raise closed(calls) from None
+                raise closed_error(calls) from None
             with self._locked():
                 if not self.is_closed:
                     for call in calls:
@@ -114,9 +116,9 @@ class Client(Calls):
     def _expire(self, call: Call) -> None:
         with self._locked():
             self._check_open()
-            self._turn()
+            self._run_once()
             if not call.is_done:
-                call.error = call.expired(None)
+                call.error = call.timeout_error(None)
                 self._session.cancel(call, time.monotonic())
             self._flush()
 
@@ -130,7 +132,7 @@ class Client(Calls):
                 is_turn_due = now >= self._due_at() or poll(waiters.watched, 0)
                 waiters.owner.halt_if_inherited()
                 if is_turn_due:
-                    self._turn()
+                    self._run_once()
             session.submit(call, now)
             self._flush()
 
@@ -146,7 +148,7 @@ class Client(Calls):
                 with mutex:
                     waiters.leave(waiter)
                     if is_turn_due and not self.is_closed:
-                        self._turn()
+                        self._run_once()
                         self._flush()
                     if is_over() or is_late:
                         return
@@ -174,13 +176,13 @@ class Client(Calls):
         """Return the time at which the session must next be serviced, even if no input arrives."""
         return 0.0 if self._has_backlog else self._session.wake_at
 
-    def _turn(self) -> None:
+    def _run_once(self) -> None:
         """Read the available frames and process any expired timers."""
         session, transport, now = self._session, self._transport, time.monotonic()
         self._has_backlog = False
         try:
             # The order matters: frames received before a disconnect must be processed before the disconnect itself.
-            loss = transport.loss()
+            loss = transport.disconnect_reason()
             self._read(now)
             if loss:
                 session.lost(transport.number, loss, now)
@@ -232,7 +234,7 @@ class Client(Calls):
     def _reconnect(self) -> None:
         connection = self._session.connection
         if connection is None:
-            self._transport.shut()
+            self._transport.disconnect()
         else:
             self._transport.open(connection.number, connection.endpoint)
         self._has_backlog = True

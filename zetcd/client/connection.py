@@ -13,7 +13,7 @@ _GOAWAY_SPREAD_SECONDS: Final = 0.1
 #: The maximum time that a member can instruct its clients to wait before reconnecting.
 _AWAY_SECONDS_MAX: Final = 10.0
 #: The maximum time reserved at the end of a write's timeout for receiving the response to the final attempt.
-_ANSWER_SECONDS_MAX: Final = 0.5
+_RESPONSE_SECONDS_MAX: Final = 0.5
 
 
 class SessionState(IntEnum):
@@ -38,18 +38,18 @@ class Connection(NamedTuple):
     endpoint: str
 
 
-def doubling_pause(rng: Random, first: float, longest: float, attempts: int) -> float:
+def backoff_delay(rng: Random, first: float, longest: float, attempts: int) -> float:
     """Return an exponential backoff delay. The delay doubles with each attempt, and half of it is jitter."""
     pause = min(first * 2.0 ** min(attempts, 30), longest)
     return pause * (0.5 + 0.5 * rng.random())
 
 
-def answer_seconds(timeout: float) -> float:
+def response_margin_seconds(timeout: float) -> float:
     """Return how many seconds before its deadline a write should stop being retried.
 
     A retry just before the deadline would probably time out, turning a definite failure into an unknown outcome.
     """
-    return min(timeout / 4, _ANSWER_SECONDS_MAX)
+    return min(timeout / 4, _RESPONSE_SECONDS_MAX)
 
 
 def pause_after_goaway(rng: Random, goaway: GoAway, endpoints_count: int) -> float:

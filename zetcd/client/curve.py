@@ -165,9 +165,9 @@ class Keyring:
             return CLEAR if self.is_needed else ENCRYPTED
         if event != _FAILED:
             return ""
-        return self._verdict_without_reason(endpoint)
+        return self._diagnose_handshake(endpoint)
 
-    def _verdict_without_reason(self, endpoint: str) -> str:
+    def _diagnose_handshake(self, endpoint: str) -> str:
         """Diagnose a handshake that the member aborted without giving a reason.
 
         The cause may be a wrong key, a missing key or a shutdown.

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from zetcd.client.call import Call, ResponseLost
 from zetcd.client.log import logger
-from zetcd.client.requests import encoded
+from zetcd.client.requests import encode_request
 from zetcd.errors import AuthOldRevision, Code, RetryClass, ZetcdError
 from zetcd.messages.client import FENCE, Welcome
 from zetcd.messages.fence import FenceRequest, FenceResponse
@@ -38,14 +38,14 @@ class Fence:
         self._session_secret = b""
         self._secret = b""
         self._last_id = 0
-        self._asked = FenceRequest(b"", 0)
+        self._requested = FenceRequest(b"", 0)
 
-    def welcomed(self, welcome: Welcome) -> None:
+    def on_welcome(self, welcome: Welcome) -> None:
         """Record the start of a new session."""
         self._session_secret = welcome.fence_secret
         self.is_available = bool(welcome.fence_secret) and FENCE in welcome.features
 
-    def note(self, write: Call) -> bool:
+    def record_write(self, write: Call) -> bool:
         """Record that a write in the current session has an unknown outcome, and return whether it can be fenced."""
         if not self._session_secret:
             self.unfenced_count += 1
@@ -65,14 +65,14 @@ class Fence:
         self.unresolved = [each for each in self.unresolved if not each.is_done]
         first_id = min((each.request_id for each in self.unresolved), default=0)
         revision = min((each.revision_before for each in self.unresolved), default=0)
-        self._asked = FenceRequest(self._secret, self._last_id, first_id, revision)
-        return encoded(self._asked)
+        self._requested = FenceRequest(self._secret, self._last_id, first_id, revision)
+        return encode_request(self._requested)
 
     def is_settled_by(self, call: Call, now: float) -> bool:
         """Return whether the completed ``call`` resolves the pending fence. If not, the request must be resent."""
         if isinstance(call.result, FenceResponse):
             self.is_available = True
-            return self._asked.last_id == self._last_id
+            return self._requested.last_id == self._last_id
         if call.error is None or now >= call.deadline or not _is_final(call.error):
             return False
         logger().warning(
@@ -96,7 +96,7 @@ class Fence:
             assert write.last_error is not None
             if write.is_done:
                 continue
-            if executed is None or not 0 < self._asked.first_id <= write.request_id:
+            if executed is None or not 0 < self._requested.first_id <= write.request_id:
                 failed.append((write, write.last_error))
             elif write.request_id in executed:
                 failed.append((write, ResponseLost(write.last_error)))

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable
 
 
-class Owner:
+class OwnerProcess:
     """The process that owns an object's sockets, threads and leases."""
 
     __slots__ = ("_mutexes", "_pid")
@@ -47,7 +47,7 @@ class Owner:
 
 def wait_in_process(event: threading.Event, seconds: float) -> bool:
     """Wait for ``event`` in a background thread that must not continue in a forked child."""
-    owner = Owner()
+    owner = OwnerProcess()
     is_set = event.wait(seconds)
     owner.halt_if_inherited()
     return is_set

@@ -110,7 +110,7 @@ class LeaseSession:
         if self._is_closed or self._clock.owner.is_parent:
             return
         self._closing.set()
-        self._clock.give_up()
+        self._clock.mark_lost()
         if not self.lost.is_set():
             clean_up(self._client, self._revoke)
         self.orphan()
@@ -118,7 +118,7 @@ class LeaseSession:
     def _revoke(self, client: Calls) -> None:
         with contextlib.suppress(LeaseNotFound):
             client.lease_revoke(self.lease_id)
-        self._clock.gone()
+        self._clock.mark_gone()
 
     def orphan(self) -> None:
         """Stop renewing the lease without revoking it, so that it expires after its TTL."""
@@ -142,15 +142,15 @@ class LeaseSession:
                     self._clock.renewed(begun + renewal.ttl)
                     pause = self.ttl * RENEW_SHARE
                 except LeaseNotFound:
-                    self._clock.gone()
+                    self._clock.mark_gone()
                 except ZetcdError:
                     pause = RENEW_RETRY_SECONDS
                 if self._clock.is_lost and not self._closing.is_set():
-                    self._lose()
+                    self._mark_lost()
                     return
 
-    def _lose(self) -> None:
-        self._clock.give_up()
+    def _mark_lost(self) -> None:
+        self._clock.mark_lost()
         logger().warning("lease %x is lost, and with it its locks", self.lease_id)
         self.lost.set()
         if self._on_lost is not None:
@@ -261,7 +261,7 @@ class _Contender(Holding[threading.Lock]):
             self._session._end(claim)
 
     def _release(self) -> None:
-        claim, own = self._let_go()
+        claim, own = self._record_release()
         if claim is not None:
             self._leave(claim)
         elif own is not None and not self._clock.is_gone:

@@ -20,7 +20,7 @@ from zetcd.messages.auth import AuthenticateRequest
 _FIXED_BY_LOGIN: Final = (InvalidAuthToken, AuthOldRevision, UserEmpty)
 #: Errors indicating that no login is required, because authentication is disabled or the member is too old to support
 #: it.
-_NEEDLESS: Final = (AuthNotEnabled, UnknownMessage, NotImplementedYet)
+_AUTH_NOT_REQUIRED: Final = (AuthNotEnabled, UnknownMessage, NotImplementedYet)
 #: The maximum number of login attempts that a single request can trigger.
 _LOGINS_MAX: Final = 3
 
@@ -41,7 +41,7 @@ class Login:
         #: completes.
         self.unanswered_at = ""
 
-    def incomplete(self, last_error: ZetcdError | None) -> NotConnected:
+    def timeout_error(self, last_error: ZetcdError | None) -> NotConnected:
         """Return the error to report when a call times out while waiting for the login to complete."""
         is_refusal = last_error is not None and not isinstance(last_error, NotConnected)
         error = NotConnected(
@@ -65,12 +65,12 @@ class Login:
         # If the session already has a token, UserEmpty means that the user name in the request itself is empty.
         return not (isinstance(error, UserEmpty) and self.token)
 
-    def is_void(self, error: ZetcdError, attempts: int) -> bool:
+    def is_token_unusable(self, error: ZetcdError, attempts: int) -> bool:
         """Return whether to give up on a repeatedly rejected token when there is no password to renew it with."""
         is_given = bool(self.token) and not self.user
         return is_given and isinstance(error, AuthOldRevision) and attempts >= _LOGINS_MAX
 
 
-def is_needless(error: ZetcdError) -> bool:
+def is_auth_not_required(error: ZetcdError) -> bool:
     """Return whether a login error indicates that authentication is not required."""
-    return isinstance(error, _NEEDLESS)
+    return isinstance(error, _AUTH_NOT_REQUIRED)

@@ -140,7 +140,7 @@ def _texts(endpoints: object) -> str | tuple[str, ...]:
     return cast(tuple[str, ...], texts)
 
 
-def merged(
+def merge_options(
     options: ClientOptions | None,
     endpoints: str | Iterable[str],
     timeout: float | None,

@@ -19,7 +19,7 @@ ENCRYPTED: Final = (
 CLEAR: Final = "the endpoint is unencrypted, but keys were specified (cacert): omit them if you trust the network"
 
 #: The timeout for establishing a connection.
-_PATIENCE_SECONDS: Final = 1.0
+_TIMEOUT_SECONDS: Final = 1.0
 #: The total time allowed for probing a reachable endpoint. Probes usually finish much sooner.
 _PROBE_SECONDS: Final = 3.0
 #: How long to wait for a probe response, on top of the time needed for two round trips.
@@ -36,7 +36,7 @@ _ZMTP_VERSION_BYTES: Final = 12
 _ZMTP_FILLER: Final = bytes(31)
 
 
-class Service(Enum):
+class PortService(Enum):
     """The type of service listening on a port."""
 
     UNKNOWN = "unknown"
@@ -46,7 +46,7 @@ class Service(Enum):
     PEERS = "other members"
 
 
-class _Answer(NamedTuple):
+class _ProbeResponse(NamedTuple):
     """A server's response to a probe."""
 
     data: bytes
@@ -54,7 +54,7 @@ class _Answer(NamedTuple):
     is_ended: bool
 
 
-class WrongPorts:
+class PortDiagnoser:
     """Diagnoses native endpoints whose connections close before the handshake completes.
 
     The probes run in the background.
@@ -77,7 +77,7 @@ class WrongPorts:
         self._suspects.add(endpoint)
         return ""
 
-    def explained(self, endpoint: str) -> None:
+    def skip_probe(self, endpoint: str) -> None:
         """Record that an endpoint does not need probing, because it speaks ZeroMQ or nothing is listening on it."""
         self._suspects.discard(endpoint)
 
@@ -86,18 +86,18 @@ class WrongPorts:
             self._found[endpoint] = advice("tcp", *address_of(endpoint))
 
 
-def service_at(host: str, port: int) -> Service:
+def service_at(host: str, port: int) -> PortService:
     """Identify the service listening at an address.
 
     This usually takes milliseconds, and never more than a few seconds.
     """
     try:
-        return _service(_zmtp_answer(host, port), host, port)
+        return _service(_zmtp_response(host, port), host, port)
     except OSError:
-        return Service.UNKNOWN  # Nothing is listening.
+        return PortService.UNKNOWN  # Nothing is listening.
 
 
-def _service(zmtp_answer: bytes, host: str, port: int) -> Service:
+def _service(zmtp_answer: bytes, host: str, port: int) -> PortService:
     """Identify the service at an address based on how it responded to a ZeroMQ greeting.
 
     Raises:
@@ -105,12 +105,12 @@ def _service(zmtp_answer: bytes, host: str, port: int) -> Service:
     """
     if zmtp_answer.startswith(_ZMTP_SIGNATURE[:1]):
         # Only peer ports use a PULL socket. ZeroMQ sends the socket type after its greeting.
-        return Service.PEERS if b"PULL" in zmtp_answer else Service.NATIVE
+        return PortService.PEERS if b"PULL" in zmtp_answer else PortService.NATIVE
     question = f"GET /version HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode()
-    answer = _ask(host, port, question, b"\n").data
+    answer = _send_probe(host, port, question, b"\n").data
     if answer.startswith(b"HTTP/") and b"HTTPS" not in answer:
-        return Service.ETCD
-    return Service.ETCD_TLS if _speaks_tls(host, port) else Service.UNKNOWN
+        return PortService.ETCD
+    return PortService.ETCD_TLS if _speaks_tls(host, port) else PortService.UNKNOWN
 
 
 def address_of(endpoint: str) -> tuple[str, int]:
@@ -132,13 +132,13 @@ def is_encrypted(host: str, port: int) -> bool | None:
         OSError: the connection could not be established.
     """
     question = _ZMTP_GREETING[:_ZMTP_VERSION_BYTES]
-    greeting = _ask(host, port, question, _ZMTP_FILLER).data
+    greeting = _send_probe(host, port, question, _ZMTP_FILLER).data
     if b"CURVE" in greeting:
         return True
     return False if b"NULL" in greeting else None
 
 
-def misdirected(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
+def diagnose_endpoints(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
     """Describe the problem if none of the endpoints speaks the native protocol. Return "" if no problem is detected.
 
     Without this check, ZeroMQ would wait indefinitely for a response and the call would time out.
@@ -162,7 +162,7 @@ def misdirected(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
     prober = threading.Thread(target=probe, daemon=True)
     prober.start()
     # Wait only briefly, because the client detects an unresponsive DNS server or host on its own.
-    prober.join(_PATIENCE_SECONDS / 2)
+    prober.join(_TIMEOUT_SECONDS / 2)
     if is_reached.is_set():
         prober.join(_PROBE_SECONDS * len(endpoints))
     return "; ".join(found) if len(found) == len(endpoints) else ""
@@ -176,7 +176,7 @@ def _diagnosis(host: str, port: int, has_keys: bool, on_reached: Callable[[], ob
     """
     if has_keys and is_encrypted(host, port):
         return ""
-    answer = _zmtp_answer(host, port, on_reached)
+    answer = _zmtp_response(host, port, on_reached)
     if b"ROUTER" in answer:
         return CLEAR if has_keys else ""
     if answer.startswith(_ZMTP_SIGNATURE[:1]) and is_encrypted(host, port):
@@ -189,17 +189,17 @@ def advice(scheme: str, host: str, port: int) -> str:
     return _advice(scheme, host, port, service_at(host, port))
 
 
-def _advice(scheme: str, host: str, port: int, service: Service) -> str:
+def _advice(scheme: str, host: str, port: int, service: PortService) -> str:
     shown = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-    if service is Service.PEERS:
+    if service is PortService.PEERS:
         return f"port {port} is a peer port, not a client port: use the member's client URL, such as http://{host}:2379"
-    if service is Service.NATIVE and scheme != "tcp":
+    if service is PortService.NATIVE and scheme != "tcp":
         return f"port {port} serves zetcd's native protocol: use tcp://{shown}"
-    if service is Service.ETCD and scheme != "http":
+    if service is PortService.ETCD and scheme != "http":
         return f"port {port} serves the etcd API: use http://{shown}"
-    if service is Service.ETCD_TLS and scheme != "https":
+    if service is PortService.ETCD_TLS and scheme != "https":
         return f"port {port} requires TLS: if it is a client port, use https://{shown}"
-    if service is Service.ETCD and _refuses_http2(host, port):
+    if service is PortService.ETCD and _refuses_http2(host, port):
         return f"port {port} serves HTTP but not gRPC: use the member's client URL"
     return ""
 
@@ -213,13 +213,13 @@ def _refuses_http2(host: str, port: int) -> bool:
     from zetcd.api.http2.frames import PREFACE  # noqa: PLC0415 - native clients never need it
 
     try:
-        answer = _ask(host, port, PREFACE, b"\0")
+        answer = _send_probe(host, port, PREFACE, b"\0")
     except OSError:
         return False
     return answer.data.startswith(b"HTTP/") or (answer.is_ended and not answer.data)
 
 
-def _zmtp_answer(host: str, port: int, on_reached: Callable[[], object] = bool) -> bytes:
+def _zmtp_response(host: str, port: int, on_reached: Callable[[], object] = bool) -> bytes:
     """Return the handshake bytes sent by a ZeroMQ server, or empty bytes for any other kind of server.
 
     A server that requires encryption closes the connection as soon as it has read our full greeting, so its own
@@ -228,22 +228,22 @@ def _zmtp_answer(host: str, port: int, on_reached: Callable[[], object] = bool) 
     Raises:
         OSError: the connection could not be established.
     """
-    answer = _ask(host, port, _ZMTP_GREETING, _ZMTP_READY, on_reached)
+    answer = _send_probe(host, port, _ZMTP_GREETING, _ZMTP_READY, on_reached)
     if answer.data or not answer.is_ended:
         return answer.data
-    return _ask(host, port, _ZMTP_GREETING[:_ZMTP_VERSION_BYTES], _ZMTP_FILLER).data
+    return _send_probe(host, port, _ZMTP_GREETING[:_ZMTP_VERSION_BYTES], _ZMTP_FILLER).data
 
 
-def _ask(
+def _send_probe(
     host: str, port: int, question: bytes, end: bytes, on_reached: Callable[[], object] = bool
-) -> _Answer:
+) -> _ProbeResponse:
     """Send a probe and return the response, reading until ``end`` appears or no more data arrives.
 
     Raises:
         OSError: the connection could not be established.
     """
     answer, began = b"", time.monotonic()
-    with socket.create_connection((host, port), _PATIENCE_SECONDS) as connection:
+    with socket.create_connection((host, port), _TIMEOUT_SECONDS) as connection:
         on_reached()
         connection.settimeout(_SILENCE_SECONDS + 2 * (time.monotonic() - began))
         try:
@@ -251,13 +251,13 @@ def _ask(
             while end not in answer:
                 data = connection.recv(_READ_BYTES)
                 if not data:
-                    return _Answer(answer, is_ended=True)
+                    return _ProbeResponse(answer, is_ended=True)
                 answer += data
         except TimeoutError:
-            return _Answer(answer, is_ended=False)
+            return _ProbeResponse(answer, is_ended=False)
         except OSError:
-            return _Answer(answer, is_ended=True)
-    return _Answer(answer, is_ended=False)
+            return _ProbeResponse(answer, is_ended=True)
+    return _ProbeResponse(answer, is_ended=False)
 
 
 def _speaks_tls(host: str, port: int) -> bool:
@@ -270,7 +270,7 @@ def _speaks_tls(host: str, port: int) -> bool:
     context.set_alpn_protocols(["h2", "http/1.1"])
     try:
         with (
-            socket.create_connection((host, port), _PATIENCE_SECONDS) as connection,
+            socket.create_connection((host, port), _TIMEOUT_SECONDS) as connection,
             context.wrap_socket(connection, server_hostname=host),
         ):
             return True

@@ -6,7 +6,7 @@ from random import Random
 from typing import Final
 
 from zetcd.client.call import Call
-from zetcd.client.connection import doubling_pause
+from zetcd.client.connection import backoff_delay
 from zetcd.client.options import ClientOptions
 from zetcd.errors import Code, ZetcdError
 from zetcd.messages.lease import LeaseKeepAliveRequest
@@ -22,7 +22,7 @@ _STALL_SECONDS: Final = 2.5
 _CHECK_SECONDS_MAX: Final = 5.0
 
 
-class Reconnects:
+class ReconnectPolicy:
     """Cycles through the endpoints, backing off after each round of failed attempts."""
 
     def __init__(self, options: ClientOptions, rng: Random) -> None:
@@ -42,7 +42,7 @@ class Reconnects:
         self.failures += 1
         self._position += moves
 
-    def excuse(self) -> None:
+    def skip_backoff(self) -> None:
         """Skip the next reconnect delay, because the client is closing the connection deliberately."""
         self.failures = -1
 
@@ -52,7 +52,7 @@ class Reconnects:
         rounds = self.failures // len(options.endpoints)
         if not rounds:
             return 0.0
-        return doubling_pause(
+        return backoff_delay(
             self._rng, options.reconnect_pause, options.reconnect_pause_max, rounds - 1
         )
 
@@ -66,21 +66,21 @@ class Liveness:
         self._dead_after = dead_after or 3 * ping_interval
         self._ready_at = now
         #: The arrival times of the latest frame of any type and of the latest response.
-        self.last_received = self.last_answer = now
+        self.last_received = self.last_response = now
         self.unavailable_count = 0
         #: When the member last completed a write, or when the session began.
         self._written_at = now
         #: When the oldest lease renewal that has not succeeded was submitted.
         self._renewing_since = float("inf")
 
-    def note_call(self, call: Call, now: float) -> None:
+    def record_call(self, call: Call, now: float) -> None:
         if type(call.request) is LeaseKeepAliveRequest:
             self._renewing_since = min(self._renewing_since, now)
 
-    def note_answer(self, call: Call, now: float) -> None:
-        self.last_answer = now
+    def record_response(self, call: Call, now: float) -> None:
+        self.last_response = now
         self.unavailable_count = 0
-        if not call.is_repeatable:
+        if not call.is_idempotent:
             self._written_at = now
         elif type(call.request) is LeaseKeepAliveRequest:
             self._renewing_since = float("inf")
@@ -94,12 +94,12 @@ class Liveness:
             and now - max(self._renewing_since, self._written_at) >= _STALL_SECONDS
         )
 
-    def note_unavailable(self) -> bool:
+    def record_unavailable(self) -> bool:
         """Record a rejected request, and return whether the client should try another member."""
         self.unavailable_count += 1
         return self.unavailable_count >= _UNAVAILABLE_MAX
 
-    def is_young(self, now: float) -> bool:
+    def is_newly_connected(self, now: float) -> bool:
         return now < self._ready_at + _MOVE_INTERVAL_SECONDS
 
     def may_have_expired(self, slept: float) -> bool:

@@ -1,13 +1,14 @@
 """Builds API requests for use by the clients and in transactions.
 
-If ``range_end`` is a string, `zetcd.client.arguments.checked` converts it to bytes when the request is sent.
+If ``range_end`` is a string, `zetcd.client.arguments.validate_and_encode` converts it to bytes when the request is
+sent.
 """
 
 from __future__ import annotations
 
 from typing import Final, TypedDict, Unpack
 
-from zetcd.client.arguments import as_bytes, checked
+from zetcd.client.arguments import as_bytes, validate_and_encode
 from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import InvalidArgument
 from zetcd.messages.auth import AuthChange, AuthQuestion, AuthResponse
@@ -92,13 +93,13 @@ def prefix_range(prefix: bytes | str) -> tuple[bytes, bytes]:
     return as_bytes("prefix", prefix) or b"\0", prefix_end(prefix)
 
 
-def encoded(request: Message) -> bytes:
+def encode_request(request: Message) -> bytes:
     """Encode a request as bytes.
 
     Raises:
         InvalidArgument: a field has a type or value that cannot be encoded. Nothing was sent.
     """
-    return checked(request)[1]
+    return validate_and_encode(request)[1]
 
 
 def get(key: bytes | str, **options: Unpack[RangeOptions]) -> RangeRequest:

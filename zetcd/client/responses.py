@@ -22,7 +22,7 @@ decode_goaway: Final = decoder_of(GoAway).decode
 DECODE_FAILURES: Final = (ValueError, *DECODE_ERRORS)
 
 
-def joined(parts: list[KeyValue], last: Response) -> Response:
+def join_parts(parts: list[KeyValue], last: Response) -> Response:
     """Combine the final part of a response with the ``parts`` that the server sent earlier."""
     if not isinstance(last, RangeResponse):
         return last

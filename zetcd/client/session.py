@@ -37,14 +37,14 @@ from random import Random
 from typing import Final
 
 from zetcd import __version__
-from zetcd.client.arguments import checked
+from zetcd.client.arguments import validate_and_encode
 from zetcd.client.call import Call, lost_in_flight, unknown_outcome
-from zetcd.client.connection import Connection, SessionState, doubling_pause, pause_after_goaway
+from zetcd.client.connection import Connection, SessionState, backoff_delay, pause_after_goaway
 from zetcd.client.fence import Fence
 from zetcd.client.log import logger
-from zetcd.client.login import Login, is_needless
+from zetcd.client.login import Login, is_auth_not_required
 from zetcd.client.options import ClientOptions, is_web
-from zetcd.client.reconnects import Liveness, Reconnects
+from zetcd.client.reconnects import Liveness, ReconnectPolicy
 from zetcd.client.requests import Response
 from zetcd.client.responses import (
     DECODE_FAILURES,
@@ -53,7 +53,7 @@ from zetcd.client.responses import (
     decode_response,
     decode_watch,
     decode_welcome,
-    joined,
+    join_parts,
 )
 from zetcd.client.session_watches import SessionWatches, has_ordered_progress
 from zetcd.client.watch_stream import WatchStream
@@ -102,7 +102,7 @@ _NOT_FENCED: Final = (
     "the request was not sent: an earlier write received no response, and the cluster has not yet confirmed "
     "that the write can no longer be applied"
 )
-_FAR: Final = float("inf")
+_NEVER: Final = float("inf")
 #: How often idle watches request a progress notification.
 _PROGRESS_SECONDS: Final = 4.0
 #: The largest value that fits in a frame's deadline field.
@@ -131,7 +131,7 @@ class ClientSession:
         self._progress_at = 0.0
         #: The number of connection attempts made so far.
         self.connections_count = 0
-        self._reconnects = Reconnects(options, rng)
+        self._reconnects = ReconnectPolicy(options, rng)
         self._liveness = Liveness(options.ping_interval)
         self._last_id = 0
         self._inflight: dict[int, Call] = {}
@@ -144,11 +144,11 @@ class ClientSession:
         self._leaving: ZetcdError | None = None
         self._retry_serial = 0
         self._retries: list[tuple[float, int, Call]] = []
-        self._last_turn = 0.0
+        self._last_iteration = 0.0
         #: The time at which the current state's timer fires.
-        self._timer_at = _FAR
+        self._timer_at = _NEVER
         #: A lower bound on the earliest deadline of any pending call.
-        self._deadline_at = _FAR
+        self._deadline_at = _NEVER
         self._handlers: dict[int, Callable[[FrameHeader, memoryview, float], None]] = {
             FrameType.WELCOME: self._on_welcome,
             FrameType.PARTIAL: self._on_partial,
@@ -159,7 +159,7 @@ class ClientSession:
             FrameType.GOAWAY: self._on_goaway,
         }
 
-    def frames_owed(self) -> int:
+    def frames_expected(self) -> int:
         """Return how many more responses the member can send without a new request, including watch responses."""
         return len(self._inflight) + WATCH_CREDIT_INITIAL[0] * len(self.watches.streams)
 
@@ -172,7 +172,7 @@ class ClientSession:
     def submit(self, call: Call, now: float) -> None:
         """Send ``call`` immediately, or queue it until the session is ready and has capacity."""
         self._deadline_at = min(self._deadline_at, call.deadline)
-        self._liveness.note_call(call, now)
+        self._liveness.record_call(call, now)
         if self.state is SessionState.READY and len(self._inflight) < self._inflight_max:
             self._send(call, now)
             return
@@ -203,7 +203,7 @@ class ClientSession:
             elif call.waits_for_fence:
                 self.fence.held.append(call)
                 return
-        elif self._leaving is not None and not call.is_repeatable:
+        elif self._leaving is not None and not call.is_idempotent:
             self.fence.held.append(call)
             return
         if len(call.body) > (limit := self.welcome.request_bytes_max):
@@ -225,12 +225,12 @@ class ClientSession:
 
     def _send_waiting(self, now: float) -> None:
         if self._leaving is not None:
-            self._move_on(self._leaving, now)
+            self._fail_over(self._leaving, now)
         if self.state is not SessionState.READY:
             return
-        if not self._inflight_max and not self._has_unanswered_write():
+        if not self._inflight_max and not self._has_inflight_write():
             # Resend the rejected calls first, in their original order.
-            self._waiting = deque(sorted(self._waiting, key=lambda call: call.request_id or _FAR))
+            self._waiting = deque(sorted(self._waiting, key=lambda call: call.request_id or _NEVER))
             self._end_connection(NotSupportedForLearner(), now)
         while self._waiting and len(self._inflight) < self._inflight_max:
             call = self._waiting.popleft()
@@ -257,10 +257,10 @@ class ClientSession:
 
     def _abandon(self, call: Call, now: float) -> bool:
         """Stop waiting for the response to a call that has been sent. Return whether the call will be fenced."""
-        if call.is_repeatable or not self.fence.note(call):
+        if call.is_idempotent or not self.fence.record_write(call):
             return False
         if self.fence.call is None:
-            self._ask_fence(now)
+            self._request_fence(now)
         return True
 
     def _fail_or_await_fence(self, write: Call, error: ZetcdError, now: float) -> None:
@@ -271,14 +271,14 @@ class ClientSession:
         else:
             self._fail(write, error)
 
-    def _ask_fence(self, now: float) -> None:
+    def _request_fence(self, now: float) -> None:
         call = self.fence.new_call(now + self.options.timeout)
         self._deadline_at = min(self._deadline_at, call.deadline)
         self._waiting.appendleft(call)
 
     def _fence_ended(self, call: Call) -> None:
-        if not self.fence.is_settled_by(call, self._last_turn):
-            self._ask_fence(self._last_turn)
+        if not self.fence.is_settled_by(call, self._last_iteration):
+            self._request_fence(self._last_iteration)
             return
         to_send, failed = self.fence.clear(call)
         self._waiting.extendleft(reversed(to_send))
@@ -298,7 +298,7 @@ class ClientSession:
             InvalidArgument: the request cannot be encoded.
         """
         assert self.state is not SessionState.CLOSED, "the client is closed"
-        stream = WatchStream(checked(request)[0])
+        stream = WatchStream(validate_and_encode(request)[0])
         self.watches.wanted[stream] = None
         if self.state is SessionState.READY:
             self.watches.open(stream, self.welcome)
@@ -329,7 +329,7 @@ class ClientSession:
         """
         if self.connection is None:
             return
-        self._liveness.last_received = self._last_turn = now
+        self._liveness.last_received = self._last_iteration = now
         try:
             header = unpack_header(frame)
             body = memoryview(frame)[HEADER_BYTES:]
@@ -351,11 +351,11 @@ class ClientSession:
         ping_interval = welcome.ping_interval_ms / 1000 or self.options.ping_interval
         self._liveness = Liveness(ping_interval, welcome.dead_after_ms / 1000, now)
         for call in self._waiting:
-            self._liveness.note_call(call, now)
+            self._liveness.record_call(call, now)
         self._revision = 0
         asks = not is_web(self._endpoint) or has_ordered_progress(welcome.server_version)
-        self._progress_at = now + _PROGRESS_SECONDS if asks else _FAR
-        self.fence.welcomed(welcome)
+        self._progress_at = now + _PROGRESS_SECONDS if asks else _NEVER
+        self.fence.on_welcome(welcome)
         self._reconnects.refusing.clear()
         # With the etcd API, the transport has already logged in as part of connecting.
         if self._login.user and not self._login.token and not is_web(self._endpoint):
@@ -386,8 +386,8 @@ class ClientSession:
             self._inflight[header.request_id] = call
             raise
         if call.parts is not None:
-            result = joined(call.parts, result)
-        self._liveness.note_answer(call, now)
+            result = join_parts(call.parts, result)
+        self._liveness.record_response(call, now)
         self._reconnects.failures = 0
         if self._leaving is not None:
             self._resume_writes()
@@ -397,7 +397,7 @@ class ClientSession:
             self._send_waiting(now)
 
     def _on_partial(self, header: FrameHeader, body: memoryview, now: float) -> None:
-        self._liveness.last_answer = now
+        self._liveness.last_response = now
         call = self._inflight.get(header.request_id)
         if call is None:
             return
@@ -439,12 +439,12 @@ class ClientSession:
         if isinstance(error, UnknownMessage):
             error = NotCapable("the member is running a version that does not support this request")
         is_safe = error.retry is RetryClass.SAFE and error.code is not Code.UNAUTHENTICATED
-        is_safe = is_safe and not self._login.is_void(error, call.attempts)
-        is_repeatable = error.retry is RetryClass.AMBIGUOUS and call.is_repeatable
+        is_safe = is_safe and not self._login.is_token_unusable(error, call.attempts)
+        is_repeatable = error.retry is RetryClass.AMBIGUOUS and call.is_idempotent
         if call.is_retried and (is_safe or is_repeatable):
             call.is_sent = False
             call.last_error = error
-            pause = doubling_pause(
+            pause = backoff_delay(
                 self._rng, self.options.retry_pause, self.options.retry_pause_max, call.attempts
             )
             call.attempts += 1
@@ -453,13 +453,13 @@ class ClientSession:
                 heappush(self._retries, (now + pause, self._retry_serial, call))
             else:
                 self._fail(call, error)
-        elif error.retry is RetryClass.AMBIGUOUS and not call.is_repeatable:
+        elif error.retry is RetryClass.AMBIGUOUS and not call.is_idempotent:
             self._fail_or_await_fence(call, unknown_outcome(error), now)
         else:
             self._fail(call, error)
         is_urgent = self._liveness.endangers_lease(call, error, now)
-        if is_urgent or (error.code is Code.UNAVAILABLE and self._liveness.note_unavailable()):
-            self._move_on(error, now, is_urgent=is_urgent)
+        if is_urgent or (error.code is Code.UNAVAILABLE and self._liveness.record_unavailable()):
+            self._fail_over(error, now, is_urgent=is_urgent)
 
     def _stream_refused(self, stream: WatchStream, error: ZetcdError, now: float) -> None:
         stream_id = stream.stream_id
@@ -478,7 +478,7 @@ class ClientSession:
             return
         self.watches.fail(stream, error)
         if isinstance(error, NoLeader):
-            self._move_on(error, now)
+            self._fail_over(error, now)
 
     def _session_refused(self, error: ZetcdError, now: float) -> None:
         """Handle an error indicating that the server has rejected or lost the session."""
@@ -562,12 +562,12 @@ class ClientSession:
         if isinstance(response, AuthenticateResponse):
             self._login.token = response.token
         if self.state is SessionState.LOGGING_IN:
-            self._liveness.last_answer = now
+            self._liveness.last_response = now
             self._serve(now)
 
     def _login_refused(self, error: ZetcdError, now: float) -> None:
         self._login.token = ""
-        if is_needless(error):
+        if is_auth_not_required(error):
             self._serve(now)
         elif self._should_leave_learner(error):
             self._end_connection(error, now)
@@ -598,9 +598,9 @@ class ClientSession:
         """Reconnect after an exception, since frames or the pending fence request may have been lost."""
         if self.fence.call is not None:
             self.fence.call.is_done = True
-            self._ask_fence(now)
+            self._request_fence(now)
         self._deadline_at = now
-        self._reconnects.excuse()
+        self._reconnects.skip_backoff()
         self._end_connection(
             NotConnected("the client was interrupted by an exception"), now, moves=False
         )
@@ -625,7 +625,7 @@ class ClientSession:
         self.watches.suspend(error)
         repeated = []
         for call in inflight.values():
-            if call.is_repeatable or 0 < first_unread_id <= call.request_id:
+            if call.is_idempotent or 0 < first_unread_id <= call.request_id:
                 call.is_sent = False
                 call.last_error = error
                 repeated.append(call)
@@ -634,7 +634,7 @@ class ClientSession:
         self._waiting.extendleft(reversed(repeated))
         if not (self._waiting or self._retries or self.watches.wanted):
             self.state = SessionState.IDLE
-            self._timer_at = _FAR
+            self._timer_at = _NEVER
             return
         if self.state is not SessionState.CLOSED:
             pause = max(pause, self._reconnects.pause())
@@ -644,15 +644,19 @@ class ClientSession:
         else:
             self._connect(now)
 
-    def _move_on(self, error: ZetcdError, now: float, *, is_urgent: bool = False) -> None:
+    def _fail_over(self, error: ZetcdError, now: float, *, is_urgent: bool = False) -> None:
         """Switch to another member if the current one is not serving requests.
 
         Unless a lease is at stake, wait for the writes in flight first, since the member may only be slow.
         """
         is_ready = self.state is SessionState.READY
-        if not is_ready or len(self.options.endpoints) < 2 or self._liveness.is_young(now):
+        if (
+            not is_ready
+            or len(self.options.endpoints) < 2
+            or self._liveness.is_newly_connected(now)
+        ):
             return
-        if is_urgent or not self._has_unanswered_write():
+        if is_urgent or not self._has_inflight_write():
             self._end_connection(NotConnected(f"{self._endpoint}: {error}"), now)
         elif error.retry is RetryClass.AMBIGUOUS and not self.fence.is_available:
             self._leaving = error  # With a fence, new writes are already held back.
@@ -667,8 +671,8 @@ class ClientSession:
         """Return whether the error came from a learner and there is another endpoint to try."""
         return isinstance(error, NotSupportedForLearner) and len(self.options.endpoints) > 1
 
-    def _has_unanswered_write(self) -> bool:
-        return not all(call.is_repeatable for call in self._inflight.values())
+    def _has_inflight_write(self) -> bool:
+        return not all(call.is_idempotent for call in self._inflight.values())
 
     def close(self) -> list[object]:
         """Close the session, and return the waiters for all unfinished calls and watches.
@@ -678,7 +682,7 @@ class ClientSession:
         if self.state is SessionState.READY:
             self.outbox.append(pack_frame(_GOAWAY, 0))
         self.state = SessionState.CLOSED
-        self._timer_at = self._deadline_at = _FAR
+        self._timer_at = self._deadline_at = _NEVER
         calls = [*self._inflight.values(), *self.fence.unresolved, *self._unsent()]
         waiters = [call.waiter for call in calls if not call.is_done]
         return waiters + [stream.waiter for stream in self.watches.wanted]
@@ -697,16 +701,16 @@ class ClientSession:
         The server drops sessions that are inactive for too long. The client must detect a dropped session before
         sending a write, or the write's outcome will be unknown.
         """
-        slept = now - self._last_turn
-        self._last_turn = now
+        slept = now - self._last_iteration
+        self._last_iteration = now
         if self.state is SessionState.READY and self._liveness.may_have_expired(slept):
             error = NotConnected("no response since the client was last used")
-            self._reconnects.excuse()
+            self._reconnects.skip_backoff()
             self._end_connection(error, now, moves=False)
 
     def handle_timer(self, now: float) -> None:
         """Process any deadlines, retries, pings and failovers that are due."""
-        self._last_turn = now
+        self._last_iteration = now
         if now >= self._deadline_at:
             self._expire(now)
         while self._retries and self._retries[0][0] <= now:
@@ -725,12 +729,12 @@ class ClientSession:
         elif self.state is SessionState.PAUSED:
             self._connect(now)
         else:
-            self._timer_at = _FAR
+            self._timer_at = _NEVER
 
     def _check_liveness(self, now: float) -> None:
         if now >= self._progress_at:
             self._progress_at = now + _PROGRESS_SECONDS
-            self.watches.ask_idle()
+            self.watches.request_idle_progress()
         if self._liveness.is_dead(now):
             reason = f"unresponsive for {now - self._liveness.last_received:.1f} s"
             self._end_connection(NotConnected(f"{self._endpoint}: {reason}"), now)
@@ -741,7 +745,7 @@ class ClientSession:
 
     def _expire(self, now: float) -> None:
         """Fail every call whose deadline has passed. This method rarely runs, because most calls complete in time."""
-        self._deadline_at = _FAR
+        self._deadline_at = _NEVER
         needs_move: ZetcdError | None = None
         is_urgent = False
         for call in (*self._inflight.values(), *self.fence.unresolved, *self._unsent()):
@@ -755,15 +759,15 @@ class ClientSession:
                 del self._inflight[call.request_id]
                 self.outbox.append(pack_frame(_CANCEL, call.request_id))
                 self._abandon(call, now)
-            error = call.expired(self._obstacle())
+            error = call.timeout_error(self._obstacle())
             self._fail(call, error)
             is_urgent = is_urgent or self._liveness.endangers_lease(call, error, now)
-            if is_urgent or (is_inflight and self._liveness.last_answer < call.sent_at):
+            if is_urgent or (is_inflight and self._liveness.last_response < call.sent_at):
                 needs_move = error
         self._waiting = deque(call for call in self._waiting if not call.is_done)
         self.fence.held = [call for call in self.fence.held if not call.is_done]
         if needs_move is not None:
-            self._move_on(needs_move, now, is_urgent=is_urgent)
+            self._fail_over(needs_move, now, is_urgent=is_urgent)
         self._send_waiting(now)
 
     def _obstacle(self) -> ZetcdError | None:
@@ -771,7 +775,7 @@ class ClientSession:
         if self.state is SessionState.READY:
             return None if self.fence.call is None else NotConnected(_NOT_FENCED)
         if self._login.unanswered_at:
-            return self._login.incomplete(self.last_error)
+            return self._login.timeout_error(self.last_error)
         return self.last_error or NotConnected(f"{self._endpoint}: no response yet")
 
     @property

@@ -75,18 +75,18 @@ class SessionWatches:
     def request_progress(self, stream: WatchStream) -> None:
         """Request a progress notification. The server ignores the request while the watch is catching up."""
         if stream.stream_id and stream.is_created:
-            stream.progress_asked_count += 1
-            self._ask_progress(stream)
+            stream.progress_requests_count += 1
+            self._send_progress_request(stream)
         else:
             stream.is_progress_wanted = True
 
-    def ask_idle(self) -> None:
+    def request_idle_progress(self) -> None:
         """Request progress notifications for idle watches."""
         for stream in self.streams.values():
             if stream.is_progress_due():
-                self._ask_progress(stream)
+                self._send_progress_request(stream)
 
-    def _ask_progress(self, stream: WatchStream) -> None:
+    def _send_progress_request(self, stream: WatchStream) -> None:
         body = encode(WatchProgressRequest(stream.stream_id))
         self._outbox.append(pack_frame(_WATCH, stream.stream_id, body))
 

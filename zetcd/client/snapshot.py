@@ -11,7 +11,7 @@ from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 _DIGEST_BYTES: Final = 32
 
 
-def saving(
+def download_steps(
     write: Callable[[bytes], object],
 ) -> Generator[SnapshotReadRequest, SnapshotReadResponse, str]:
     """Download a snapshot by yielding requests and processing their responses. Return the snapshot's version.

@@ -3,7 +3,7 @@
 Invariants
     - ZeroMQ's automatic reconnection is disabled, because each connection starts a new session, which the client must
       initiate.
-    - Host names are always resolved to addresses before they are passed to ZeroMQ. See `EndpointNames`.
+    - Host names are always resolved to addresses before they are passed to ZeroMQ. See `EndpointResolver`.
     - All functions in this module are non-blocking.
 """
 
@@ -20,9 +20,9 @@ import zmq
 
 from zetcd.client.connection import SessionState
 from zetcd.client.curve import Keyring
-from zetcd.client.forks import Owner, keep_inherited
+from zetcd.client.forks import OwnerProcess, keep_inherited
 from zetcd.client.options import ClientOptions, is_web
-from zetcd.client.ports import WrongPorts
+from zetcd.client.ports import PortDiagnoser
 from zetcd.client.session import ClientSession
 from zetcd.common.name_lookup import NameLookups, in_url, is_address
 from zetcd.errors import InvalidArgument, NotConnected, RetryClass
@@ -43,7 +43,7 @@ LIMIT_STEP: Final = 4_096
 CONNECTION_FRAMES_MAX: Final = 2_000_000_000
 #: The maximum number of outstanding frames that can be added to the queue limit. This prevents the limit from
 #: overflowing.
-_OWED_FRAMES_MAX: Final = 100_000_000
+_EXPECTED_FRAMES_MAX: Final = 100_000_000
 #: How long to wait for the final frame to be sent when closing a socket.
 _LINGER_MS: Final = 50
 #: A reconnect interval so long that ZeroMQ effectively never reconnects. Using -1 instead would make ZeroMQ discard
@@ -60,8 +60,8 @@ _LOST_EVENTS: Final = {
     int(zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL): "the endpoint is not a ZeroMQ server",
     int(zmq.EVENT_HANDSHAKE_FAILED_AUTH): "the server rejected this client's identity",
 }
-_SHAKEN: Final = int(zmq.EVENT_HANDSHAKE_SUCCEEDED)
-_MONITORED: Final = sum(_LOST_EVENTS) + _SHAKEN
+_HANDSHAKE_SUCCEEDED: Final = int(zmq.EVENT_HANDSHAKE_SUCCEEDED)
+_MONITORED: Final = sum(_LOST_EVENTS) + _HANDSHAKE_SUCCEEDED
 _EVENT: Final = struct.Struct("=Hi")
 
 
@@ -71,7 +71,7 @@ def has_name(endpoint: str) -> bool:
     return scheme == "tcp" and not is_address(rest.rpartition(":")[0].strip("[]"))
 
 
-class EndpointNames:
+class EndpointResolver:
     """Resolves endpoint host names and chooses an address for each connection attempt.
 
     ZeroMQ's own resolver runs in the thread that serves all connections, and uses only the first address it finds. This
@@ -105,7 +105,7 @@ class EndpointNames:
 
     def found(self) -> str:
         """Return the address to connect to if the lookup started by `begin` has succeeded, and "" otherwise."""
-        for answer in self.lookups.answers():
+        for answer in self.lookups.results():
             if self._is_waiting and answer.name == self._host:
                 if not answer.addresses and self._host not in self.lookups.known:
                     self.error = f"cannot resolve {self._host}: {answer.error}"
@@ -121,7 +121,7 @@ class EndpointNames:
         self._failures[self._host] = failures + 1
         return f"tcp://{in_url(addresses[failures % len(addresses)])}:{self._port}"
 
-    def works(self) -> None:
+    def record_success(self) -> None:
         """Record that the client successfully reached a member at the current address."""
         failures = self._failures.pop(self._host, 0)
         if failures > 1:
@@ -158,10 +158,10 @@ class Link(Protocol):
     def receive(self) -> list[bytes]:
         """Return any frames that have been received."""
 
-    def loss(self) -> str:
+    def disconnect_reason(self) -> str:
         """Return the reason for the disconnect, or "" if the connection has not been lost."""
 
-    def shut(self) -> None:
+    def disconnect(self) -> None:
         """Close the current connection, if any."""
 
     def close(self) -> None:
@@ -183,7 +183,7 @@ def close_when_collected(client: object, link: Link, session: ClientSession) -> 
     The finalizer holds a reference to the link. Without this reference, the garbage collector would terminate the
     link's ZeroMQ context before closing the sockets, and would hang.
     """
-    name, owner = type(client).__name__, Owner()
+    name, owner = type(client).__name__, OwnerProcess()
 
     def close() -> None:
         if owner.is_parent:
@@ -214,7 +214,7 @@ def queue_limit(read: int, owed: int) -> int:
     frames.
     """
     end = read + LIMIT_STEP
-    limit = end + _SPARE_FRAMES + min(owed, _OWED_FRAMES_MAX)
+    limit = end + _SPARE_FRAMES + min(owed, _EXPECTED_FRAMES_MAX)
     return max(limit, 2 * end + 1) if limit > 2 * read else limit
 
 
@@ -227,7 +227,7 @@ class Transport:
 
     is_edge_triggered = True
 
-    def __init__(self, options: ClientOptions, frames_owed: Callable[[], int]) -> None:
+    def __init__(self, options: ClientOptions, frames_expected: Callable[[], int]) -> None:
         """Create an unconnected transport. ``frames_owed`` returns the number of frames that the session is expecting.
 
         Raises:
@@ -236,10 +236,10 @@ class Transport:
         self.options = options
         self._keyring = Keyring(options.curve)
         self._frame_bytes_max = options.frame_bytes_max
-        self._frames_owed = frames_owed
+        self._frames_expected = frames_expected
         self._endpoint = ""
         #: The reason this endpoint should not be retried. Cleared once it has been reported to the session.
-        self._verdict = ""
+        self._permanent_failure = ""
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._socket: zmq.Socket[bytes] | None = None
         self._monitor: zmq.Socket[bytes] | None = None
@@ -247,14 +247,14 @@ class Transport:
         self.number = 0
         self._failure = ""
         #: The name resolver. It is created the first time an endpoint contains a host name.
-        self._names: EndpointNames | None = None
+        self._names: EndpointResolver | None = None
         #: The frames to send once the host name has been resolved, or None if the address is already known.
         self._held: list[bytes] | None = None
         self._is_proven = True
-        self._wrong_ports = WrongPorts()
+        self._port_diagnoser = PortDiagnoser()
         self._frames_read = 0
         #: The peak number of outstanding frames on this connection.
-        self._owed_peak = 0
+        self._expected_peak = 0
         #: The total number of frames read as of the last queue limit update.
         self._moved_at = 0
 
@@ -263,12 +263,12 @@ class Transport:
 
     def open(self, number: int, endpoint: str) -> None:
         """Start connecting to ``endpoint``, replacing any previous connection."""
-        self.shut()
+        self.disconnect()
         socket = self._context.socket(zmq.DEALER)
         # Set no limit on the send queue, because unsent frames would otherwise have to be buffered elsewhere. The
         # server's limit on in-flight requests already bounds the size of the queue.
         socket.setsockopt(zmq.SNDHWM, 0)
-        self._frames_read = self._owed_peak = 0
+        self._frames_read = self._expected_peak = 0
         self._move_limit(socket)
         socket.setsockopt(zmq.MAXMSGSIZE, self._frame_bytes_max)
         socket.setsockopt(zmq.LINGER, 0)
@@ -281,16 +281,19 @@ class Transport:
         monitor.connect(address)
         self._socket, self._monitor, self.number = socket, monitor, number
         self._failure, self._held, self._is_proven = "", None, False
-        self._endpoint, self._verdict = endpoint, self._wrong_ports.connecting(endpoint)
-        if self._verdict:
+        self._endpoint, self._permanent_failure = (
+            endpoint,
+            self._port_diagnoser.connecting(endpoint),
+        )
+        if self._permanent_failure:
             return
         try:
             self._keyring.prepare(socket, endpoint)
         except InvalidArgument as error:
-            self._verdict = str(error)
+            self._permanent_failure = str(error)
             return
         if self._names is None and has_name(endpoint):
-            self._names = EndpointNames()
+            self._names = EndpointResolver()
         found = endpoint if self._names is None else self._names.begin(endpoint)
         if found:
             self._connect(found)
@@ -299,7 +302,7 @@ class Transport:
 
     def _move_limit(self, socket: zmq.Socket[bytes]) -> None:
         self._moved_at = self._frames_read
-        socket.setsockopt(zmq.RCVHWM, queue_limit(self._frames_read, self._owed_peak))
+        socket.setsockopt(zmq.RCVHWM, queue_limit(self._frames_read, self._expected_peak))
         if self._frames_read >= CONNECTION_FRAMES_MAX:
             self._failure = (
                 f"the connection has reached its limit of {CONNECTION_FRAMES_MAX} frames"
@@ -316,7 +319,7 @@ class Transport:
             # connection.
             self._failure = f"cannot connect: {error.strerror}"
 
-    def _take_address(self, names: EndpointNames) -> None:
+    def _take_address(self, names: EndpointResolver) -> None:
         """Connect if the host name lookup has completed."""
         found = names.found()
         if found and self._held is not None:
@@ -345,16 +348,17 @@ class Transport:
         if self._held is not None:
             self._held += frames
             return
-        owed = self._frames_owed()
-        if owed > self._owed_peak:
-            self._owed_peak = owed
+        owed = self._frames_expected()
+        if owed > self._expected_peak:
+            self._expected_peak = owed
             self._move_limit(self._socket)
         send = self._socket.send
         try:
             for frame in frames:
                 send(frame, _NOBLOCK)
         except zmq.Again:
-            # An unlimited queue cannot be full, so the connection must have been lost. `loss` will report this.
+            # An unlimited queue cannot be full, so the connection must have been lost. `disconnect_reason` will report
+            # this.
             return
 
     def receive(self) -> list[bytes]:
@@ -374,17 +378,17 @@ class Transport:
         except zmq.Again:
             pass
         self._frames_read += len(frames)
-        if self._verdict:
-            frames.append(not_connected(f"{self._endpoint}: {self._verdict}"))
-            self._verdict = ""
+        if self._permanent_failure:
+            frames.append(not_connected(f"{self._endpoint}: {self._permanent_failure}"))
+            self._permanent_failure = ""
         if frames and not self._is_proven:
             self._is_proven = True
             self._keyring.works(self._endpoint)
             if self._names is not None:
-                self._names.works()
+                self._names.record_success()
         return frames
 
-    def loss(self) -> str:
+    def disconnect_reason(self) -> str:
         """Return the reason for the disconnect, or "" if the connection has not been lost."""
         if self._names is not None:
             self._take_address(self._names)
@@ -395,14 +399,16 @@ class Transport:
             return ""
         event = self._monitor.recv_multipart(_NOBLOCK)[0]
         kind, value = _EVENT.unpack_from(event)
-        if kind in (_SHAKEN, int(zmq.EVENT_CLOSED)):
-            self._wrong_ports.explained(self._endpoint)
-        if kind == _SHAKEN:
-            return self.loss()
-        self._verdict = self._keyring.verdict(self._endpoint, kind, value)
-        return "" if self._verdict else _LOST_EVENTS.get(kind, "the connection was closed")
+        if kind in (_HANDSHAKE_SUCCEEDED, int(zmq.EVENT_CLOSED)):
+            self._port_diagnoser.skip_probe(self._endpoint)
+        if kind == _HANDSHAKE_SUCCEEDED:
+            return self.disconnect_reason()
+        self._permanent_failure = self._keyring.verdict(self._endpoint, kind, value)
+        return (
+            "" if self._permanent_failure else _LOST_EVENTS.get(kind, "the connection was closed")
+        )
 
-    def shut(self, linger_ms: int = 0) -> None:
+    def disconnect(self, linger_ms: int = 0) -> None:
         """Close any open sockets."""
         if self._socket is not None and self._monitor is not None:
             self._socket.disable_monitor()
@@ -413,7 +419,7 @@ class Transport:
 
     def close(self) -> None:
         """Close the transport, waiting briefly for the final frame to be sent."""
-        self.shut(_LINGER_MS)
+        self.disconnect(_LINGER_MS)
         if self._names is not None:
             self._names.lookups.close()
         self._context.term()

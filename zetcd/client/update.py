@@ -15,7 +15,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from zetcd.client.arguments import as_bytes, check_function
-from zetcd.client.connection import answer_seconds, doubling_pause
+from zetcd.client.connection import backoff_delay, response_margin_seconds
 from zetcd.client.requests import put
 from zetcd.client.txn import mod_revision
 from zetcd.errors import DeadlineExceeded, RetryClass
@@ -33,7 +33,7 @@ def compare_and_swap(
     """Run the retry loop for `Client.update`, giving up at ``deadline`` (monotonic seconds)."""
     check_function("function", function)
     options, rng = client.options, random.SystemRandom()
-    last_start = deadline - answer_seconds(deadline - time.monotonic())
+    last_start = deadline - response_margin_seconds(deadline - time.monotonic())
     conflicts = 0
     while time.monotonic() < last_start:
         found = (client.get(key, timeout=deadline - time.monotonic())).kvs
@@ -46,7 +46,7 @@ def compare_and_swap(
         txn.then(put(key, result, ignore_lease=bool(found)))
         if (txn.commit(deadline - time.monotonic())).succeeded:
             return result
-        pause = doubling_pause(rng, options.retry_pause, options.retry_pause_max, conflicts)
+        pause = backoff_delay(rng, options.retry_pause, options.retry_pause_max, conflicts)
         conflicts += 1
         client.wait(min(pause, last_start - time.monotonic()))
     error = DeadlineExceeded(

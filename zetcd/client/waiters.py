@@ -17,7 +17,7 @@ from typing import Final
 
 import zmq
 
-from zetcd.client.forks import Owner
+from zetcd.client.forks import OwnerProcess
 
 #: How long a thread sleeps before it drives the session itself, in case the polling thread is blocked in a signal
 #: handler.
@@ -38,10 +38,10 @@ def poll(descriptors: Iterable[int], seconds: float) -> bool:
 class Waiter:
     """Represents a thread that is waiting for a condition to become true."""
 
-    __slots__ = ("_asleep", "is_over", "thread")
+    __slots__ = ("_asleep", "is_done", "thread")
 
-    def __init__(self, is_over: Callable[[], bool]) -> None:
-        self.is_over = is_over
+    def __init__(self, is_done: Callable[[], bool]) -> None:
+        self.is_done = is_done
         self.thread = threading.get_ident()
         self._asleep = threading.Lock()
         self._asleep.acquire()
@@ -63,7 +63,7 @@ class Waiters:
     """
 
     def __init__(self) -> None:
-        self.owner = Owner()
+        self.owner = OwnerProcess()
         #: The waiters that are currently polling. There is at most one, unless a signal handler calls the client from
         #: the polling thread.
         self.polling: list[Waiter] = []
@@ -124,9 +124,9 @@ class Waiters:
     def notify(self) -> None:
         """Wake the threads whose conditions have been met."""
         for waiter in tuple(self._sleeping):
-            if waiter.is_over():
+            if waiter.is_done():
                 waiter.wake()
-        if self.polling and self.polling[-1].is_over():
+        if self.polling and self.polling[-1].is_done():
             self.interrupt_poll()
 
     def interrupt_poll(self) -> None:

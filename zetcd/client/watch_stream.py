@@ -66,7 +66,7 @@ class WatchStream:
         "_fragment_bytes",
         "_fragment_messages",
         "_fragments",
-        "_has_asked_itself",
+        "_has_internal_request",
         "_is_idle",
         "_queue",
         "created_revision",
@@ -76,7 +76,7 @@ class WatchStream:
         "is_progress_wanted",
         "last_error",
         "next_revision",
-        "progress_asked_count",
+        "progress_requests_count",
         "refusals",
         "request",
         "stream_id",
@@ -102,11 +102,11 @@ class WatchStream:
         #: Whether a progress request should be sent once the stream opens.
         self.is_progress_wanted = False
         #: The number of progress requests from the application that are still awaiting a response.
-        self.progress_asked_count = 0
+        self.progress_requests_count = 0
         #: True if nothing has been received since the last call to `is_progress_due`.
         self._is_idle = True
         #: Whether the watch has ever requested a progress notification automatically.
-        self._has_asked_itself = False
+        self._has_internal_request = False
         #: The unread responses, as tuples of (stream id, messages, bytes, previous ``next_revision``, response).
         self._queue: deque[tuple[int, int, int, Revision, WatchResponse]] = deque()
         self._expected_sequence = 1
@@ -188,10 +188,10 @@ class WatchStream:
         before = self.next_revision
         self.next_revision = max(before, response.header.revision + 1)
         if response.watch_id == _WHOLE_STREAM and not response.events:
-            if self._has_asked_itself and not self.progress_asked_count:
+            if self._has_internal_request and not self.progress_requests_count:
                 self._consume(messages, size)
                 return
-            self.progress_asked_count = max(self.progress_asked_count - 1, 0)
+            self.progress_requests_count = max(self.progress_requests_count - 1, 0)
         self._is_idle = False
         self._queue.append((self.stream_id, messages, size, before, response))
 
@@ -199,7 +199,7 @@ class WatchStream:
         """Return whether a progress request is due, meaning that the watch has been idle since the last call."""
         is_due = self._is_idle and self.is_created and not self._queue
         self._is_idle = True
-        self._has_asked_itself = self._has_asked_itself or is_due
+        self._has_internal_request = self._has_internal_request or is_due
         return is_due
 
     # --- queue → application ------------------------------------------------------------------------
@@ -220,7 +220,7 @@ class WatchStream:
         return response
 
     @property
-    def has_news(self) -> bool:
+    def is_readable(self) -> bool:
         """Whether a response is ready to be read or the watch has terminated."""
         return bool(self._queue) or self.error is not None or self.is_closed
 

@@ -61,7 +61,7 @@ def check_command(
     try:
         with ProgressBars() as shown:
             options = CheckOptions(
-                prefers_oldest=prefers_oldest, scratch=scratch, progress=shown.note
+                prefers_oldest=prefers_oldest, scratch=scratch, progress=shown.record
             )
             report = check_member(paths, options)
     except (DataDirMismatch, MissingEncryptionKey) as error:

@@ -9,38 +9,40 @@ from zetcd.client import Client
 from zetcd.runtime.processes.process import sibling_command
 
 _KEY = b"greeting"
-_PATIENCE_SECONDS = 10.0
+_TIMEOUT_SECONDS = 10.0
 
 
-def run_demo(endpoints: Sequence[str], say: Callable[[str], None]) -> None:
+def run_demo(endpoints: Sequence[str], report: Callable[[str], None]) -> None:
     """Put, get and watch a key using the client library, and print each step and how long it took.
 
     Args:
         endpoints: the nodes' native protocol URLs.
-        say: a function that prints a line of output.
+        report: a function that prints a line of output.
 
     Raises:
         ZetcdError: a request to the cluster failed.
     """
     last = endpoints[-1]
     with (
-        Client(endpoints, timeout=_PATIENCE_SECONDS) as client,
-        Client(last, timeout=_PATIENCE_SECONDS) as other,
+        Client(endpoints, timeout=_TIMEOUT_SECONDS) as client,
+        Client(last, timeout=_TIMEOUT_SECONDS) as other,
         other.watch(_KEY) as watch,
     ):
         began = time.monotonic()
         revision = client.put(_KEY, b"hello").header.revision
-        say(f"  put greeting = hello: persisted by a quorum in {_ms(began)}, revision {revision}")
+        report(
+            f"  put greeting = hello: persisted by a quorum in {_ms(began)}, revision {revision}"
+        )
         began = time.monotonic()
         value = other.get(_KEY).kvs[0].value.decode()
-        say(f"  get greeting from {last}: {value} (linearizable read, {_ms(began)})")
-        response = watch.next(_PATIENCE_SECONDS)
+        report(f"  get greeting from {last}: {value} (linearizable read, {_ms(began)})")
+        response = watch.next(_TIMEOUT_SECONDS)
         assert response is not None, "the watch did not deliver the put event"
         event = response.events[0]
         shown = f"{event.type.name} {event.kv.key.decode()} = {event.kv.value.decode()}"
-        say(f"  watch on {last}: {shown}, revision {event.kv.mod_revision}")
+        report(f"  watch on {last}: {shown}, revision {event.kv.mod_revision}")
     for line in next_steps(endpoints):
-        say(line)
+        report(line)
 
 
 def next_steps(endpoints: Sequence[str]) -> list[str]:

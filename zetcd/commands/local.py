@@ -43,8 +43,8 @@ from zetcd.runtime.processes.process import (
     set_process_name,
     sibling_command,
 )
-from zetcd.runtime.processes.stop_signals import arrived, stop_signals
-from zetcd.supervision.status_query import NodeReply, ask
+from zetcd.runtime.processes.stop_signals import received_signals, stop_signals
+from zetcd.supervision.status_query import NodeReply, query_status
 
 #: With this base port, node 0 listens for peers on port 2381 and for native clients on port 2382, the default native
 #: port.
@@ -57,9 +57,9 @@ _START_POLL_SECONDS: Final = 0.05
 _POLL_SECONDS: Final = 1.0
 #: A node that does not respond within this timeout is shown as down, so that it does not hold up polling of the other
 #: nodes.
-_ASK_SECONDS: Final = 0.3
+_QUERY_SECONDS: Final = 0.3
 #: Extra time that the nodes are given to exit, on top of the drain timeout, before they are killed.
-_STOP_PATIENCE_SECONDS: Final = 3.0
+_STOP_TIMEOUT_SECONDS: Final = 3.0
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -211,7 +211,7 @@ class LocalCluster:
         code = ExitCode.OK
         try:
             with self._view:
-                while code is ExitCode.OK and not arrived(signals):
+                while code is ExitCode.OK and not received_signals(signals):
                     code = self._poll()
                     seconds = _POLL_SECONDS if self._was_healthy else _START_POLL_SECONDS
                     select.select([signals], [], [], seconds)
@@ -226,74 +226,78 @@ class LocalCluster:
                 continue
             if not self._was_healthy:
                 return self._failed(node)
-            self._view.say(
+            self._view.print_line(
                 f"{node.config.name} exited with code {node.exit_code}; to restart it, run: {node.start_command()}"
             )
-        self._replies = [ask(node.config, _ASK_SECONDS) for node in self._nodes]
+        self._replies = [query_status(node.config, _QUERY_SECONDS) for node in self._nodes]
         self._view.show(self._replies, time.monotonic())
         if not self._was_healthy and all(map(_is_ready, self._replies)):
             self._was_healthy = True
-            return self._greet()
+            return self._report_healthy()
         return ExitCode.OK
 
     def _failed(self, node: LocalNode) -> ExitCode:
-        self._view.say(f"{node.config.name} failed to start: exit code {node.exit_code}")
+        self._view.print_line(f"{node.config.name} failed to start: exit code {node.exit_code}")
         if self._logs_to_files:
             lines = node.log_file.read_text(errors="replace").splitlines()
             for line in lines[-5:]:
-                self._view.say(f"  {line}")
+                self._view.print_line(f"  {line}")
         if node.exit_code == ExitCode.PORT_IN_USE:
-            self._view.say("Free the port, or start a new cluster with a different --base-port.")
+            self._view.print_line(
+                "Free the port, or start a new cluster with a different --base-port."
+            )
         known = {int(each): each for each in ExitCode}
         code = known.get(node.exit_code or 0, ExitCode.FAILED)
         return code if code is not ExitCode.OK else ExitCode.FAILED
 
-    def _greet(self) -> ExitCode:
+    def _report_healthy(self) -> ExitCode:
         """Report that the cluster is healthy. A result other than OK means that the demo failed."""
         leader = next(
             (r.name for r in self._replies if r.status and r.status.role == "leader"), "?"
         )
         count = len(self._nodes)
-        self._view.say(f"cluster is healthy: {count} node{'s' * (count > 1)}, leader {leader}")
-        self._view.say(f"  started in {process_age_seconds():.2f} s")
+        self._view.print_line(
+            f"cluster is healthy: {count} node{'s' * (count > 1)}, leader {leader}"
+        )
+        self._view.print_line(f"  started in {process_age_seconds():.2f} s")
         urls = [url for n in self._nodes for url in n.config.advertise_native_client_urls]
-        self._view.say(f"  endpoints {','.join(urls)}")
+        self._view.print_line(f"  endpoints {','.join(urls)}")
         if console_url := self._nodes[0].config.console_url():
-            self._view.say(f"  console {console_url}")
+            self._view.print_line(f"  console {console_url}")
         directory = self._nodes[0].file.parent.parent
         if self._logs_to_files:
-            self._view.say(f"  logs {directory}/{'node*' if count > 1 else 'node0'}/log")
+            self._view.print_line(f"  logs {directory}/{'node*' if count > 1 else 'node0'}/log")
         if self._options.demo is not None:
             try:
-                self._options.demo(urls, self._view.say)
+                self._options.demo(urls, self._view.print_line)
             except ZetcdError as error:
-                self._view.say(f"the demo failed: {error}")
+                self._view.print_line(f"the demo failed: {error}")
                 return ExitCode.FAILED
-        self._view.say(f"  {sibling_command('zetcd')} status --dir {directory}")
-        self._view.say("Press Ctrl-C to stop the cluster.")
+        self._view.print_line(f"  {sibling_command('zetcd')} status --dir {directory}")
+        self._view.print_line("Press Ctrl-C to stop the cluster.")
         return ExitCode.OK
 
     def _stop(self, signals: int) -> None:
         """Stop all nodes, including manually restarted ones, and kill any that do not exit in time."""
-        self._view.say("stopping")
+        self._view.print_line("stopping")
         drain = max(node.config.supervisor.drain_seconds for node in self._nodes)
         processes = [psutil.Process(node.pid) for node in self._nodes if node.pid]
-        processes += self._strangers()
+        processes += self._restarted_supervisors()
         _send_all(processes, signal.SIGTERM)
-        deadline = time.monotonic() + drain + _STOP_PATIENCE_SECONDS
+        deadline = time.monotonic() + drain + _STOP_TIMEOUT_SECONDS
         while processes and time.monotonic() < deadline:
             _, processes = psutil.wait_procs(processes, timeout=0.05)
             processes = [process for process in processes if not _is_zombie(process)]
-            if arrived(signals):
+            if received_signals(signals):
                 _send_all(processes, signal.SIGTERM)
         _send_all(processes, signal.SIGKILL)
         psutil.wait_procs(processes, timeout=1)
 
-    def _strangers(self) -> list[psutil.Process]:
+    def _restarted_supervisors(self) -> list[psutil.Process]:
         """Return the supervisor processes of nodes that were restarted manually."""
         found = []
         for node in self._nodes:
-            status = None if node.pid else ask(node.config, _ASK_SECONDS).status
+            status = None if node.pid else query_status(node.config, _QUERY_SECONDS).status
             if status is not None:
                 with contextlib.suppress(psutil.NoSuchProcess):
                     found.append(psutil.Process(status.pid))

@@ -44,7 +44,7 @@ class LocalView(Protocol):
 
     def __exit__(self, *_: object) -> None: ...
 
-    def say(self, line: str) -> None:
+    def print_line(self, line: str) -> None:
         """Print a line that later updates will not overwrite."""
         ...
 
@@ -89,7 +89,7 @@ class PlainView:
     def __exit__(self, *_: object) -> None:
         """Do nothing."""
 
-    def say(self, line: str) -> None:
+    def print_line(self, line: str) -> None:
         """Write one line to standard output."""
         click.echo(line)
 
@@ -104,7 +104,7 @@ class PlainView:
             is_starting = reply.status is None and reply.name not in self._has_been_ready
             if not is_starting and self._shown.get(reply.name) != line:
                 self._shown[reply.name] = line
-                self.say(line)
+                self.print_line(line)
 
 
 def _summary(reply: NodeReply) -> str:
@@ -126,7 +126,7 @@ class LiveView:
         #: The size of the terminal when the table was last drawn.
         self._size = (0, 0)
         #: The most recent lines that were printed above the table.
-        self._said: deque[str] = deque(maxlen=_LINES_KEPT_MAX)
+        self._printed: deque[str] = deque(maxlen=_LINES_KEPT_MAX)
 
     def __enter__(self) -> Self:
         from rich.live import Live  # noqa: PLC0415 - rich costs start-up time elsewhere
@@ -143,9 +143,9 @@ class LiveView:
             self._live.stop()
             self._live = None
 
-    def say(self, line: str) -> None:
+    def print_line(self, line: str) -> None:
         """Print a line above the table."""
-        self._said.append(line)
+        self._printed.append(line)
         if self._live is None:
             click.echo(line)
         else:
@@ -156,17 +156,17 @@ class LiveView:
         if self._live is None:
             return
         if self._live.console.size != self._size:
-            self._start_over()
+            self._redraw()
         width = self._live.console.width
         self._live.update(cluster_table(replies, self._rates, now, width), refresh=True)
 
-    def _start_over(self) -> None:
+    def _redraw(self) -> None:
         """Redraw the entire screen, because resizing the terminal rewraps the existing lines."""
         assert self._live is not None
         self._live.transient = True
         self._live.stop()
         self._live.console.clear()
-        for line in self._said:
+        for line in self._printed:
             click.echo(line)
         self.__enter__()
 
@@ -184,7 +184,7 @@ def cluster_table(
         else (reply.name, "down", *("-",) * (len(_COLUMNS) - 2))
         for reply in replies
     ]
-    shown = _fitting(rows, width)
+    shown = _fitting_columns(rows, width)
     # Omit borders and reduce padding so that the table fits in 80 columns without truncating pids.
     table = Table(box=None, padding=(0, 1, 0, 0), pad_edge=False)
     for place in shown:
@@ -194,7 +194,7 @@ def cluster_table(
     return table
 
 
-def _fitting(rows: Sequence[Sequence[str]], width: int) -> list[int]:
+def _fitting_columns(rows: Sequence[Sequence[str]], width: int) -> list[int]:
     """Return the indexes of the columns that fit within ``width``."""
     widths = [max(map(len, column)) + 1 for column in zip(_COLUMNS, *rows, strict=True)]
     shown = list(range(len(_COLUMNS)))

@@ -46,13 +46,13 @@ def manual_command(page: str | None, section: str | None) -> None:
             click.echo(f"{name:<20}{next(iter(sections(text)), '')}")
         return
     # Also accept a file name, because that is how the pages link to each other.
-    text = _chosen(known, Path(page).stem, "page")
+    text = _select(known, Path(page).stem, "page")
     if section is not None:
-        text = _chosen(sections(text), section, "section")
+        text = _select(sections(text), section, "section")
     click.echo_via_pager(text.rstrip())
 
 
-def _chosen(texts: dict[str, str], wanted: str, kind: str) -> str:
+def _select(texts: dict[str, str], wanted: str, kind: str) -> str:
     for name, text in texts.items():
         if name.casefold() == wanted.casefold():
             return text

@@ -77,6 +77,6 @@ def operator_command(namespace: str, image_repository: str, **waits: float) -> N
             err=True,
         )
         sys.exit(ExitCode.FAILED)
-    from zetcd.operator.world import Waits  # noqa: PLC0415
+    from zetcd.operator.world import Timeouts  # noqa: PLC0415
 
-    sys.exit(run(namespace, image_repository, Waits(**waits)))
+    sys.exit(run(namespace, image_repository, Timeouts(**waits)))

@@ -30,7 +30,7 @@ class ProgressBars:
         if self._bar is not None:
             self._bar.stop()
 
-    def note(self, what: str, done: int, total: int) -> None:
+    def record(self, what: str, done: int, total: int) -> None:
         """Update the progress bar labeled ``what``."""
         if self._bar is None:
             return

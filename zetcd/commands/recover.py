@@ -11,13 +11,13 @@ import click
 
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.commands.setup import DIR_OPTION, on_host
-from zetcd.commands.survivor import config_of, usual_source
+from zetcd.commands.survivor import config_of, default_source
 from zetcd.errors import ExitCode, ZetcdError
 
 # The modules that read a member's files are imported lazily, because `zetcd --help` loads this module.
 if TYPE_CHECKING:
     from zetcd.config import Config
-    from zetcd.offline.rejoin import Choice
+    from zetcd.offline.rejoin import RecoveryChoice
 
 
 def _hexadecimal(_context: click.Context, _option: click.Parameter, text: str) -> int:
@@ -75,25 +75,29 @@ def recover_command(  # noqa: PLR0913 - one for each option
     The survivor keeps its data. The other members move their data aside, and get the survivor's when they start.
     Nothing is deleted. SOURCE is a configuration file or a data directory, with the same default as for zetcd survivor.
     """
-    from zetcd.offline.rejoin import Choice  # noqa: PLC0415
+    from zetcd.offline.rejoin import RecoveryChoice  # noqa: PLC0415
 
     try:
-        config = config_of(source or usual_source(), wal_dir)
-        _recover(config, Choice(history, survivor, min_index), bump_revision, is_confirmed=yes)
+        config = config_of(source or default_source(), wal_dir)
+        _recover(
+            config, RecoveryChoice(history, survivor, min_index), bump_revision, is_confirmed=yes
+        )
     except (ZetcdError, OSError) as error:
         click.echo(f"Error: {error}", err=True)
         sys.exit((isinstance(error, ZetcdError) and error.exit_code) or ExitCode.FAILED)
 
 
-def _recover(config: Config, choice: Choice, bump: int | None, *, is_confirmed: bool) -> None:
+def _recover(
+    config: Config, choice: RecoveryChoice, bump: int | None, *, is_confirmed: bool
+) -> None:
     from zetcd.offline.check.member_lock import MemberPaths  # noqa: PLC0415
-    from zetcd.offline.lone_member import BUMP_REVISION, make_lone  # noqa: PLC0415
-    from zetcd.offline.rejoin import Task, move_data_aside, task_of  # noqa: PLC0415
+    from zetcd.offline.lone_member import BUMP_REVISION, force_single_member  # noqa: PLC0415
+    from zetcd.offline.rejoin import RecoveryTask, move_data_aside, task_of  # noqa: PLC0415
 
     paths, bump = MemberPaths.of_config(config), bump or BUMP_REVISION
     with ProgressBars() as bars:
-        task, end = task_of(config, choice, bars.note)
-    if task is Task.NOTHING:
+        task, end = task_of(config, choice, bars.record)
+    if task is RecoveryTask.NOTHING:
         click.echo("This command has already been run for this member. No changes were made.")
         return
     click.echo(
@@ -102,7 +106,7 @@ def _recover(config: Config, choice: Choice, bump: int | None, *, is_confirmed: 
         "it may have them: see zetcd backup list.\n"
         f"The revision will increase by {bump}, so clients with watches will list their keys again."
     )
-    if task is Task.SURVIVE:
+    if task is RecoveryTask.SURVIVE:
         click.echo(
             f"This member is the survivor, and keeps its data, which ends at index {end.index}."
         )
@@ -111,9 +115,9 @@ def _recover(config: Config, choice: Choice, bump: int | None, *, is_confirmed: 
         click.echo(f"This member's data{has} will be moved aside. It will rejoin with a new id.")
     if not is_confirmed:
         click.confirm("Continue?", abort=True)
-    if task is Task.SURVIVE:
+    if task is RecoveryTask.SURVIVE:
         with ProgressBars() as bars:
-            make_lone(paths, bump, choice.min_index, bars.note, adds_successors=True)
+            force_single_member(paths, bump, choice.min_index, bars.record, adds_successors=True)
         click.echo("Done. Start this member before the others.")
     else:
         kept = " and ".join(map(str, move_data_aside(paths)))

@@ -16,7 +16,7 @@ from zetcd.commands.backup import options
 
 if TYPE_CHECKING:
     from zetcd.setup.host import Host
-    from zetcd.setup.member_config import Place
+    from zetcd.setup.member_config import MemberAddress
 
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
 DIR_OPTION: Final = click.option(
@@ -34,7 +34,7 @@ def on_host(directory: Path | None, *, is_dry_run: bool = False) -> Iterator[Hos
     from zetcd.setup.report import SetupError  # noqa: PLC0415
 
     try:
-        with options.refusing(), options.needing_age():
+        with options.exit_on_error(), options.require_age():
             yield Host.of(directory, is_dry_run=is_dry_run)
     except SetupError as error:
         click.echo(f"Error: {error}", err=True)
@@ -46,7 +46,7 @@ def on_host(directory: Path | None, *, is_dry_run: bool = False) -> Iterator[Hos
 def _for_new_member(command: Callable[..., None]) -> Callable[..., None]:
     """Add the options that set a new member's name and location.
 
-    The decorated command receives a `Host` and a `Place` as its first two arguments.
+    The decorated command receives a `Host` and a `MemberAddress` as its first two arguments.
     """
 
     @click.option("--name", default="", help="Member name. Default: this machine's host name.")
@@ -78,10 +78,10 @@ def _for_new_member(command: Callable[..., None]) -> Callable[..., None]:
         dry_run: bool,
         **more: object,
     ) -> None:
-        from zetcd.setup.member_config import Place  # noqa: PLC0415
+        from zetcd.setup.member_config import MemberAddress  # noqa: PLC0415
 
         with on_host(directory, is_dry_run=dry_run) as host, host.locked():
-            command(host, Place(name, address.lower(), port or 0), **more)
+            command(host, MemberAddress(name, address.lower(), port or 0), **more)
 
     return placed
 
@@ -112,7 +112,7 @@ def _for_new_member(command: Callable[..., None]) -> Callable[..., None]:
 @_for_new_member
 def init_command(
     host: Host,
-    place: Place,
+    place: MemberAddress,
     *,
     archive: str | None,
     restore: Path | None,
@@ -133,8 +133,8 @@ def init_command(
         raise click.UsageError("--restore and --standby cannot be used together")
     if restore is not None:
         target = partial(options.target_of, "to", points)
-        with options.progress_shown() as progress:
-            order = found.Restore(restore, archive or "", cluster, target)
+        with options.show_progress() as progress:
+            order = found.RestoreOptions(restore, archive or "", cluster, target)
             found.init_restored(host, place, order, progress)
     elif cluster or any(each is not None for each in points.values()):
         raise click.UsageError(
@@ -150,7 +150,7 @@ def init_command(
 @click.argument("secret_file", type=options.FILE)
 @click.option("--replace", default="", metavar="MEMBER", help="Name of a lost member to replace.")
 @_for_new_member
-def join_command(host: Host, place: Place, secret_file: Path, replace: str) -> None:
+def join_command(host: Host, place: MemberAddress, secret_file: Path, replace: str) -> None:
     """Add this machine to a cluster.
 
     SECRET_FILE is a copy of the join.secret file from any existing member. If the command is interrupted, run it again.
@@ -216,13 +216,13 @@ def renew_command(directory: Path | None) -> None:
     systemd runs this command automatically once a day, and also before each start of the member.
     """
     with on_host(directory) as host:
-        from zetcd.setup.host import Busy  # noqa: PLC0415
+        from zetcd.setup.host import HostBusy  # noqa: PLC0415
         from zetcd.setup.rotate import renew  # noqa: PLC0415
 
         try:
             with host.locked():
                 renew(host)
-        except Busy:
+        except HostBusy:
             # The command that holds the lock renews the certificates itself. Waiting for the lock could deadlock,
             # because the holder may be waiting for the service to start, and this command runs as part of service
             # startup.

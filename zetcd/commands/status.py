@@ -16,11 +16,11 @@ import msgspec
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.core.archive.times import time_text
 from zetcd.errors import ConfigError, ExitCode
-from zetcd.health import Verdict, most_informed, unknown
+from zetcd.health import Verdict, most_informed, unknown_verdict
 from zetcd.health.verdict import EXIT_CODES
 from zetcd.health.verdict.text import verdict_text
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
-from zetcd.supervision.status_query import NodeReply, ask, ask_running
+from zetcd.supervision.status_query import NodeReply, query_running, query_status
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 _WIDE_COLUMNS: Final = 120
 _MIB: Final = 1024 * 1024
 #: The standard configuration file path, as documented in docs/operations.md.
-_USUAL_CONFIG: Final = Path("/etc/zetcd/config.toml")
+_DEFAULT_CONFIG: Final = Path("/etc/zetcd/config.toml")
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 
 
@@ -91,34 +91,36 @@ def status_command(
         if reply.status is None:
             click.echo(f"{reply.name}: {reply.reason}", err=True)
     code = ExitCode.FAILED if any(reply.status is None for reply in replies) else ExitCode.OK
-    checked = max(EXIT_CODES[each.status] for each in verdicts or [unknown("")]) if check else 0
+    checked = (
+        max(EXIT_CODES[each.status] for each in verdicts or [unknown_verdict("")]) if check else 0
+    )
     sys.exit(checked or code)
 
 
 def _replies(file: Path | None, data_dir: str | None, directory: Path | None) -> list[NodeReply]:
     if directory is not None:
         try:
-            return [ask(each) for each in local_configs(directory)]
+            return [query_status(each) for each in local_configs(directory)]
         except FileNotFoundError as error:
             raise click.UsageError(str(error)) from error
     if file is not None:
-        return [ask(load_config(file))]
+        return [query_status(load_config(file))]
     if data_dir is not None:
-        return [ask(config_from_table({"data-dir": data_dir}))]
-    return usual_replies(_USUAL_CONFIG)
+        return [query_status(config_from_table({"data-dir": data_dir}))]
+    return query_default_nodes(_DEFAULT_CONFIG)
 
 
-def usual_replies(usual_config: Path) -> list[NodeReply]:
+def query_default_nodes(usual_config: Path) -> list[NodeReply]:
     """Query the default nodes when no node is specified on the command line."""
     default = config_from_table({})
     if Path(default.data_dir).exists():
-        return [ask(default)]
+        return [query_status(default)]
     try:
         usual_config.read_bytes()
-        return [ask(load_config(usual_config))]
+        return [query_status(load_config(usual_config))]
     except FileNotFoundError:
         reason = f"no node is running on this machine, and {usual_config} does not exist"
-        unfound = NodeReply(default.name, None, f"{ask(default).reason}; {reason}")
+        unfound = NodeReply(default.name, None, f"{query_status(default).reason}; {reason}")
     except OSError as error:
         reason = (
             f"cannot read the file ({error.strerror}); run this command as root or as the user that runs the "
@@ -128,7 +130,7 @@ def usual_replies(usual_config: Path) -> list[NodeReply]:
     except ConfigError as error:
         # The node may be running anyway, since the file could have been edited after startup.
         unfound = NodeReply(str(usual_config), None, str(error))
-    return ask_running() or [unfound]
+    return query_running() or [unfound]
 
 
 def _verdicts(replies: Sequence[NodeReply]) -> list[Verdict]:
@@ -137,7 +139,9 @@ def _verdicts(replies: Sequence[NodeReply]) -> list[Verdict]:
     for _, status, _ in replies:
         if status is not None:
             old = f"{status.name} is running zetcd {status.version}, which does not report cluster health."
-            clusters.setdefault(status.cluster_id, []).append(status.verdict or unknown(old))
+            clusters.setdefault(status.cluster_id, []).append(
+                status.verdict or unknown_verdict(old)
+            )
     return [most_informed(each) for each in clusters.values()]
 
 

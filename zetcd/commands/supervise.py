@@ -29,16 +29,16 @@ from zetcd.actors.gateway.tokens import tokens_of
 from zetcd.actors.run import MODULES, run_actor
 from zetcd.commands.lean_start import preload_cryptography
 from zetcd.config import Config
-from zetcd.config.loading import holds_log, spare_runtime_dir
+from zetcd.config.loading import contains_log, fallback_runtime_dir
 from zetcd.config.native_urls import all_urls
 from zetcd.config.warnings import config_warnings
 from zetcd.errors import ExitCode, Problem, ZetcdError, exit_code_of, require_asserts
 from zetcd.offline.check.member_lock import MemberPaths
-from zetcd.offline.overwritten import return_to_copy
+from zetcd.offline.overwritten import roll_back_to_copy
 from zetcd.runtime.clock import SystemClock
-from zetcd.runtime.files.background import alongside, in_background
-from zetcd.runtime.files.etcd_files import refuse_data_of_etcd
-from zetcd.runtime.files.given_directories import take_directory
+from zetcd.runtime.files.background import in_background, run_concurrently
+from zetcd.runtime.files.etcd_files import refuse_etcd_data
+from zetcd.runtime.files.given_directories import prepare_directory
 from zetcd.runtime.files.runtime_directory import (
     DataDirectory,
     clear_sockets,
@@ -46,9 +46,9 @@ from zetcd.runtime.files.runtime_directory import (
     socket_directory,
 )
 from zetcd.runtime.files.stamps import (
-    Parts,
+    MemberDirectories,
     is_overwritten,
-    refuse_mixed_parts,
+    refuse_mixed_directories,
     stamp_start,
     stamp_stop,
 )
@@ -65,9 +65,9 @@ from zetcd.runtime.processes.process import (
     set_process_name,
 )
 from zetcd.runtime.processes.spawner import Spawner, SpawnerGone
-from zetcd.runtime.processes.stop_signals import arrived, stop_signals
+from zetcd.runtime.processes.stop_signals import received_signals, stop_signals
 from zetcd.runtime.tls.certificates import with_certificates
-from zetcd.supervision.identity import identified
+from zetcd.supervision.identity import resolve_identity
 from zetcd.supervisor import Supervisor, actor_addresses
 from zetcd.telemetry import etcd_lines
 from zetcd.telemetry import log as telemetry
@@ -91,7 +91,7 @@ class ActorProgram:
             import_module(module)
 
 
-class Ending(NamedTuple):
+class NodeExit(NamedTuple):
     """Describes why a node stopped."""
 
     code: ExitCode
@@ -127,7 +127,7 @@ def run_node(
     ignores_interrupt: bool = False,
     prepare: Callable[[Config], None] | None = None,
     warnings: Sequence[Problem] = (),
-) -> Ending:
+) -> NodeExit:
     """Run a node until it stops. Return its exit code and the signal that stopped it, if any.
 
     Args:
@@ -159,9 +159,9 @@ def run_node(
             mend=f"create the log directory and make it writable by user {os.geteuid()}, or specify a "
             "different file",
         )
-        return Ending(ExitCode.CONFIG, None)
+        return NodeExit(ExitCode.CONFIG, None)
     set_process_name(f"zetcd:{config.name}", f"zetcd: {config.name} supervisor")
-    ending = Ending(ExitCode.FAILED, None)
+    ending = NodeExit(ExitCode.FAILED, None)
     try:
         with stop_signals(ignores_interrupt=ignores_interrupt) as signals:
             # Install the signal handlers before logging the startup message, because a program watching the log may
@@ -172,16 +172,16 @@ def run_node(
                 prepare(config)
             ending = _supervise(config, program, signals, began, notify_socket)
     except ZetcdError as error:
-        ending = Ending(exit_code_of(error), None)
+        ending = NodeExit(exit_code_of(error), None)
         log.error("cannot start", error=str(error), exit_code=int(ending.code))
     except SpawnerGone as error:
         log.error("the spawner died, and all actors with it", error=str(error))
     except OSError as error:
-        ending = Ending(ExitCode.DISK, None)
+        ending = NodeExit(ExitCode.DISK, None)
         log.error("stopped by the operating system", error=str(error), exit_code=int(ending.code))
     finally:
         log.info("stopped", exit_code=int(ending.code))
-        telemetry.say_as_etcd(config, (etcd_lines.closed(config),))
+        telemetry.log_as_etcd(config, (etcd_lines.closed(config),))
         telemetry.close()
     return ending
 
@@ -224,26 +224,26 @@ def _log_start(config: Config, warnings: Sequence[Problem]) -> None:
 
 def _supervise(
     config: Config, program: ActorProgram, signals: int, began: float, notify_socket: str
-) -> Ending:
-    is_initialized = holds_log(config.wal_dir)
-    telemetry.say_as_etcd(config, etcd_lines.starting(config, is_initialized=is_initialized))
-    refuse_data_of_etcd(config)
+) -> NodeExit:
+    is_initialized = contains_log(config.wal_dir)
+    telemetry.log_as_etcd(config, etcd_lines.starting(config, is_initialized=is_initialized))
+    refuse_etcd_data(config)
     data = DataDirectory.open(Path(config.data_dir))
-    refuse_mixed_parts(_parts(config))
-    take_directory(Path(config.wal_dir), "wal-dir")
+    refuse_mixed_directories(_parts(config))
+    prepare_directory(Path(config.wal_dir), "wal-dir")
     if is_overwritten(_parts(config)):
-        return_to_copy(MemberPaths.of_config(config))
-    runtime_dir = socket_directory(Path(config.runtime_dir), spare_runtime_dir(config))
+        roll_back_to_copy(MemberPaths.of_config(config))
+    runtime_dir = socket_directory(Path(config.runtime_dir), fallback_runtime_dir(config))
     config = replace(config, runtime_dir=str(runtime_dir))
     clear_sockets(runtime_dir)
     tokens_of(config, follows_files=False)
     native_keys(config)
     with with_tunnel(with_certificates(config)) as prepared:
         _check_listening(prepared)
-        known = identified(prepared, signals)
+        known = resolve_identity(prepared, signals)
         if known is None:
             data.close()
-            return Ending(ExitCode.OK, next(iter(arrived(signals)), None))
+            return NodeExit(ExitCode.OK, next(iter(received_signals(signals)), None))
         known = replace(known, start_id=secrets.randbits(64))
         with with_memory_directory(known) as placed:
             return _run(
@@ -251,8 +251,8 @@ def _supervise(
             )
 
 
-def _parts(config: Config) -> Parts:
-    return Parts(Path(config.data_dir), Path(config.wal_dir))
+def _parts(config: Config) -> MemberDirectories:
+    return MemberDirectories(Path(config.data_dir), Path(config.wal_dir))
 
 
 def _check_listening(config: Config) -> None:
@@ -286,8 +286,8 @@ def _run(
     signals: int,
     began: float,
     notify_socket: str,
-) -> Ending:
-    with alongside(lambda: stamp_start(_parts(config))):
+) -> NodeExit:
+    with run_concurrently(lambda: stamp_start(_parts(config))):
         clear_sockets(Path(config.pipe_dir()))
         program.preload()
         preload_cryptography(config)
@@ -298,7 +298,7 @@ def _run(
             label=config.name,
         )
     context: zmq.Context[zmq.Socket[bytes]] | None = None
-    ending: Ending | None = None
+    ending: NodeExit | None = None
     try:
         in_background(load_mapped_code)
         context = zmq.Context(io_threads=1)
@@ -312,14 +312,14 @@ def _run(
             began=began,
             notify_socket=notify_socket,
         )
-        ending = Ending(supervisor.run(), supervisor.stop_signal)
+        ending = NodeExit(supervisor.run(), supervisor.stop_signal)
         return ending
     finally:
         spawner.close()
         if context is not None:
             context.destroy(linger=0)
         remove_runtime_dir(Path(config.runtime_dir))
-        with alongside(lambda: stamp_stop(_parts(config))):
+        with run_concurrently(lambda: stamp_stop(_parts(config))):
             if ending is not None:
                 # The store is not saved after an exception, because the apply actor may still be writing to it.
                 save_store(config)

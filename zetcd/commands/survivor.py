@@ -24,7 +24,7 @@ from zetcd.messages.request_text import printable
 if TYPE_CHECKING:
     from zetcd.offline.candidates import Candidate, Candidates
 
-_USUAL_SOURCES: Final = (Path("default.zetcd"), Path("/etc/zetcd/config.toml"))
+_DEFAULT_SOURCES: Final = (Path("default.zetcd"), Path("/etc/zetcd/config.toml"))
 _COLUMNS: Final = ("MEMBER", "STATE", "LAST ENTRY", "TERM", "RECOVERED FROM")
 
 
@@ -46,16 +46,16 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, write_out: 
     ./default.zetcd if that exists, and to /etc/zetcd/config.toml otherwise. A running member also reports on any other
     members that it can reach. The exit code is 1 if no survivor is selected.
     """
-    from zetcd.offline.candidates import merged  # noqa: PLC0415
+    from zetcd.offline.candidates import merge_candidates  # noqa: PLC0415
 
     try:
-        sources = sources or (usual_source(),)
+        sources = sources or (default_source(),)
         if wal_dir is not None and sum(each.is_dir() for each in sources) != 1:
             raise click.UsageError(
                 "--wal-dir requires SOURCES to include exactly one data directory"
             )
         with ProgressBars() as bars:
-            found = merged([_read(each, wal_dir, bars) for each in sources])
+            found = merge_candidates([_read(each, wal_dir, bars) for each in sources])
     except (ZetcdError, OSError) as error:
         click.echo(f"Error: {error}", err=True)
         sys.exit((isinstance(error, ZetcdError) and error.exit_code) or ExitCode.FAILED)
@@ -67,13 +67,13 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, write_out: 
     sys.exit(ExitCode.OK if found.survivor else ExitCode.FAILED)
 
 
-def usual_source() -> Path:
+def default_source() -> Path:
     """Return the data directory or configuration file to use if none is given."""
-    for each in _USUAL_SOURCES:
+    for each in _DEFAULT_SOURCES:
         if each.exists():
             return each
     raise click.UsageError(
-        f"{_USUAL_SOURCES[-1]} does not exist; specify a member's configuration file or data directory"
+        f"{_DEFAULT_SOURCES[-1]} does not exist; specify a member's configuration file or data directory"
     )
 
 
@@ -81,7 +81,7 @@ def _read(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candidates:
     from zetcd.offline.candidates import Candidates, candidates_at  # noqa: PLC0415
 
     if source.is_dir() or source.suffix != ".json":
-        return candidates_at(config_of(source, wal_dir), bars.note)
+        return candidates_at(config_of(source, wal_dir), bars.record)
     try:
         return msgspec.json.decode(source.read_bytes(), type=Candidates)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -164,7 +164,7 @@ def _advice_for_all(found: Candidates, source: Path) -> Iterator[str]:
     assert best.recoverable is not None
     command = ["zetcd", "recover", "--history", found.history or "0", "--survivor", best.id]
     command += ["--min-index", str(best.recoverable.index)]
-    is_service = source == _USUAL_SOURCES[-1]
+    is_service = source == _DEFAULT_SOURCES[-1]
     has_archiver = is_service and source.with_name("archive.env").exists()
     units = "zetcd zetcd-archive" if has_archiver else "zetcd"
     yield f"The best survivor is {_label(best)}. Any write after its last entry will be lost."

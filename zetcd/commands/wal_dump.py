@@ -229,11 +229,11 @@ def _record_rows(record: Record, offset: int, batch: int, with_entries: bool) ->
         }
         yield Row("checkpoint", offset, batch, facts)
     elif isinstance(record, LogIdRecord):
-        life = record.life
-        founders = ",".join(f"{member:x}={each:x}" for member, each in life.founders)
+        identity = record.log_identity
+        founders = ",".join(f"{member:x}={each:x}" for member, each in identity.founders)
         facts = {
-            "id": f"{life.id:x}",
-            "mute": "yes" if life.is_mute else "no",
+            "id": f"{identity.id:x}",
+            "mute": "yes" if identity.is_recovering else "no",
             "founders": founders,
         }
         yield Row("life", offset, batch, facts)

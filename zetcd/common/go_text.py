@@ -53,10 +53,10 @@ def text_bytes(text: str) -> bytes:
 def quote(value: bytes | str) -> str:
     """Quote ``value`` the way Go's ``%q`` verb does."""
     text = value if isinstance(value, str) else value.decode("utf-8", "surrogateescape")
-    return '"' + "".join(map(_quoted, text)) + '"'
+    return '"' + "".join(map(_quote_character, text)) + '"'
 
 
-def _quoted(character: str) -> str:
+def _quote_character(character: str) -> str:
     short = _SHORT.get(character)
     if short is not None:
         return short
@@ -91,7 +91,7 @@ def unquote(text: str) -> bytes:
             match = _ESCAPE.match(inner, position)
             if match is None:
                 raise ValueError(f"unknown escape sequence in {text}")
-            value += _unescaped(match)
+            value += _unescape(match)
             position = match.end()
             continue
         if character in '"\n':
@@ -101,7 +101,7 @@ def unquote(text: str) -> bytes:
     return bytes(value)
 
 
-def _unescaped(match: re.Match[str]) -> bytes:
+def _unescape(match: re.Match[str]) -> bytes:
     if match["letter"]:
         return bytes((_LETTERS[match["letter"]],))
     if match["hex"]:
@@ -123,15 +123,15 @@ def parse_int(text: str, base: int = 10) -> int:
     Raises:
         ValueError: the text is not a valid integer. The message matches the one from Go's ``strconv.ParseInt``.
     """
-    return _parsed("ParseInt", text, base, low=-(1 << 63), high=(1 << 63) - 1)
+    return _parse_integer("ParseInt", text, base, low=-(1 << 63), high=(1 << 63) - 1)
 
 
 def parse_uint(text: str, base: int = 10) -> int:
     """Parse an unsigned 64-bit integer, raising the same errors as `parse_int`."""
-    return _parsed("ParseUint", text, base, low=0, high=(1 << 64) - 1)
+    return _parse_integer("ParseUint", text, base, low=0, high=(1 << 64) - 1)
 
 
-def _parsed(function: str, text: str, base: int, *, low: int, high: int) -> int:
+def _parse_integer(function: str, text: str, base: int, *, low: int, high: int) -> int:
     # Check the syntax first, because int() also accepts whitespace, underscores and non-ASCII digits.
     reason = "invalid syntax"
     if _NUMBER[base].fullmatch(text) and not (low == 0 and text[0] in "+-"):

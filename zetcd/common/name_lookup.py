@@ -29,7 +29,7 @@ _KNOWN_MAX: Final = 256
 Resolve = Callable[[str], tuple[str, ...]]
 
 
-class NameAnswer(NamedTuple):
+class LookupResult(NamedTuple):
     """The result of a host name lookup."""
 
     name: str
@@ -58,7 +58,7 @@ def plain_address(address: str) -> str:
     return address.removeprefix("::ffff:") if "." in address else address
 
 
-def shown_address(peer: Sequence[object]) -> str:
+def format_address(peer: Sequence[object]) -> str:
     """Format a client's remote address the way Go does."""
     return f"{in_url(plain_address(str(peer[0])))}:{peer[1]}"
 
@@ -103,7 +103,7 @@ class NameLookups:
         self._running: dict[str, list[int]] = {}
         self._threads_count = 0
         self._last_number = 0
-        self._answers: deque[NameAnswer] = deque()
+        self._results: deque[LookupResult] = deque()
         #: The most recently resolved addresses for each name, regardless of their age.
         self.known: dict[str, tuple[str, ...]] = {}
         # Use a socket pair, because clients also run on Windows, which can poll only sockets.
@@ -117,7 +117,7 @@ class NameLookups:
         self._is_closed = False
 
     def fileno(self) -> int:
-        """Return a file descriptor that is readable whenever `answers` has results to return."""
+        """Return a file descriptor that is readable whenever `results` has results to return."""
         return self._descriptor
 
     def start(self, name: str) -> None:
@@ -141,18 +141,18 @@ class NameLookups:
             thread.start()
         except RuntimeError as error:
             # The per-user thread limit has been reached.
-            self._take(self._last_number, NameAnswer(name, (), str(error)))
+            self._take(self._last_number, LookupResult(name, (), str(error)))
 
     def _look_up(self, name: str, number: int) -> None:
         try:
-            answer = NameAnswer(name, self._resolve(name))
+            response = LookupResult(name, self._resolve(name))
         except OSError as error:
-            answer = NameAnswer(name, (), error.strerror or str(error))
-        self._take(number, answer)
+            response = LookupResult(name, (), error.strerror or str(error))
+        self._take(number, response)
 
-    def _take(self, number: int, answer: NameAnswer) -> None:
+    def _take(self, number: int, response: LookupResult) -> None:
         """Queue the result of a completed lookup, unless a newer lookup has superseded it."""
-        name = answer.name
+        name = response.name
         with self._lock:
             self._threads_count -= 1
             running = self._running.get(name, [])
@@ -162,27 +162,27 @@ class NameLookups:
             self._running[name] = [each for each in running if each > number]
             if not self._running[name]:
                 del self._running[name]
-            self._answers.append(answer)
+            self._results.append(response)
             with contextlib.suppress(BlockingIOError):
                 self._writer.send(b"\0")
 
-    def answers(self) -> list[NameAnswer]:
+    def results(self) -> list[LookupResult]:
         """Return the results of the lookups that have completed since the last call."""
         try:
             self._reader.recv(_LOOKUPS_MAX)
         except BlockingIOError:
             return []
-        answers = [self._answers.popleft() for _ in range(len(self._answers))]
-        for answer in answers:
-            if answer.addresses:
-                self._remember(answer)
-        return answers
+        responses = [self._results.popleft() for _ in range(len(self._results))]
+        for response in responses:
+            if response.addresses:
+                self._remember(response)
+        return responses
 
-    def _remember(self, answer: NameAnswer) -> None:
-        self.known.pop(answer.name, None)
+    def _remember(self, response: LookupResult) -> None:
+        self.known.pop(response.name, None)
         if len(self.known) >= _KNOWN_MAX:
             del self.known[next(iter(self.known))]
-        self.known[answer.name] = answer.addresses
+        self.known[response.name] = response.addresses
 
     def close(self) -> None:
         """Close the file descriptor. Pending lookups are left to finish, and their results are discarded."""

@@ -14,21 +14,21 @@ from typing import Final
 
 from zetcd.common.scalars import NodeID, Revision
 from zetcd.core.apply.auth_tables import AuthTables
-from zetcd.core.auth.digest import Digesting
+from zetcd.core.auth.digest import IncrementalDigest
 from zetcd.core.mvcc.backend import Backend, ReadTransaction
 from zetcd.core.mvcc.hash import HashKV
 from zetcd.errors import Compacted, FutureRev
-from zetcd.messages.node import HashAnswer, HashProgress, HashQuery
+from zetcd.messages.node import HashProgress, HashQuery, HashReply
 from zetcd.runtime.clock import Clock
 
 #: The number of records to hash in one slice. This takes about two milliseconds unless the records are large.
 SLICE_RECORDS: Final = 1_000
 #: The length of the pause after each slice, as a multiple of the time that the slice took.
-REST_FACTOR: Final = 9
+PAUSE_FACTOR: Final = 9
 #: How often to poll while waiting for the store to reach the requested revision.
 BEHIND_PAUSE_SECONDS: Final = 0.1
 #: A job is discarded if the requesting member does not repeat its query within this time.
-FORGET_SECONDS: Final = 20.0
+EXPIRY_SECONDS: Final = 20.0
 #: The maximum number of concurrent hash jobs. Only the leader and a few former leaders request hashes.
 JOBS_MAX: Final = 8
 
@@ -39,17 +39,17 @@ class _Job:
 
     query: HashQuery
     hashing: HashKV
-    asked_at: float
+    requested_at: float
     progress: HashProgress = HashProgress.WORKING
     hash: int = 0
     compact_revision: Revision = 0
     users_hash: int = 0
     users_revision: int = 0
     #: The state of the user data digest, which is computed after the key history has been hashed.
-    digesting: Digesting | None = None
+    digesting: IncrementalDigest | None = None
 
     @property
-    def is_over(self) -> bool:
+    def is_done(self) -> bool:
         return self.progress in (HashProgress.DONE, HashProgress.COMPACTED)
 
     def step(self, transaction: ReadTransaction) -> bool:
@@ -60,15 +60,15 @@ class _Job:
             if result is None:
                 return False
             self.hash, self.compact_revision = result.hash, result.compact_revision
-            self.digesting = Digesting(users)
+            self.digesting = IncrementalDigest(users)
         digested = self.digesting.step(users)
         if digested is not None:
             self.users_hash, self.users_revision = digested
         return digested is not None
 
-    def answer(self) -> HashAnswer:
+    def response(self) -> HashReply:
         query = self.query
-        return HashAnswer(
+        return HashReply(
             query.to,
             query.sender,
             query.round_id,
@@ -90,9 +90,9 @@ class HashJobs:
         self._clock = clock
         #: The jobs in round-robin order, keyed by the requesting member.
         self._jobs: dict[NodeID, _Job] = {}
-        self._rest_until = 0.0
+        self._paused_until = 0.0
 
-    def ask(self, query: HashQuery, now: float) -> HashAnswer:
+    def request(self, query: HashQuery, now: float) -> HashReply:
         """Start or continue the hash job for a query, and return the job's progress."""
         job = self._jobs.get(query.sender)
         if job is None or job.query.round_id != query.round_id:
@@ -101,26 +101,26 @@ class HashJobs:
             job = self._jobs[query.sender] = _Job(
                 query, HashKV(query.revision, has_history=True), now
             )
-        job.asked_at = now
-        return job.answer()
+        job.requested_at = now
+        return job.response()
 
-    def advance(self, backend: Backend, now: float) -> HashAnswer | None:
+    def advance(self, backend: Backend, now: float) -> HashReply | None:
         """Hash one slice unless hashing is paused. If the slice completes a job, return the job's result."""
-        for asker in [key for key, job in self._jobs.items() if _is_forgotten(job, now)]:
-            del self._jobs[asker]
-        job = next((each for each in self._jobs.values() if not each.is_over), None)
-        if job is None or now < self._rest_until:
+        for responder in [key for key, job in self._jobs.items() if _is_expired(job, now)]:
+            del self._jobs[responder]
+        job = next((each for each in self._jobs.values() if not each.is_done), None)
+        if job is None or now < self._paused_until:
             return None
         # Move the job to the back of the queue so that another job runs next.
         self._jobs[job.query.sender] = self._jobs.pop(job.query.sender)
         began = self._clock.now()
         self._step(job, backend)
         ended = self._clock.now()
-        rest = (ended - began) * REST_FACTOR
+        rest = (ended - began) * PAUSE_FACTOR
         if job.progress is HashProgress.BEHIND:
             rest = max(rest, BEHIND_PAUSE_SECONDS)
-        self._rest_until = ended + rest
-        return job.answer() if job.is_over else None
+        self._paused_until = ended + rest
+        return job.response() if job.is_done else None
 
     def _step(self, job: _Job, backend: Backend) -> None:
         try:
@@ -134,10 +134,10 @@ class HashJobs:
             job.progress = HashProgress.DONE if is_done else HashProgress.WORKING
 
     def wake_at(self) -> float:
-        if all(job.is_over for job in self._jobs.values()):
+        if all(job.is_done for job in self._jobs.values()):
             return float("inf")
-        return self._rest_until
+        return self._paused_until
 
 
-def _is_forgotten(job: _Job, now: float) -> bool:
-    return now - job.asked_at > FORGET_SECONDS
+def _is_expired(job: _Job, now: float) -> bool:
+    return now - job.requested_at > EXPIRY_SECONDS

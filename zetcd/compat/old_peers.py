@@ -29,7 +29,7 @@ _LENGTHS_IN_0_1: Final[dict[type[Message], int]] = {
 _SHORT_ARRAY: Final = 0x90
 
 
-def unnamed_version(message: Message, first_byte: int, known: int | None) -> int | None:
+def infer_version(message: Message, first_byte: int, known: int | None) -> int | None:
     """Infer the log version of a peer that sends unversioned frames. Return None if it is still unknown.
 
     Args:

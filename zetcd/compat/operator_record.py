@@ -12,15 +12,15 @@ from msgspec.structs import replace
 from zetcd.operator.actions import DropAnnotation, State, Step, step
 from zetcd.operator.cluster import Cluster
 from zetcd.operator.rules.volumes import survivor_in, used_ids
-from zetcd.operator.world import Record, World
+from zetcd.operator.world import ObservedState, Record
 
 
-def from_annotation(world: World, found: Record, derived: Record) -> Record | None:
+def from_annotation(observed: ObservedState, found: Record, derived: Record) -> Record | None:
     """Return the record stored in the annotation, or None if the record is out of date.
 
     Missing fields are filled in from ``derived``, the record reconstructed from the volumes.
     """
-    claims = [each for each in world.claims if each.member_id]
+    claims = [each for each in observed.claims if each.member_id]
     if claims and all(e.superseded for e in claims if e.incarnation == found.incarnation):
         return None
     is_known = bool(found.restores) and found.restores[-1] in used_ids(claims)
@@ -28,7 +28,7 @@ def from_annotation(world: World, found: Record, derived: Record) -> Record | No
         found,
         founded=found.founded or derived.founded,
         restores=used_ids(claims, *found.restores),
-        survivor=survivor_in(world, found.incarnation) or ("" if is_known else found.survivor),
+        survivor=survivor_in(observed, found.incarnation) or ("" if is_known else found.survivor),
     )
 
 

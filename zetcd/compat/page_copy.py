@@ -13,9 +13,9 @@ from typing import Final
 import lmdb
 
 from zetcd.errors import InvariantViolation
-from zetcd.runtime.files.disk_errors import no_room
-from zetcd.runtime.files.durable import room_for_copies
-from zetcd.runtime.lmdb.address_space import room_bytes
+from zetcd.runtime.files.disk_errors import no_space_error
+from zetcd.runtime.files.durable import space_for_copies
+from zetcd.runtime.lmdb.address_space import free_map_bytes
 from zetcd.runtime.lmdb.pages import find_meta, last_page, meta_pages
 
 #: The maximum number of attempts to read a transaction's meta page. An attempt fails if two more commits happen first
@@ -65,12 +65,12 @@ class LmdbCopy:
         Raises:
             OSError: there is not enough space left for the store file to grow.
         """
-        room = min(
-            room_for_copies(os.fstatvfs(self._descriptor)),
-            room_bytes(self._environment, self._page_bytes, is_for_copy=True),
+        capacity = min(
+            space_for_copies(os.fstatvfs(self._descriptor)),
+            free_map_bytes(self._environment, self._page_bytes, is_for_copy=True),
         )
-        if room < 0:
-            raise no_room("the store", 0, room)
+        if capacity < 0:
+            raise no_space_error("the store", 0, capacity)
         size = min(size, self.bytes_total - offset)
         content = os.pread(self._descriptor, size, offset)
         if offset < len(self._head):

@@ -12,7 +12,7 @@ from zetcd.config.auth_token import parse_auth_token
 from zetcd.config.auto_compaction import REVISION, parse_retention
 from zetcd.config.cipher_suites import unknown_suites
 from zetcd.config.membership_id import member_id_of
-from zetcd.config.rules import check_section, format_duration, key_of, shown
+from zetcd.config.rules import check_section, format_duration, format_value, key_of
 from zetcd.config.sections import KIB, TransportSecurity
 from zetcd.config.standby_checks import check_standby
 from zetcd.config.tree import SECTIONS, Config
@@ -22,8 +22,8 @@ from zetcd.config.urls import (
     HostPort,
     check_listen_host,
     is_secure,
-    may_lead_to_the_same,
-    names_file,
+    is_unix_socket,
+    may_resolve_equal,
     parse_initial_cluster,
     parse_url,
     socket_path,
@@ -74,7 +74,7 @@ def validate(config: Config, *, is_member: bool = False) -> tuple[Problem, ...]:
     return tuple(problems)
 
 
-def validate_founder(config: Config) -> tuple[Problem, ...]:
+def validate_initial_member(config: Config) -> tuple[Problem, ...]:
     """Validate only the member's identity and initial cluster, and return any problems found."""
     return (*_check_names(config), *_check_membership(config))
 
@@ -88,7 +88,7 @@ def _check_founding_until(config: Config) -> Iterator[Problem]:
     if not is_valid:
         yield Problem(
             "raft.founding-until",
-            shown(text),
+            format_value(text),
             "must be a timestamp that includes a time zone",
             'use the format "2027-01-31T00:00:00Z"',
         )
@@ -99,7 +99,7 @@ def _check_store_location(config: Config) -> Iterator[Problem]:
     if text not in ("auto", "disk") and not (text.startswith("/") and text.isprintable()):
         yield Problem(
             "apply.store-location",
-            shown(text),
+            format_value(text),
             "is not a valid store location",
             'use "auto", "disk", or the absolute path to a directory on a tmpfs',
         )
@@ -125,7 +125,7 @@ def _check_timings(config: Config) -> Iterator[Problem]:
     if 0 < timeout < election / 1000:
         yield Problem(
             "gateway.request-timeout",
-            shown(format_duration(timeout)),
+            format_value(format_duration(timeout)),
             f"is shorter than the election timeout ({election} ms), so requests would fail on every leader change",
             "set it to 0, or make it at least as long as election-timeout",
         )
@@ -143,18 +143,20 @@ def _check_urls(config: Config) -> Iterator[Problem]:
                 f'for example "{schemes[0]}://127.0.0.1:2380"',
             )
         for url in sorted({each for each in urls if urls.count(each) > 1}):
-            yield Problem(key, shown(url), "is listed more than once", "remove the duplicate")
+            yield Problem(
+                key, format_value(url), "is listed more than once", "remove the duplicate"
+            )
         for url in urls:
             reason = _url_problem(url, schemes, is_listening=is_listening)
             if reason:
                 yield Problem(
-                    key, shown(url), reason, f'write it as "{schemes[0]}://10.0.0.1:2380"'
+                    key, format_value(url), reason, f'write it as "{schemes[0]}://10.0.0.1:2380"'
                 )
 
 
 def _url_problem(url: str, schemes: tuple[str, ...], *, is_listening: bool) -> str:
     try:
-        if names_file(url) and url.partition("://")[0] in schemes:
+        if is_unix_socket(url) and url.partition("://")[0] in schemes:
             socket_path(url)
             return ""
         address = parse_url(url, schemes)
@@ -178,7 +180,7 @@ def _check_ports(config: Config) -> Iterator[Problem]:
         if address.overlaps(other):
             yield Problem(
                 other_key,
-                shown(other_url),
+                format_value(other_url),
                 f"uses the same port as {key} ({url})",
                 "use a different port for each URL",
             )
@@ -190,7 +192,7 @@ def _check_unencrypted(config: Config) -> Iterator[Problem]:
     if config.native_client_keys_file and not config.native_key_file:
         yield Problem(
             "native-client-keys-file",
-            shown(config.native_client_keys_file),
+            format_value(config.native_client_keys_file),
             "has no effect unless this member has its own key",
             "generate a key with 'zetcd keys NAME' and set native-key-file",
         )
@@ -202,7 +204,7 @@ def _check_unencrypted(config: Config) -> Iterator[Problem]:
         if address is not None and not address.is_loopback:
             yield Problem(
                 key_of(attribute),
-                shown(url),
+                format_value(url),
                 "would allow anyone who can reach this address to read and write all data without encryption",
                 "enable encryption (run 'zetcd keys NAME' and set native-key-file), listen on 127.0.0.1, or set "
                 "allow-clear-native-clients = true if you trust the network",
@@ -230,30 +232,33 @@ def _check_membership(config: Config) -> Iterator[Problem]:
         members = parse_initial_cluster(config.initial_cluster)
     except ValueError as error:
         yield Problem(
-            key, shown(config.initial_cluster), str(error), 'use the format "name=url,name=url"'
+            key,
+            format_value(config.initial_cluster),
+            str(error),
+            'use the format "name=url,name=url"',
         )
         return
-    yield from _check_founders(members, config.initial_cluster_token)
+    yield from _check_initial_members(members, config.initial_cluster_token)
     own = members.get(config.name)
     advertised = tuple(sorted(config.initial_advertise_peer_urls))
     expected = ",".join(f"{config.name}={url}" for url in advertised)
     if own is None:
         yield Problem(
             key,
-            shown(config.initial_cluster),
+            format_value(config.initial_cluster),
             f'does not include this node\'s name, "{config.name}"',
             f'add "{expected}", or set name to one of {", ".join(members) or "its members"}',
         )
-    elif tuple(sorted(own)) != advertised and not may_lead_to_the_same(own, advertised):
+    elif tuple(sorted(own)) != advertised and not may_resolve_equal(own, advertised):
         yield Problem(
             key,
-            shown(config.initial_cluster),
+            format_value(config.initial_cluster),
             f'lists URLs for "{config.name}" that do not match initial-advertise-peer-urls ({", ".join(advertised)})',
             "use the same URLs in both settings",
         )
 
 
-def _check_founders(members: dict[str, tuple[str, ...]], token: str) -> Iterator[Problem]:
+def _check_initial_members(members: dict[str, tuple[str, ...]], token: str) -> Iterator[Problem]:
     key = "initial-cluster"
     owners: dict[str, str] = {}
     for name, urls in members.items():
@@ -283,7 +288,7 @@ def _check_names(config: Config) -> Iterator[Problem]:
     if not config.name or not config.name.isprintable() or set(config.name) & set(",="):
         yield Problem(
             "name",
-            shown(config.name),
+            format_value(config.name),
             "must consist of printable characters, with no commas or equals signs",
             'for example "node0"',
         )
@@ -302,7 +307,7 @@ def _check_retention(config: Config) -> Iterator[Problem]:
         wanted = "a number of revisions" if is_revision else "hours or a duration"
         yield Problem(
             "auto-compaction-retention",
-            shown(text),
+            format_value(text),
             f'must be {wanted} when auto-compaction-mode is "{mode}"',
             'write "1000"'
             if is_revision
@@ -360,26 +365,29 @@ def _check_tls(config: Config) -> Iterator[Problem]:
             if is_secure(url) and not security.cert_file and not security.auto_tls:
                 yield Problem(
                     key_of(attribute),
-                    shown(url),
+                    format_value(url),
                     "TLS key/cert (--cert-file, --key-file) must be provided for client url "
                     f"{url} with HTTPS scheme",
                     f"set cert-file and key-file in [{section}]",
                 )
     for name in unknown_suites(config.cipher_suites):
         yield Problem(
-            "cipher-suites", shown(name), f'unexpected TLS cipher suite "{name}"', "remove it"
+            "cipher-suites",
+            format_value(name),
+            f'unexpected TLS cipher suite "{name}"',
+            "remove it",
         )
     if config.tls_min_version == "TLS1.3" and config.cipher_suites:
         yield Problem(
             "cipher-suites",
-            shown(config.cipher_suites),
+            format_value(config.cipher_suites),
             "cipher suites cannot be configured when only TLS1.3 is enabled",
             "remove the cipher suites",
         )
     if config.tls_max_version and config.tls_min_version > config.tls_max_version:
         yield Problem(
             "tls-min-version",
-            shown(config.tls_min_version),
+            format_value(config.tls_min_version),
             f"is greater than tls-max-version ({config.tls_max_version})",
             "swap the two values",
         )
@@ -387,7 +395,7 @@ def _check_tls(config: Config) -> Iterator[Problem]:
         if attrgetter(attribute)(config) and not config.gateway.etcd_processes:
             yield Problem(
                 key_of(attribute),
-                shown(attrgetter(attribute)(config)[0]),
+                format_value(attrgetter(attribute)(config)[0]),
                 "requires the etcd API gateway, which is disabled",
                 "set gateway.etcd-processes = 1, or remove this setting",
             )
@@ -406,7 +414,7 @@ def _check_auth_token(config: Config) -> Iterator[Problem]:
         parse_auth_token(config.auth_token)
     except ValueError as error:
         example = '"simple" or "jwt,sign-method=RS256,pub-key=/path,priv-key=/path,ttl=10m"'
-        yield Problem("auth-token", shown(config.auth_token), str(error), f"write {example}")
+        yield Problem("auth-token", format_value(config.auth_token), str(error), f"write {example}")
 
 
 def _check_safeguards(config: Config) -> Iterator[Problem]:
@@ -450,7 +458,7 @@ def check_peer_security(
         address = secure[0].partition("://")[2].rstrip("/")
         yield Problem(
             "listen-peer-urls",
-            shown(secure[0]),
+            format_value(secure[0]),
             f"cannot listen on TLS for {address}: KeyFile and CertFile are not presented",
             f"set cert-file and key-file in [{_SECTION}]",
         )
@@ -458,7 +466,7 @@ def check_peer_security(
         for url in filter(is_secure, advertised):
             yield Problem(
                 "initial-advertise-peer-urls",
-                shown(url),
+                format_value(url),
                 "uses TLS, but none of this member's peer listeners do",
                 "use https for at least one URL in listen-peer-urls",
             )
@@ -470,7 +478,7 @@ def check_key_pair(section: str, security: TransportSecurity) -> Iterator[Proble
     if bool(certificate) != bool(key):
         yield Problem(
             section,
-            shown(certificate or key),
+            format_value(certificate or key),
             f"KeyFile and CertFile must both be present[key: {key}, cert: {certificate}]",
             "set both cert-file and key-file",
         )
@@ -481,7 +489,7 @@ def _check_clients(security: TransportSecurity) -> Iterator[Problem]:
     if bool(certificate) != bool(key):
         yield Problem(
             _SECTION,
-            shown(certificate or key),
+            format_value(certificate or key),
             "ClientKeyFile and ClientCertFile must both be present or both absent: "
             f"key: {key}, cert: {certificate}]",
             "set both client-cert-file and client-key-file",
@@ -489,7 +497,7 @@ def _check_clients(security: TransportSecurity) -> Iterator[Problem]:
     if security.allowed_cn and security.allowed_hostname:
         yield Problem(
             _SECTION,
-            shown(security.allowed_cn[0]),
+            format_value(security.allowed_cn[0]),
             "AllowedCNs and AllowedHostnames are mutually exclusive",
             "set only one of allowed-cn and allowed-hostname",
         )

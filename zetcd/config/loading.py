@@ -18,8 +18,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from zetcd.config.cross_checks import needed_limits, validate, validate_founder
-from zetcd.config.rules import Section, key_of, read_section, shown, unknown_key
+from zetcd.config.cross_checks import needed_limits, validate, validate_initial_member
+from zetcd.config.rules import Section, format_value, key_of, read_section, unknown_key
 from zetcd.config.tree import SECTIONS, Config
 from zetcd.config.urls import format_initial_cluster, parse_initial_cluster, with_address
 from zetcd.errors import ConfigError, Problem
@@ -52,7 +52,7 @@ _LISTS: Final = (
 _PORT_0: Final = re.compile(r"(?<=:)0(?=/?(?:,|$))")
 #: Byte-order marks and their encodings. Longer marks are listed first because a shorter mark can be a prefix of a
 #: longer one.
-_MARKS: Final = (
+_BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF32_LE, "utf-32-le"),
     (codecs.BOM_UTF32_BE, "utf-32-be"),
     (codecs.BOM_UTF8, "utf-8"),
@@ -72,8 +72,8 @@ def read_text(path: Path) -> str:
     """
     content = path.read_bytes()
     mark, encoding = next(
-        ((mark, encoding) for mark, encoding in _MARKS if content.startswith(mark)),
-        (b"", _unmarked(content)),
+        ((mark, encoding) for mark, encoding in _BYTE_ORDER_MARKS if content.startswith(mark)),
+        (b"", _guess_encoding(content)),
     )
     content = content[len(mark) :]
     try:
@@ -86,14 +86,14 @@ def read_text(path: Path) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
-def _unmarked(content: bytes) -> str:
+def _guess_encoding(content: bytes) -> str:
     """Guess the encoding of a file without a byte-order mark, assuming that its first character is ASCII."""
     if content[1:2] == b"\0":
         return "utf-16-le"
     return "utf-16-be" if content[:1] == b"\0" else "utf-8"
 
 
-def _places() -> dict[str, str]:
+def _section_hints() -> dict[str, str]:
     """Map each key to a hint that names its correct section. The hint is shown if the key is misplaced."""
     sections: dict[str, list[str]] = {}
     for name, attribute in _SECTION_NAMES.items():
@@ -109,7 +109,7 @@ def _keys_of(kind: type[Section]) -> list[str]:
     return [key_of(each.name) for each in dataclasses.fields(kind) if "rule" in each.metadata]
 
 
-_PLACES: Final = _places()
+_SECTION_HINTS: Final = _section_hints()
 
 
 def load_config(path: Path | str | None = None) -> Config:
@@ -124,11 +124,14 @@ def load_config(path: Path | str | None = None) -> Config:
         text = read_text(Path(path))
     except OSError as error:
         problem = Problem(
-            "file", shown(str(path)), error.strerror or str(error), "specify a different file"
+            "file",
+            format_value(str(path)),
+            error.strerror or str(error),
+            "specify a different file",
         )
         raise ConfigError(problems=[problem], source=str(path)) from error
     except ValueError as error:
-        problem = Problem("file", shown(str(path)), str(error), "save it as UTF-8")
+        problem = Problem("file", format_value(str(path)), str(error), "save it as UTF-8")
         raise ConfigError(problems=[problem], source=str(path)) from error
     return parse_config(text, source=str(path))
 
@@ -161,7 +164,7 @@ def config_from_table(table: Mapping[str, object], source: str = "") -> Config:
         # The configuration is valid with or without an existing log. Skip the check for a log, because a stalled disk
         # could make `zetcd status` hang.
         return config
-    is_member = holds_log(config.wal_dir)
+    is_member = contains_log(config.wal_dir)
     if is_member:
         config = _with_readable_cluster(config)
     problems += validate(config, is_member=is_member)
@@ -170,29 +173,31 @@ def config_from_table(table: Mapping[str, object], source: str = "") -> Config:
     return config
 
 
-def founder_from_table(table: Mapping[str, object]) -> Config:
+def bootstrap_config_from_table(table: Mapping[str, object]) -> Config:
     """Build a configuration that is only used to create a member's data, not to run the member.
 
     Only the member's identity and the initial cluster are validated. `ConfigError` is raised if either is invalid.
     """
     problems: list[Problem] = []
     config = _read(table, problems)
-    problems += validate_founder(config)
+    problems += validate_initial_member(config)
     if problems:
         raise ConfigError(problems=problems)
     return config
 
 
 def _read(table: Mapping[str, object], problems: list[Problem]) -> Config:
-    values = read_section(Config, table, "", problems, _PLACES)
+    values = read_section(Config, table, "", problems, _SECTION_HINTS)
     for name, content in table.items():
         if isinstance(content, dict):
             _read_actor(name, content, values, problems)
         elif name in _SECTION_NAMES:
             problems[:] = [each for each in problems if each.key != name]
-            problems.append(Problem(name, shown(content), "must be a table", f"write [{name}]"))
+            problems.append(
+                Problem(name, format_value(content), "must be a table", f"write [{name}]")
+            )
     # `read_section` has already converted each value to its declared type.
-    return resolved(with_free_ports(dataclasses.replace(Config(), **values)))  # type: ignore[arg-type]
+    return resolve_defaults(with_free_ports(dataclasses.replace(Config(), **values)))  # type: ignore[arg-type]
 
 
 def _read_actor(
@@ -208,11 +213,11 @@ def _read_actor(
         for key, inner in content.items()
         if isinstance(inner, dict)
     )
-    section = read_section(kind, content, f"{name}.", problems, _PLACES)
+    section = read_section(kind, content, f"{name}.", problems, _SECTION_HINTS)
     values[attribute] = kind(**section)
 
 
-def holds_log(wal_dir: str) -> bool:
+def contains_log(wal_dir: str) -> bool:
     """Return whether ``wal_dir`` contains a log.
 
     An existing log determines the member's identity and peers.
@@ -227,7 +232,7 @@ def holds_log(wal_dir: str) -> bool:
     except OSError as error:
         problem = Problem(
             "wal-dir",
-            shown(wal_dir),
+            format_value(wal_dir),
             f"cannot be read: {error.strerror or error}",
             f"run as the directory's owner, or use chown or chmod to give user {os.geteuid()} access to the "
             "directory and its parents",
@@ -248,9 +253,9 @@ def _with_readable_cluster(config: Config) -> Config:
     return config
 
 
-def resolved(config: Config) -> Config:
+def resolve_defaults(config: Config) -> Config:
     """Return a copy of ``config`` with defaults filled in for empty values and with paths made absolute."""
-    config = _with_room(config)
+    config = _with_raised_limits(config)
     data_dir = Path(config.data_dir or f"{config.name}.zetcd").absolute()
     peer_urls = config.initial_advertise_peer_urls or config.listen_peer_urls
     return dataclasses.replace(
@@ -275,7 +280,7 @@ def resolved(config: Config) -> Config:
     )
 
 
-def _with_room(config: Config) -> Config:
+def _with_raised_limits(config: Config) -> Config:
     """Return ``config`` with any default limits increased as needed to accommodate the other settings."""
     for section, name, least, _ in needed_limits(config):
         settings = getattr(config, section)
@@ -305,7 +310,7 @@ def _short_runtime_dir(data_dir: Path) -> Path:
     return Path(temporary) / f"zetcd-{os.getuid()}-{digest}"
 
 
-def spare_runtime_dir(config: Config) -> Path | None:
+def fallback_runtime_dir(config: Config) -> Path | None:
     """Return the fallback socket directory to use when ``<data-dir>/run`` is unusable.
 
     Return None if ``runtime-dir`` is set to a different path.
@@ -315,12 +320,12 @@ def spare_runtime_dir(config: Config) -> Path | None:
     return _short_runtime_dir(data_dir) if is_default else None
 
 
-def used_spare_runtime_dir(config: Config) -> Path | None:
-    """Return `spare_runtime_dir` if a member created it, or None otherwise.
+def used_fallback_runtime_dir(config: Config) -> Path | None:
+    """Return `fallback_runtime_dir` if a member created it, or None otherwise.
 
     Ownership and permissions are checked because any user could have created that path.
     """
-    spare = spare_runtime_dir(config)
+    spare = fallback_runtime_dir(config)
     if spare is None or not os.path.lexists(spare):
         return None
     found = spare.lstat()

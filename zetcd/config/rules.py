@@ -164,7 +164,9 @@ def read_section(
         try:
             values[declared.name] = _convert(value, declared)
         except ValueError as error:
-            problems.append(Problem(prefix + key, shown(value), str(error), _example(declared)))
+            problems.append(
+                Problem(prefix + key, format_value(value), str(error), _example(declared))
+            )
     return values
 
 
@@ -180,12 +182,12 @@ def unknown_key(
     candidates = {each.lower(): each for each in known}
     close = difflib.get_close_matches(key.replace("_", "-").lower(), list(candidates), n=1)
     advice = f'did you mean "{prefix}{candidates[close[0]]}"?' if close else "remove it"
-    text = "" if isinstance(value, dict) else shown(value)
+    text = "" if isinstance(value, dict) else format_value(value)
     why = "unknown key in this section" if place else "unknown key"
     return Problem(prefix + key, text, why, place or advice)
 
 
-def shown(value: object) -> str:
+def format_value(value: object) -> str:
     """Format a value as TOML, truncated to fit on one line."""
     text = (
         toml_of(value) if isinstance(value, (bool, int, float, str, list, tuple)) else repr(value)
@@ -289,7 +291,7 @@ def check_section(section: Section, prefix: str = "") -> list[Problem]:
             continue
         value = getattr(section, declared.name)
         if not _is_within(rule, value):
-            text = f'"{format_duration(value)}"' if rule.is_duration else shown(value)
+            text = f'"{format_duration(value)}"' if rule.is_duration else format_value(value)
             why = f"must be {rule.limit()}" + (f" ({rule.why})" if rule.why else "")
             problems.append(Problem(prefix + key_of(declared.name), text, why, _example(declared)))
     return problems

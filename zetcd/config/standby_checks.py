@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
-from zetcd.config.rules import shown
+from zetcd.config.rules import format_value
 from zetcd.config.tree import Config
 from zetcd.config.urls import CLIENT_SCHEMES, HostPort, check_listen_host, parse_url
 from zetcd.errors import Problem
@@ -27,7 +27,7 @@ def pass_target(config: Config) -> HostPort:
 
 def check_standby(config: Config) -> Iterator[Problem]:
     """Yield any problems with the ``pass-to`` setting."""
-    key, value = "standby.pass-to", shown(config.standby.pass_to)
+    key, value = "standby.pass-to", format_value(config.standby.pass_to)
     if not config.standby.pass_to:
         return
     try:

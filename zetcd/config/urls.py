@@ -91,7 +91,7 @@ def is_secure(url: str) -> bool:
     return url.partition("://")[0] in TLS_SCHEMES
 
 
-def names_file(url: str) -> bool:
+def is_unix_socket(url: str) -> bool:
     """Return whether a URL refers to a Unix socket file."""
     return url.partition("://")[0] in FILE_SCHEMES
 
@@ -144,7 +144,7 @@ def with_address(url: str) -> str:
     return url.replace("://localhost:", "://127.0.0.1:", 1).replace("%25", "%", 1)
 
 
-def may_lead_to_the_same(urls: Iterable[str], others: Iterable[str]) -> bool:
+def may_resolve_equal(urls: Iterable[str], others: Iterable[str]) -> bool:
     """Return whether two different lists of peer URLs could resolve to the same endpoints.
 
     A host name is treated as a possible match for an IP address, because names are not resolved until the node starts.
@@ -154,10 +154,12 @@ def may_lead_to_the_same(urls: Iterable[str], others: Iterable[str]) -> bool:
         hosts = [parse_url(url, PEER_SCHEMES) for url in (*left, *right)]
     except ValueError:
         return False
-    return _ends(left) == _ends(right) and any(host.is_name for host in hosts)
+    return _schemes_and_ports(left) == _schemes_and_ports(right) and any(
+        host.is_name for host in hosts
+    )
 
 
-def _ends(urls: Iterable[str]) -> list[tuple[str, int | None]]:
+def _schemes_and_ports(urls: Iterable[str]) -> list[tuple[str, int | None]]:
     """Return the URLs' (scheme, port) pairs in sorted order. These do not depend on name resolution."""
     return sorted((url.partition("://")[0], urlsplit(url).port) for url in urls)
 

@@ -7,10 +7,10 @@ from typing import Final
 
 from zetcd.config.auth_token import parse_auth_token
 from zetcd.config.cipher_suites import OBSOLETE_NAMES, openssl_ciphers
-from zetcd.config.rules import key_of, shown
+from zetcd.config.rules import format_value, key_of
 from zetcd.config.sections import MIB
 from zetcd.config.tree import Config
-from zetcd.config.urls import CLIENT_SCHEMES, PEER_SCHEMES, HostPort, names_file, parse_url
+from zetcd.config.urls import CLIENT_SCHEMES, PEER_SCHEMES, HostPort, is_unix_socket, parse_url
 from zetcd.errors import Problem
 
 #: Recommended maximum request size, as in etcd. Larger requests delay heartbeats.
@@ -32,14 +32,14 @@ def config_warnings(config: Config) -> Iterator[Problem]:
     """Yield any warnings for a configuration that has passed validation."""
     for attribute, schemes, who in _ADVERTISED:
         for url in getattr(config, attribute):
-            if not names_file(url) and parse_url(url, schemes).is_any_host:
+            if not is_unix_socket(url) and parse_url(url, schemes).is_any_host:
                 yield Problem(
                     key_of(attribute),
-                    shown(url),
+                    format_value(url),
                     f"is a wildcard address, so {who} cannot connect to it",
                     "specify one of this machine's addresses",
                 )
-    yield from unreachable(config)
+    yield from unreachable_url_warnings(config)
     if config.max_request_bytes > _REQUEST_BYTES_RECOMMENDED:
         yield Problem(
             "max-request-bytes",
@@ -63,7 +63,7 @@ def _cipher_suites(config: Config) -> Iterator[Problem]:
     if config.cipher_suites and not openssl_ciphers(config.cipher_suites):
         yield Problem(
             "cipher-suites",
-            shown(config.cipher_suites),
+            format_value(config.cipher_suites),
             "contains no usable TLS 1.2 cipher suites, so the defaults will be used",
             'add a TLS 1.2 cipher suite, or replace this setting with tls-min-version = "TLS1.3"',
         )
@@ -74,13 +74,13 @@ def _slowed_disk(config: Config) -> Iterator[Problem]:
         if value := getattr(config.wal, attribute):
             yield Problem(
                 f"wal.{key_of(attribute)}",
-                shown(value),
+                format_value(value),
                 "delays every write and is intended only for simulating slow disks in tests",
                 "remove it",
             )
 
 
-def unreachable(config: Config) -> Iterator[Problem]:
+def unreachable_url_warnings(config: Config) -> Iterator[Problem]:
     """Yield a problem for each URL list that other machines cannot reach.
 
     A problem is reported if the member advertises an external address but only listens on loopback addresses.
@@ -111,4 +111,4 @@ def unreachable(config: Config) -> Iterator[Problem]:
 
 
 def _addresses(urls: Sequence[str], schemes: tuple[str, ...]) -> list[HostPort]:
-    return [parse_url(url, schemes) for url in urls if not names_file(url)]
+    return [parse_url(url, schemes) for url in urls if not is_unix_socket(url)]

@@ -35,7 +35,7 @@ from zetcd.messages.standby import Phase, StandbyRecord, SwitchAction, SwitchReq
 FORCED_REVISIONS: Final = 1_000_000_000
 
 #: The phase that a standby or primary must be in for each action. FORCE is allowed in any phase.
-_NEEDED: Final = {
+_REQUIRED_PHASE: Final = {
     (SwitchAction.HOLD, True): Phase.OPEN,
     (SwitchAction.HOLD, False): Phase.OPEN,
     (SwitchAction.CONFIRM, True): Phase.HELD,
@@ -48,7 +48,7 @@ _NEEDED: Final = {
 }
 
 
-class Clients(Enum):
+class ClientMode(Enum):
     """How a standby handles connections to the addresses that it has taken over from its source."""
 
     WAITING = "waiting"
@@ -73,8 +73,8 @@ def switch(
     if action is SwitchAction.RESUME and _is_before_hold(record, request):
         # Mark the attempt number as used, so that a HOLD request that is still in flight will be rejected.
         return replace(record, attempt=request.attempt), ""
-    refusal = _refusal(record, request) or _unready(record, request, members, revision)
-    return (record, refusal) if refusal else (_after(record, request, revision), "")
+    refusal = _refusal(record, request) or _not_ready_reason(record, request, members, revision)
+    return (record, refusal) if refusal else (_next_record(record, request, revision), "")
 
 
 def unconfirmed(record: StandbyRecord, members: Sequence[NodeID]) -> list[NodeID]:
@@ -83,7 +83,7 @@ def unconfirmed(record: StandbyRecord, members: Sequence[NodeID]) -> list[NodeID
     return [each for each in members if is_held and each not in record.confirmed]
 
 
-def clients_of(record: StandbyRecord, *, is_current: bool) -> Clients:
+def client_mode(record: StandbyRecord, *, is_current: bool) -> ClientMode:
     """Decide whether a member configured with ``pass-to`` forwards clients, serves them or makes them wait.
 
     ``is_current`` indicates that the member has caught up to a read index since it started. Until then, its store may
@@ -91,8 +91,8 @@ def clients_of(record: StandbyRecord, *, is_current: bool) -> Clients:
     clients on the source's addresses.
     """
     if not passes_through(record):
-        return Clients.SERVED if record.revision else Clients.WAITING
-    return Clients.PASSED if is_current and record.phase is Phase.OPEN else Clients.WAITING
+        return ClientMode.SERVED if record.revision else ClientMode.WAITING
+    return ClientMode.PASSED if is_current and record.phase is Phase.OPEN else ClientMode.WAITING
 
 
 def passes_through(record: StandbyRecord) -> bool:
@@ -112,7 +112,7 @@ def _refusal(record: StandbyRecord, request: SwitchRequest) -> str:
     """Check a request against the cluster's role, peer, phase and attempt, and return an error message or ""."""
     action, role = request.action, "standby" if record.is_standby else "primary"
     is_forced = action is SwitchAction.FORCE and record.is_standby
-    needed = record.phase if is_forced else _NEEDED.get((action, record.is_standby))
+    needed = record.phase if is_forced else _REQUIRED_PHASE.get((action, record.is_standby))
     if needed is None:
         return f"this cluster is a {role}"
     has_peer = record.is_standby or record.phase is not Phase.OPEN
@@ -127,7 +127,7 @@ def _refusal(record: StandbyRecord, request: SwitchRequest) -> str:
     return ""
 
 
-def _unready(
+def _not_ready_reason(
     record: StandbyRecord, request: SwitchRequest, members: Sequence[NodeID], revision: Revision
 ) -> str:
     """Return the reason why the cluster cannot change its role yet, or "" if it can."""
@@ -141,7 +141,9 @@ def _unready(
     return ""
 
 
-def _after(record: StandbyRecord, request: SwitchRequest, revision: Revision) -> StandbyRecord:
+def _next_record(
+    record: StandbyRecord, request: SwitchRequest, revision: Revision
+) -> StandbyRecord:
     action = request.action
     if action is SwitchAction.HOLD:
         return replace(record, peer=request.peer, attempt=request.attempt, phase=Phase.HELD)

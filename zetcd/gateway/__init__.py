@@ -36,6 +36,6 @@ Limits
 """
 
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.service import Service
+from zetcd.gateway.service import RequestPipeline
 
-__all__ = ["GatewayOptions", "Service"]
+__all__ = ["GatewayOptions", "RequestPipeline"]

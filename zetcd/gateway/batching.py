@@ -30,7 +30,7 @@ from zetcd.core.apply.batch_execution import error_body
 from zetcd.errors import NoLeader, RequestTooManyRequests, UserEmpty, ZetcdError, error_of
 from zetcd.gateway.fencing import fence_of, write_ids_of
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import Pending, Replies, begun_nothing
+from zetcd.gateway.pending import Pending, Replies, as_safe_to_retry
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import encode
 from zetcd.messages.fence import Fence, FenceRequest
@@ -45,16 +45,16 @@ QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
 #: Requests up to this size are exempt from byte-based backpressure, because ``pending_requests_max`` already limits
 #: their number.
 SMALL_REQUEST_BYTES: Final = 1024
-#: Requests larger than this are considered bulky, because they keep each actor busy long enough to delay other writes.
-BULKY_REQUEST_BYTES: Final = 64 * 1024
-#: Bulky writes are never throttled below this rate. If they run slower than this, the bottleneck is the network or a
+#: Requests larger than this are considered huge, because they keep each actor busy long enough to delay other writes.
+HUGE_REQUEST_BYTES: Final = 64 * 1024
+#: Huge writes are never throttled below this rate. If they run slower than this, the bottleneck is the network or a
 #: disk, and they do not delay other writes.
-_BULKY_BYTES_PER_SECOND_MIN: Final = 20 * 1024 * 1024
-#: Bulky writes are throttled for this long after each normal-sized write.
-_GIVE_WAY_SECONDS: Final = 1.0
+_HUGE_BYTES_PER_SECOND_MIN: Final = 20 * 1024 * 1024
+#: Huge writes are throttled for this long after each normal-sized write.
+_THROTTLE_SECONDS: Final = 1.0
 #: How long to wait before retrying a rejected batch. Even if the leader is known, it may not be ready yet or may have
 #: reached a limit.
-AGAIN_SECONDS: Final = 0.05
+RETRY_SECONDS: Final = 0.05
 #: A round that takes this long is slow, which usually means that it waits for a disk.
 _SLOW_ROUND_SECONDS: Final = 0.012
 #: During slow rounds, this many proposals per round may exceed ``batches_inflight_max``.
@@ -68,19 +68,19 @@ _REQUEST_OVERHEAD_BYTES: Final = 64
 _SMALL_BYTES: Final = SMALL_REQUEST_BYTES + _REQUEST_OVERHEAD_BYTES
 
 
-_PASSING_REFUSALS: Final = (NoLeader.number, RequestTooManyRequests.number)
-_NOBODY: Final = Caller()
-_USER_WANTED: Final = error_body(UserEmpty())
+_TRANSIENT_ERRORS: Final = (NoLeader.number, RequestTooManyRequests.number)
+_NO_CALLER: Final = Caller()
+_USER_REQUIRED: Final = error_body(UserEmpty())
 #: A callback that resubmits a request that had no effect.
-AskAgain = Callable[[Pending], None]
+Resubmit = Callable[[Pending], None]
 
 
-def wants_user(pending: Pending, refusal: bytes | msgspec.Raw) -> bool:
+def is_missing_user(pending: Pending, refusal: bytes | msgspec.Raw) -> bool:
     """Return whether a request was rejected because it had no caller.
 
     This happens if the gateway assumed that authentication was disabled.
     """
-    return pending.caller is None and bytes(refusal) == _USER_WANTED
+    return pending.caller is None and bytes(refusal) == _USER_REQUIRED
 
 
 def callers_of(pendings: Sequence[Pending]) -> tuple[tuple[Caller, ...], bytes]:
@@ -90,7 +90,7 @@ def callers_of(pendings: Sequence[Pending]) -> tuple[tuple[Caller, ...], bytes]:
         return (() if first is None else (first,)), b""
     numbers: dict[Caller, int] = {}
     caller_of = bytes(
-        [numbers.setdefault(pending.caller or _NOBODY, len(numbers)) for pending in pendings]
+        [numbers.setdefault(pending.caller or _NO_CALLER, len(numbers)) for pending in pendings]
     )
     return tuple(numbers), caller_of
 
@@ -131,7 +131,7 @@ class ProposalQueue:
         self,
         options: GatewayOptions,
         replies: Replies,
-        ask_again: AskAgain,
+        resubmit: Resubmit,
         *,
         awaits_leader: bool = False,
     ) -> None:
@@ -140,11 +140,11 @@ class ProposalQueue:
         Args:
             options: the gateway's options.
             replies: receives the outcome of each request.
-            ask_again: resubmits a request that had no caller and was therefore rejected by the apply actor.
+            resubmit: resubmits a request that had no caller and was therefore rejected by the apply actor.
             awaits_leader: whether to queue requests until there is a leader, as etcd does, instead of rejecting them.
         """
         self._replies = replies
-        self._ask_again = ask_again
+        self._resubmit = resubmit
         self._origin = options.origin
         self._encryption_keys = options.encryption_keys
         self._batch_requests_max = options.limits.batch_requests_max
@@ -158,20 +158,20 @@ class ProposalQueue:
         self._waiting_bytes = 0
         #: The total size of the large requests in the queue.
         self._large_bytes = 0
-        #: The start time of the most recent non-bulky write.
-        self._ordinary_at = float("-inf")
-        #: Throttling cannot delay the next bulky write beyond this time.
-        self._bulky_due_at = 0.0
+        #: The start time of the most recent non-huge write.
+        self._normal_write_at = float("-inf")
+        #: Throttling cannot delay the next huge write beyond this time.
+        self._huge_due_at = 0.0
         self._batches: dict[int, _Batch] = {}
         self._slots_used = 0
         #: How long the most recently completed proposal took.
         self._round_seconds = 0.0
         #: The time of the first proposal sent since the most recent result, or infinity if there is none.
-        self._unanswered_since = float("inf")
+        self._pending_since = float("inf")
         self._awaits_leader = awaits_leader
         self._has_leader = False
         #: The monotonic time until which proposals are paused, or 0 if they are not paused.
-        self._again_at = 0.0
+        self._retry_at = 0.0
         self._last_batch_id = 0
         self._term: Term = 0
         #: Returns the per-request cost limit for a user. Until all members support cost limits, this callback is None
@@ -201,21 +201,21 @@ class ProposalQueue:
         self._waiting_bytes += size
         if size > _SMALL_BYTES:
             self._large_bytes += size
-        if pending.body_bytes <= BULKY_REQUEST_BYTES:
-            self._ordinary_at = pending.started
+        if pending.body_bytes <= HUGE_REQUEST_BYTES:
+            self._normal_write_at = pending.started
         else:
-            self._bulky_due_at = pending.started + size / _BULKY_BYTES_PER_SECOND_MIN
+            self._huge_due_at = pending.started + size / _HUGE_BYTES_PER_SECOND_MIN
 
-    def bulky_waits_until(self) -> float:
-        """Return the time at which the next bulky write may start. The wait can end early if a proposal completes.
+    def huge_waits_until(self) -> float:
+        """Return the time at which the next huge write may start. The wait can end early if a proposal completes.
 
-        Every write has to wait for the log entries ahead of it, so bulky writes are throttled as long as normal-sized
+        Every write has to wait for the log entries ahead of it, so huge writes are throttled as long as normal-sized
         writes are arriving.
         """
         ahead = sum([each.size_bytes for each in self._batches.values() if each.holds_slot])
         if ahead + self._large_bytes < self._batch_bytes_max // 2:
             return 0.0
-        return min(self._bulky_due_at, self._ordinary_at + _GIVE_WAY_SECONDS)
+        return min(self._huge_due_at, self._normal_write_at + _THROTTLE_SECONDS)
 
     @property
     def is_backed_up(self) -> bool:
@@ -230,7 +230,7 @@ class ProposalQueue:
         """Return whether writes are pending and no proposal has completed for a full election timeout."""
         return (
             bool(self._batches or self._waiting)
-            and now - self._unanswered_since >= self._relay_seconds
+            and now - self._pending_since >= self._relay_seconds
         )
 
     def take(self, now: float) -> list[Propose]:
@@ -238,7 +238,7 @@ class ProposalQueue:
         proposals: list[Propose] = []
         if self._is_held(now):
             return proposals
-        self._again_at = 0.0
+        self._retry_at = 0.0
         while self._waiting and now >= self._slot_at():
             pendings, has_callers = self._take_batch()
             if pendings:
@@ -247,13 +247,13 @@ class ProposalQueue:
 
     def _is_held(self, now: float) -> bool:
         """Return whether proposals are being held back because the raft actor would reject them."""
-        return self._awaits_leader and (not self._has_leader or now < self._again_at)
+        return self._awaits_leader and (not self._has_leader or now < self._retry_at)
 
     def wake_at(self) -> float:
         """Return the time at which `take` should next be called, or infinity if it must wait for new input."""
         if self._awaits_leader and not self._has_leader:
             return float("inf")
-        return max(self._again_at, self._slot_at()) if self._waiting else float("inf")
+        return max(self._retry_at, self._slot_at()) if self._waiting else float("inf")
 
     def _slot_at(self) -> float:
         """Return the time from which another proposal may be sent.
@@ -327,7 +327,7 @@ class ProposalQueue:
         callers, caller_of = callers_of(writes) if has_callers and writes else ((), b"")
         budgets: tuple[Budget, ...] = ()
         if self.budget_of is not None and _needs_budgets(requests):
-            budgets = tuple([self.budget_of(each.user) for each in callers or (_NOBODY,)])
+            budgets = tuple([self.budget_of(each.user) for each in callers or (_NO_CALLER,)])
         batch = ProposalBatch(
             self._origin,
             batch_id,
@@ -344,7 +344,7 @@ class ProposalQueue:
         self._batches[batch_id] = _Batch(pendings, self._term, now, expires, holds_slot, len(data))
         self._slots_used += holds_slot
         if holds_slot:
-            self._unanswered_since = min(self._unanswered_since, now)
+            self._pending_since = min(self._pending_since, now)
         self.batches_count += 1
         self.requests_count += len(pendings)
         return Propose(batch_id, data)
@@ -362,7 +362,7 @@ class ProposalQueue:
         batch = ProposalBatch(self._origin, self._last_batch_id, ())
         return Propose(self._last_batch_id, self._entry_of(batch))
 
-    def propose_alone(self, request: Proposal) -> Propose:
+    def propose_internal(self, request: Proposal) -> Propose:
         """Return a proposal for a request that originates in the gateway itself.
 
         The proposal does not count toward the in-flight limit, and nothing waits for its result.
@@ -385,13 +385,13 @@ class ProposalQueue:
         batch = self._batches.get(batch_id)
         return [] if batch is None else batch.pendings
 
-    def results(self, results: ApplyResults, now: float) -> None:
+    def deliver_results(self, results: ApplyResults, now: float) -> None:
         """Deliver the results of a batch to its waiting requests."""
         batch = self._batches.get(results.batch_id)
         if batch is not None:
             self._round_seconds = now - batch.proposed_at
         self.results_count += 1
-        self._unanswered_since = float("inf")
+        self._pending_since = float("inf")
         pendings = self._remove(results.batch_id)
         if not pendings:
             return
@@ -401,32 +401,32 @@ class ProposalQueue:
             "a batch must have exactly one result per request"
         )
         if not results.errors:
-            answer = self._replies.answer_encoded
+            response = self._replies.respond_encoded
             for pending, body in zip(pendings, results.bodies, strict=True):
-                answer(pending, body)
+                response(pending, body)
             return
         errors = frozenset(results.errors)
         for position, (pending, body) in enumerate(zip(pendings, results.bodies, strict=True)):
-            if position in errors and wants_user(pending, body):
-                self._ask_again(pending)
+            if position in errors and is_missing_user(pending, body):
+                self._resubmit(pending)
             elif position in errors:
                 self._replies.fail_encoded(pending, body)
             else:
-                self._replies.answer_encoded(pending, body)
+                self._replies.respond_encoded(pending, body)
 
     def refused(self, refusal: ProposeRefused, now: float) -> None:
         """Fail the requests in a rejected batch, or requeue them to wait for a leader or for capacity."""
-        if self._awaits_leader and refusal.error in _PASSING_REFUSALS:
-            self._put_back(refusal.batch_id)
-            self._again_at = now + AGAIN_SECONDS
+        if self._awaits_leader and refusal.error in _TRANSIENT_ERRORS:
+            self._requeue(refusal.batch_id)
+            self._retry_at = now + RETRY_SECONDS
             return
         self.failed_count += refusal.batch_id in self._batches
-        error = begun_nothing(error_of(refusal.error))
+        error = as_safe_to_retry(error_of(refusal.error))
         for pending in self._remove(refusal.batch_id):
             pending.is_proposed = False
             self._replies.fail(pending, error)
 
-    def _put_back(self, batch_id: int) -> None:
+    def _requeue(self, batch_id: int) -> None:
         """Requeue the requests from a batch that had no effect, preserving their order."""
         for pending in reversed(self._remove(batch_id)):
             pending.is_proposed = False
@@ -436,17 +436,17 @@ class ProposalQueue:
             if size > _SMALL_BYTES:
                 self._large_bytes += size
 
-    def leader_known(self, *, is_known: bool) -> None:
+    def set_has_leader(self, *, is_known: bool) -> None:
         """Record whether a leader is currently known."""
         self._has_leader = is_known
-        self._again_at = 0.0
+        self._retry_at = 0.0
 
     def drain(self) -> None:
         """Stop waiting for a leader to be elected, and reject any requests that were waiting for one."""
         is_stuck = self._awaits_leader and not self._has_leader
         self._awaits_leader = False
         if is_stuck:
-            error = begun_nothing(NoLeader())
+            error = as_safe_to_retry(NoLeader())
             while self._waiting:
                 pending, size = self._waiting.popleft()
                 self._waiting_bytes -= size
@@ -503,7 +503,7 @@ class ProposalQueue:
         for pending in self._remove(batch_id):
             self._replies.fail(pending, error)
 
-    def forget_expired(self, now: float) -> None:
+    def remove_expired(self, now: float) -> None:
         """Discard batches in which every request has timed out. Physical compactions are given more time."""
         for batch_id in [key for key, batch in self._batches.items() if batch.expires <= now]:
             if not any(each.is_open for each in self._batches[batch_id].pendings):

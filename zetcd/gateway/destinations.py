@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import cast
 
-from zetcd.gateway.auth.admission import Admission
-from zetcd.gateway.auth.guard import Guard
+from zetcd.gateway.auth.admission import AuthInterceptor
+from zetcd.gateway.auth.guard import Authorizer
 from zetcd.gateway.auth.logins import Logins
 from zetcd.gateway.batching import ProposalQueue
-from zetcd.gateway.gate import Gate
-from zetcd.gateway.leader_questions import LeaderQuestions
+from zetcd.gateway.gate import ReadinessGate
+from zetcd.gateway.leader_questions import LeaseForwarder
 from zetcd.gateway.maintenance import Maintenance
 from zetcd.gateway.member_changes import MemberChanges
 from zetcd.gateway.options import GatewayOptions
@@ -29,8 +29,8 @@ from zetcd.messages.node import (
     LeaderInfo,
     LeaderRequest,
     MemberTable,
-    OverviewAnswer,
     OverviewQuery,
+    OverviewResult,
     PasswordCheck,
     PasswordHash,
     Propose,
@@ -49,73 +49,81 @@ ToApply = (
 )
 
 
-class Overviews:
+class OverviewRequests:
     """Fetches overviews from the supervisor. They are served from memory, so no quorum is required."""
 
     def __init__(
         self,
         replies: Replies,
-        guard: Guard,
+        authorizer: Authorizer,
         reads: ReadServer,
         header: Callable[[], ResponseHeader],
     ) -> None:
         self._replies = replies
-        self._guard = guard
+        self._authorizer = authorizer
         self._reads = reads
         self._header = header
         self._waiting: dict[int, Pending] = {}
         self._last_id = 0
 
-    def ask(self, pending: Pending) -> OverviewQuery:
+    def query(self, pending: Pending) -> OverviewQuery:
         """Build the overview query to send to the supervisor.
 
         Callers without permission to read the status receive only the public health verdict.
         """
         caller = pending.caller
-        needs_user = caller is not None and not self._guard.seems_allowed(caller, StatusRequest())
+        needs_user = caller is not None and not self._authorizer.is_allowed_locally(
+            caller, StatusRequest()
+        )
         self._last_id += 1
         self._waiting[self._last_id] = pending
         since = cast(OverviewRequest, pending.request).since
-        moment = self._reads.moment_at(since) if since else None
+        moment = self._reads.revision_bounds_at(since) if since else None
         return OverviewQuery(self._last_id, since, needs_user, moment)
 
-    def answered(self, answer: OverviewAnswer) -> None:
-        pending = self._waiting.pop(answer.request_id, None)
+    def on_response(self, response: OverviewResult) -> None:
+        pending = self._waiting.pop(response.request_id, None)
         if pending is not None:
-            self._replies.answer(pending, OverviewResponse(self._header(), answer.overview))
+            self._replies.respond(pending, OverviewResponse(self._header(), response.overview))
 
-    def forget_expired(self) -> None:
+    def remove_expired(self) -> None:
         self._waiting = {number: each for number, each in self._waiting.items() if each.is_open}
 
 
-class Destinations:
-    """The gateway's request queues. `Routing` adds requests to them, and `Service` processes them."""
+class RequestQueues:
+    """The gateway's request queues. `RequestRouter` adds requests to them, and `Service` processes them."""
 
     def __init__(
         self,
         options: GatewayOptions,
         replies: Replies,
-        admission: Admission,
+        auth_interceptor: AuthInterceptor,
         rounds: ReadRounds,
-        gate: Gate,
+        gate: ReadinessGate,
     ) -> None:
         self.awaits_leader = awaits_leader = gate.awaits_leader
         self.gate = gate
-        self.admission = admission
+        self.auth_interceptor = auth_interceptor
         self.rounds = rounds
-        ask_again = admission.ask_again
+        ask_again = auth_interceptor.resubmit
         self.proposals = ProposalQueue(options, replies, ask_again, awaits_leader=awaits_leader)
-        self.questions = LeaderQuestions(replies, ask_again, rounds.add)
+        self.lease_forwarder = LeaseForwarder(replies, ask_again, rounds.add)
         self.reads = ReadServer(
-            options, replies, gate, admission.guard, admission.limits.budgets.of_read
+            options,
+            replies,
+            gate,
+            auth_interceptor.authorizer,
+            auth_interceptor.limits.budgets.for_read,
         )
         self.quota = Quota(options, self.reads)
         self.maintenance = Maintenance(options, replies, self.reads)
-        self.overviews = Overviews(replies, admission.guard, self.reads, self.header)
-        self.top = TopRequests(replies, admission, self.header)
+        self.overviews = OverviewRequests(
+            replies, auth_interceptor.authorizer, self.reads, self.header
+        )
+        self.top = TopRequests(replies, auth_interceptor, self.header)
         self.changes = MemberChanges(options, replies, gate)
         self.logins = Logins(
-            admission.identity,
+            auth_interceptor.identity,
             replies,
             self.header,
             password_length_min=options.password_length_min,
@@ -138,17 +146,17 @@ class Destinations:
         if now >= self.quota.alarm_at:
             alarm = self.quota.due_alarm(now)
             if alarm is not None:
-                self.to_raft.append(self.proposals.propose_alone(alarm))
+                self.to_raft.append(self.proposals.propose_internal(alarm))
         self.to_raft.extend(self.proposals.take(now))
         round_ = self.rounds.take(now)
         if round_ is not None:
             self.to_raft.append(round_)
-        self.to_raft.extend(self.questions.take(now))
+        self.to_raft.extend(self.lease_forwarder.take(now))
         self.to_raft.extend(self.changes.take(now))
-        if now >= self.maintenance.ask_status_at:
-            question = self.maintenance.ask_status(now)
-            if question is not None:
-                self.to_raft.append(question)
+        if now >= self.maintenance.status_query_at:
+            query = self.maintenance.next_status_query(now)
+            if query is not None:
+                self.to_raft.append(query)
         self.reads.serve(now, self.info.term)
         self.to_apply.extend(self.reads.take_waits())
         self.to_apply.extend(self.logins.take())
@@ -157,9 +165,9 @@ class Destinations:
         return min(
             self.proposals.wake_at(),
             self.rounds.wake_at(),
-            self.questions.wake_at(),
+            self.lease_forwarder.wake_at(),
             self.changes.wake_at(),
-            self.maintenance.ask_status_at,
+            self.maintenance.status_query_at,
             self.quota.alarm_at,
             self.reads.wake_at(),
         )

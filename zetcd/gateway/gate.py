@@ -14,7 +14,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, cast
 
-from zetcd.api.calls import CALLS, Authorized, Route, is_status, kinds_with
+from zetcd.api.calls import CALLS, AuthStage, Route, is_status, kinds_with
 from zetcd.common.defects import Defects
 from zetcd.core.mvcc.validation import is_read_only, is_serializable
 from zetcd.errors import (
@@ -31,9 +31,9 @@ from zetcd.errors import (
     UserNotFound,
     ZetcdError,
 )
-from zetcd.gateway.pending import INSIDE, Pending, Replies, begun_nothing
+from zetcd.gateway.pending import INTERNAL_CREDENTIALS, Pending, Replies, as_safe_to_retry
 from zetcd.gateway.read_rounds import ReadRounds
-from zetcd.health.serving import Need, Obstacle, ServingState
+from zetcd.health.serving import Obstacle, Requirement, ServingState
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmAction, AlarmRequest, HashKVRequest
 from zetcd.messages.kv import TxnRequest
@@ -41,7 +41,7 @@ from zetcd.messages.lease import LeaseLeasesRequest
 
 #: Errors that depend on the local store or member table and that clients may treat as final. `Compacted` is excluded,
 #: because no later entry can bring back a compacted revision.
-RESTS_ON_STATE: Final[frozenset[type[ZetcdError]]] = frozenset(
+STATE_DEPENDENT_ERRORS: Final[frozenset[type[ZetcdError]]] = frozenset(
     {
         AuthOldRevision,
         BadLeaderTransferee,
@@ -59,53 +59,58 @@ RESTS_ON_STATE: Final[frozenset[type[ZetcdError]]] = frozenset(
 #: request first, with etcd's timeout error.
 _AFTER_DEADLINE_SECONDS: Final = 1.0
 #: Minimum interval between deadline checks, since each check scans all waiters.
-_GRAIN_SECONDS: Final = 0.02
+_RESOLUTION_SECONDS: Final = 0.02
 
 #: A function that continues processing a request, or raises an error to reject it.
 Step = Callable[[Pending], None]
 #: A callback that receives None if the request is admitted, or the error if it is rejected.
-Admitted = Callable[[ZetcdError | None], None]
+AdmitCallback = Callable[[ZetcdError | None], None]
 #: A callback whose argument indicates whether this member has applied all entries committed before the wait began.
-Confirmed = Callable[[bool], None]
+ConfirmCallback = Callable[[bool], None]
 
-_FORWARDED: Final = kinds_with(Authorized.LATER)
+_FORWARDED: Final = kinds_with(AuthStage.LATER)
 #: The requests that can be served from local state. LeaseLeases is excluded, because it has no serializable option.
 _LOCAL: Final = kinds_with(Route.STORE, Route.MAINTENANCE) - {LeaseLeasesRequest}
 _FOR_THIS_MEMBER: Final = kinds_with(Route.MAINTENANCE) | {HashKVRequest}
 _READS: Final = kinds_with(Route.STORE, Route.LESSOR, Route.LOGIN)
 
 
-def need_of(request: Message) -> Need:
-    """Return the requirement (`Need`) that this member must meet to serve a request."""
+def requirement_of(request: Message) -> Requirement:
+    """Return the requirement (`Requirement`) that this member must meet to serve a request."""
     if is_status(request):
-        return Need.STATUS
+        return Requirement.STATUS
     if isinstance(request, TxnRequest) and is_read_only(request):
-        return Need.LOCAL if is_serializable(request) else Need.CURRENT
+        return Requirement.LOCAL if is_serializable(request) else Requirement.CURRENT
     if type(request) in _FORWARDED:
-        return Need.FORWARDING
+        return Requirement.FORWARDING
     if isinstance(request, AlarmRequest) and request.action is AlarmAction.GET:
         # `endpoint health` lists alarms, and it must fail on a member that cannot vote or sync.
-        return Need.CURRENT_AT_VOTER
+        return Requirement.CURRENT_AT_VOTER
     is_local = type(request) in _LOCAL and getattr(request, "serializable", True)
-    return Need.LOCAL if is_local else Need.CURRENT
+    return Requirement.LOCAL if is_local else Requirement.CURRENT
 
 
 def needs_primary(request: Message) -> bool:
-    """Return whether only a primary cluster may serve a request (`Need.PRIMARY`)."""
-    return not CALLS[type(request)].is_for_standbys and need_of(request) is not Need.LOCAL
+    """Return whether only a primary cluster may serve a request (`Requirement.PRIMARY`)."""
+    return (
+        not CALLS[type(request)].is_for_standbys
+        and requirement_of(request) is not Requirement.LOCAL
+    )
 
 
 def is_for_any_member(request: Message) -> bool:
-    """Return whether another member could serve a request equally well (`Need.CLIENTS`)."""
+    """Return whether another member could serve a request equally well (`Requirement.CLIENTS`)."""
     return type(request) not in _FOR_THIS_MEMBER and not is_status(request)
 
 
-def can_move(pending: Pending) -> bool:
+def can_redirect(pending: Pending) -> bool:
     """Return whether an open client request has had no effect yet, so that the client can retry it."""
-    return not (pending.is_proposed or pending.parts_bytes or pending.credentials is INSIDE)
+    return not (
+        pending.is_proposed or pending.parts_bytes or pending.credentials is INTERNAL_CREDENTIALS
+    )
 
 
-def passes_writes(request: Message) -> bool:
+def can_bypass_writes(request: Message) -> bool:
     """Return whether a request can be served while writes are stalled."""
     if isinstance(request, TxnRequest):
         return is_read_only(request)
@@ -113,20 +118,22 @@ def passes_writes(request: Message) -> bool:
 
 
 class Confirmation(Message, frozen=True):
-    """A placeholder request that `Gate.confirm` uses to wait for a read index."""
+    """A placeholder request that `ReadinessGate.confirm` uses to wait for a read index."""
 
 
-class _Held:
+class _Waiter:
     """A callback that is deferred until the member can serve the request."""
 
-    def __init__(self, need: Need, started: float, deadline: float, then: Admitted) -> None:
+    def __init__(
+        self, need: Requirement, started: float, deadline: float, then: AdmitCallback
+    ) -> None:
         self.need = need
         self.started = started
         self.deadline = deadline
         self.then = then
 
 
-def unconfirmed(refusal: ZetcdError) -> ZetcdError:
+def unconfirmed_error(refusal: ZetcdError) -> ZetcdError:
     """Return the error to send when a rejection could not be confirmed by a quorum."""
     return Unhealthy(
         "this member rejected the request, but could not confirm with a quorum that the rejection is correct: "
@@ -134,7 +141,7 @@ def unconfirmed(refusal: ZetcdError) -> ZetcdError:
     )
 
 
-class Gate:
+class ReadinessGate:
     """Holds each request until either the member can serve it or a decision to reject it is confirmed."""
 
     def __init__(
@@ -150,9 +157,9 @@ class Gate:
         self._replies = replies
         self._rounds = rounds
         self._defects = defects
-        self._patience_seconds = timeout_seconds + _AFTER_DEADLINE_SECONDS
+        self._timeout_seconds = timeout_seconds + _AFTER_DEADLINE_SECONDS
         self.awaits_leader = awaits_leader
-        self.standing = ServingState()
+        self.serving_state = ServingState()
         #: Whether the member can serve every kind of request. If so, requests skip the gate's other checks.
         self.is_clear = False
         #: Whether the cluster is a primary and is not paused for a cutover.
@@ -161,73 +168,79 @@ class Gate:
         self.send_to_primary: Callable[[Pending, ZetcdError], None] = replies.fail
         #: The time at which `advance` must next be called.
         self.due_at = float("inf")
-        self._held: list[_Held] = []
+        self._held: list[_Waiter] = []
         #: The confirmations in progress. The value is True if the confirmation should wait for an election.
         self._tickets: dict[Pending, bool] = {}
 
     def changed(self) -> None:
-        """Re-evaluate the gate after the member's serving state (`standing`) has changed."""
-        self.is_primary = self.standing.obstacle(Need.PRIMARY) is None
-        self.is_clear = self.is_primary and self.standing.obstacle(Need.CURRENT_AT_VOTER) is None
+        """Re-evaluate the gate after the member's serving state (`serving_state`) has changed."""
+        self.is_primary = self.serving_state.obstacle(Requirement.PRIMARY) is None
+        self.is_clear = (
+            self.is_primary and self.serving_state.obstacle(Requirement.CURRENT_AT_VOTER) is None
+        )
         if self._held or self._tickets:
             self.due_at = 0.0
 
     # --- admission --------------------------------------------------------------------------------
 
-    def admit(self, need: Need, now: float, then: Admitted) -> None:
+    def admit(self, need: Requirement, now: float, then: AdmitCallback) -> None:
         """Call ``then`` with None if the member can serve the request, or with an error if it cannot.
 
         The callback is deferred if the member might be able to serve the request soon.
         """
-        self._decide(_Held(need, now, now + self._patience_seconds, then), now)
+        self._decide(_Waiter(need, now, now + self._timeout_seconds, then), now)
 
-    def admit_request(self, need: Need, pending: Pending, step: Step) -> None:
+    def admit_request(self, need: Requirement, pending: Pending, step: Step) -> None:
         """Run ``step`` on a request once the member can serve it, or reject the request."""
-        self.admit(need, pending.started, partial(self._passed, pending, step))
+        self.admit(need, pending.started, partial(self._on_admitted, pending, step))
 
-    def _passed(self, pending: Pending, step: Step, refusal: ZetcdError | None) -> None:
-        if refusal is not None or self.is_primary or not self.diverts(pending, step):
+    def _on_admitted(self, pending: Pending, step: Step, refusal: ZetcdError | None) -> None:
+        if refusal is not None or self.is_primary or not self.try_redirect(pending, step):
             self._continue(pending, step, refusal)
 
-    def diverts(self, pending: Pending, step: Step) -> bool:
+    def try_redirect(self, pending: Pending, step: Step) -> bool:
         """Intercept a request that only a primary may serve, and return whether it was intercepted.
 
         If this cluster becomes the primary, an intercepted request is resumed by calling ``step``.
         """
-        if pending.credentials is INSIDE or not needs_primary(pending.request):
+        if pending.credentials is INTERNAL_CREDENTIALS or not needs_primary(pending.request):
             return False
-        self.admit(Need.PRIMARY, pending.started, partial(self._role_known, pending, step))
+        self.admit(
+            Requirement.PRIMARY, pending.started, partial(self._on_role_known, pending, step)
+        )
         return True
 
-    def _role_known(self, pending: Pending, step: Step, refusal: ZetcdError | None) -> None:
-        if refusal is not None and pending.is_open and self.standing.record.is_standby:
+    def _on_role_known(self, pending: Pending, step: Step, refusal: ZetcdError | None) -> None:
+        if refusal is not None and pending.is_open and self.serving_state.record.is_standby:
             self.send_to_primary(pending, refusal)
         else:
             self._continue(pending, step, refusal)
 
-    def _decide(self, held: _Held, now: float) -> None:
-        obstacle = self.standing.obstacle(held.need)
+    def _decide(self, held: _Waiter, now: float) -> None:
+        obstacle = self.serving_state.obstacle(held.need)
         if obstacle is None:
             held.then(None)
         elif obstacle in (Obstacle.LEARNER, Obstacle.STANDBY):
             # Catch up before rejecting the request, because this learner or standby may already have been promoted.
             then = partial(self._decide_unless_promoted, held, obstacle)
             self.confirm(held.started, held.deadline, then, awaits_leader=self.awaits_leader)
-        elif now < held.deadline and self._is_worth_waiting(obstacle):
+        elif now < held.deadline and self._should_wait(obstacle):
             self._held.append(held)
             self.due_at = min(self.due_at, held.deadline)
         else:
-            held.then(begun_nothing(self.standing.refusal(obstacle)))
+            held.then(as_safe_to_retry(self.serving_state.refusal(obstacle)))
 
-    def _decide_unless_promoted(self, held: _Held, obstacle: Obstacle, is_confirmed: bool) -> None:
-        if self.standing.obstacle(held.need) is not obstacle:
+    def _decide_unless_promoted(
+        self, held: _Waiter, obstacle: Obstacle, is_confirmed: bool
+    ) -> None:
+        if self.serving_state.obstacle(held.need) is not obstacle:
             self._decide(held, held.started)
             return
-        refusal = self.standing.refusal(obstacle)
-        held.then(refusal if is_confirmed else unconfirmed(refusal))
+        refusal = self.serving_state.refusal(obstacle)
+        held.then(refusal if is_confirmed else unconfirmed_error(refusal))
 
-    def _is_worth_waiting(self, obstacle: Obstacle) -> bool:
-        info = self.standing.info
+    def _should_wait(self, obstacle: Obstacle) -> bool:
+        info = self.serving_state.info
         if obstacle is Obstacle.NOT_CAUGHT_UP:
             # A member that is not recovering is just waiting for its raft actor to start.
             return bool(info.leader) or self.awaits_leader or not info.is_recovering
@@ -237,7 +250,9 @@ class Gate:
 
     # --- confirmation -----------------------------------------------------------------------------
 
-    def confirm(self, now: float, deadline: float, then: Confirmed, *, awaits_leader: bool) -> None:
+    def confirm(
+        self, now: float, deadline: float, then: ConfirmCallback, *, awaits_leader: bool
+    ) -> None:
         """Call ``then`` once this member has applied all entries committed so far, or when the wait is abandoned.
 
         The wait is abandoned at ``deadline``. Unless ``awaits_leader`` is set, it is also abandoned as soon as the
@@ -251,13 +266,13 @@ class Gate:
         self._rounds.add(ticket)
         self.due_at = min(self.due_at, deadline)
 
-    def confirm_refusal(self, now: float, then: Confirmed, *, may_wait: bool = True) -> None:
+    def confirm_refusal(self, now: float, then: ConfirmCallback, *, may_wait: bool = True) -> None:
         """Call `confirm` using the request timeout. Wait for an election only if ``may_wait`` is set."""
         awaits_leader = self.awaits_leader and may_wait
-        self.confirm(now, now + self._patience_seconds, then, awaits_leader=awaits_leader)
+        self.confirm(now, now + self._timeout_seconds, then, awaits_leader=awaits_leader)
 
     def _can_confirm(self, awaits_leader: bool) -> bool:
-        info = self.standing.info
+        info = self.serving_state.info
         return not info.contradiction and (awaits_leader or bool(info.leader))
 
     def end(self, ticket: Pending, *, is_confirmed: bool) -> None:
@@ -265,27 +280,25 @@ class Gate:
         if ticket.is_open:
             ticket.is_open = False
             del self._tickets[ticket]
-            cast(Confirmed, ticket.owner)(is_confirmed)
+            cast(ConfirmCallback, ticket.owner)(is_confirmed)
 
-    def defers(self, pending: Pending, refusal: ZetcdError, step: Step) -> bool:
+    def try_defer(self, pending: Pending, refusal: ZetcdError, step: Step) -> bool:
         """Defer a rejection that may be based on stale state, and retry ``step`` after catching up.
 
         Return False if the rejection is already final.
         """
-        if pending.is_confirmed or type(refusal) not in RESTS_ON_STATE:
+        if pending.is_confirmed or type(refusal) not in STATE_DEPENDENT_ERRORS:
             return False
-        self.repeat_confirmed(pending, refusal, step)
+        self.retry_after_catch_up(pending, refusal, step)
         return True
 
-    def repeat_confirmed(self, pending: Pending, refusal: ZetcdError, step: Step) -> None:
+    def retry_after_catch_up(self, pending: Pending, refusal: ZetcdError, step: Step) -> None:
         """Wait for this member to catch up with the leader, then retry the step that rejected the request."""
-        self.confirm_refusal(pending.started, partial(self._repeat, pending, refusal, step))
+        self.confirm_refusal(pending.started, partial(self._retry, pending, refusal, step))
 
-    def _repeat(
-        self, pending: Pending, refusal: ZetcdError, step: Step, is_confirmed: bool
-    ) -> None:
+    def _retry(self, pending: Pending, refusal: ZetcdError, step: Step, is_confirmed: bool) -> None:
         pending.is_confirmed = is_confirmed
-        self._continue(pending, step, None if is_confirmed else unconfirmed(refusal))
+        self._continue(pending, step, None if is_confirmed else unconfirmed_error(refusal))
 
     def _continue(self, pending: Pending, step: Step, refusal: ZetcdError | None) -> None:
         if refusal is None:
@@ -300,8 +313,8 @@ class Gate:
         try:
             step(pending)
         except ZetcdError as error:
-            if not self.defers(pending, error, step):
-                self._replies.fail(pending, begun_nothing(error))
+            if not self.try_defer(pending, error, step):
+                self._replies.fail(pending, as_safe_to_retry(error))
         except Exception as error:
             self._replies.fail(pending, self._defects.contain("a request", error))
 
@@ -318,4 +331,4 @@ class Gate:
                 self.end(ticket, is_confirmed=False)
             else:
                 self.due_at = min(self.due_at, ticket.deadline)
-        self.due_at = max(self.due_at, now + _GRAIN_SECONDS)
+        self.due_at = max(self.due_at, now + _RESOLUTION_SECONDS)

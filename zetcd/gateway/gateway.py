@@ -6,20 +6,20 @@ from collections import Counter
 from collections.abc import Iterable
 
 from zetcd.gateway.audit.slow_requests import SlowRequests
-from zetcd.gateway.gate import is_for_any_member, need_of
+from zetcd.gateway.gate import is_for_any_member, requirement_of
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Replies
-from zetcd.gateway.service import Service
-from zetcd.gateway.traffic import Traffic
+from zetcd.gateway.service import RequestPipeline
+from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import Watches
-from zetcd.health.serving import Need
+from zetcd.health.serving import Requirement
 from zetcd.messages.base import Message
 from zetcd.messages.lease import LeaseKeepAliveRequest
-from zetcd.messages.node import ActorRole, Figure
+from zetcd.messages.node import ActorRole, MetricSample
 
 
-class Gateway:
+class ProtocolGateway:
     """Base class for gateway cores. Each subclass implements one client protocol, and `service` processes the requests.
 
     In each event loop iteration, the actor calls `step_node` for every message from the node, passes in the client
@@ -31,12 +31,12 @@ class Gateway:
         options: GatewayOptions,
         replies: Replies,
         slow_requests: SlowRequests,
-        traffic: Traffic,
+        traffic: TrafficSampler,
         *,
         awaits_leader: bool = False,
     ) -> None:
-        """Create the service, which responds through ``replies``. See `Service` for ``awaits_leader``."""
-        self.service: Service = Service(
+        """Create the service, which responds through ``replies``. See `RequestPipeline` for ``awaits_leader``."""
+        self.service: RequestPipeline = RequestPipeline(
             options,
             replies,
             awaits_leader=awaits_leader,
@@ -71,9 +71,9 @@ class Gateway:
         """Handle one message from another actor of this node."""
         self.service.step(message, now)
 
-    def neighbour_started(self, neighbour: ActorRole, now: float) -> None:
+    def on_actor_started(self, neighbour: ActorRole, now: float) -> None:
         """Handle the restart of another actor. The restarted actor has lost its state and any unsent messages."""
-        self.service.node.neighbour_started(neighbour, now)
+        self.service.node.on_actor_started(neighbour, now)
         if neighbour is ActorRole.WATCH:
             self.watches.watch_restarted()
 
@@ -91,28 +91,31 @@ class Gateway:
         """Whether all requests have completed."""
         raise NotImplementedError
 
-    def say_goodbye(self) -> None:
+    def close_clients(self) -> None:
         """Close all open calls and sessions, because the member is stopping or is no longer serving data."""
         raise NotImplementedError
 
-    def follow_standing(self, now: float) -> None:
+    def update_redirection(self, now: float) -> None:
         """Start or stop redirecting clients to other members, depending on this member's state."""
-        standing, before = self.service.standing, (self.is_aside, self.is_damaged)
-        self.is_aside = bool(standing.why_aside())
-        self.is_damaged = self.is_aside and standing.is_damaged
+        serving_state, before = self.service.serving_state, (self.is_aside, self.is_damaged)
+        self.is_aside = bool(serving_state.step_aside_reason())
+        self.is_damaged = self.is_aside and serving_state.is_damaged
         if (self.is_aside, self.is_damaged) > before:
             self._step_aside(now)
 
-    def _is_better_elsewhere(self, request: Message) -> bool:
+    def _should_redirect(self, request: Message) -> bool:
         """Return whether a request would have to wait at this member, which has stepped aside, but not at another."""
         if not is_for_any_member(request):
             return False
         if not self._is_readable():
             return True
-        return type(request) is not LeaseKeepAliveRequest and need_of(request) is not Need.LOCAL
+        return (
+            type(request) is not LeaseKeepAliveRequest
+            and requirement_of(request) is not Requirement.LOCAL
+        )
 
     def _is_readable(self) -> bool:
-        return self.service.standing.obstacle(Need.READING) is None
+        return self.service.serving_state.obstacle(Requirement.READING) is None
 
     def _move_watches(self, session: WatchSession) -> None:
         """Make a client resume its watches, so that it can choose another member."""
@@ -128,7 +131,7 @@ class Gateway:
     def wake_at(self) -> float:
         raise NotImplementedError
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         raise NotImplementedError
 
     def refusals(self) -> Counter[str]:

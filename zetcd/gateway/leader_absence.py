@@ -11,35 +11,35 @@ _ELECTION_TIMEOUTS: Final = 3
 class LeaderAbsence:
     """Tracks how long the member has had no leader, and fires once when that time exceeds the limit."""
 
-    __slots__ = ("_has_leader", "_patience_seconds", "_successor_until", "due_at")
+    __slots__ = ("_has_leader", "_successor_until", "_timeout_seconds", "due_at")
 
     def __init__(self, election_timeout_seconds: float) -> None:
-        self._patience_seconds = _ELECTION_TIMEOUTS * election_timeout_seconds
+        self._timeout_seconds = _ELECTION_TIMEOUTS * election_timeout_seconds
         self._has_leader = True
         self._successor_until = 0.0
         #: The monotonic time, in seconds, at which `is_due` becomes true.
         self.due_at = float("inf")
 
     @property
-    def has_begun(self) -> bool:
+    def is_leaderless(self) -> bool:
         """Whether this member currently has no leader."""
         return not self._has_leader
 
     @property
-    def has_lasted(self) -> bool:
+    def has_timed_out(self) -> bool:
         """Whether `is_due` has already fired since the leader was lost."""
         return not self._has_leader and self.due_at == float("inf")
 
-    def note(self, now: float, *, has_leader: bool) -> None:
+    def record(self, now: float, *, has_leader: bool) -> None:
         """Record whether this member currently has a leader."""
         if has_leader != self._has_leader:
             self._has_leader = has_leader
             self._successor_until = 0.0
-            self.due_at = float("inf") if has_leader else now + self._patience_seconds
+            self.due_at = float("inf") if has_leader else now + self._timeout_seconds
 
     def expect_successor(self, now: float) -> None:
         """Record that an election has started (as in a leadership transfer), so a new leader is expected shortly."""
-        self._successor_until = now + self._patience_seconds / _ELECTION_TIMEOUTS
+        self._successor_until = now + self._timeout_seconds / _ELECTION_TIMEOUTS
 
     def is_handover(self, now: float) -> bool:
         """Whether a new leader is expected shortly, in which case calls that require a leader should wait."""

@@ -16,13 +16,13 @@ from typing import Final
 import msgspec
 
 from zetcd.errors import UnknownError
-from zetcd.gateway.batching import CALLERS_MAX, AskAgain, callers_of, wants_user
+from zetcd.gateway.batching import CALLERS_MAX, Resubmit, callers_of, is_missing_user
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.lease import LeaseTimeToLiveRequest, LeaseTimeToLiveResponse
-from zetcd.messages.node import LeaderAnswer, LeaderRequest
+from zetcd.messages.node import LeaderRequest, LeaderResponse
 
 #: Delay before resending a request that received no response.
 RESEND_SECONDS: Final = 0.5
@@ -31,7 +31,7 @@ RETRY_SECONDS: Final = 0.05
 #: Delay before resending a request that was skipped because the leader was applying a slow log entry.
 OPEN_SECONDS: Final = 0.25
 #: Maximum number of requests per message. The leader's lessor processes each message in a single event loop iteration.
-QUESTIONS_PER_MESSAGE_MAX: Final = 1_000
+REQUESTS_PER_MESSAGE_MAX: Final = 1_000
 
 _BODIES: Final = msgspec.msgpack.Decoder(tuple[msgspec.Raw, ...])
 _OPEN: Final = encode(None)
@@ -41,20 +41,20 @@ _ERROR_START: Final = encode(ErrorBody(0, 0, "", 0))[:2]
 
 
 @dataclass(slots=True)
-class _Asked:
+class _SentBatch:
     """A batch of lease requests that was sent to the leader."""
 
     pendings: list[Pending]
-    ask_at: float
+    send_at: float
     #: The message that was sent, or None if a response is no longer expected.
     sent: LeaderRequest | None = None
 
 
-class LeaderQuestions:
+class LeaseForwarder:
     """Batches a gateway's lease requests, sends them to the leader and retries them as needed."""
 
     def __init__(
-        self, replies: Replies, ask_again: AskAgain, read_keys: Callable[[Pending], None]
+        self, replies: Replies, resubmit: Resubmit, read_keys: Callable[[Pending], None]
     ) -> None:
         """Create an empty queue.
 
@@ -62,9 +62,9 @@ class LeaderQuestions:
         """
         self._read_keys = read_keys
         self._replies = replies
-        self._ask_again = ask_again
+        self._resubmit = resubmit
         self._collecting: list[Pending] = []
-        self._asked: dict[int, _Asked] = {}
+        self._inflight: dict[int, _SentBatch] = {}
         self._last_request_id = 0
 
     def add(self, pending: Pending) -> None:
@@ -80,81 +80,81 @@ class LeaderQuestions:
         due = self._collecting
         self._collecting = []
         requests: list[LeaderRequest] = []
-        for request_id in [key for key, each in self._asked.items() if each.ask_at <= now]:
-            asked = self._asked[request_id]
-            if asked.sent is not None and all(each.is_open for each in asked.pendings):
-                asked.ask_at = now + RESEND_SECONDS
-                requests.append(asked.sent)
+        for request_id in [key for key, each in self._inflight.items() if each.send_at <= now]:
+            requested = self._inflight[request_id]
+            if requested.sent is not None and all(each.is_open for each in requested.pendings):
+                requested.send_at = now + RESEND_SECONDS
+                requests.append(requested.sent)
             else:
-                due.extend(self._asked.pop(request_id).pendings)
+                due.extend(self._inflight.pop(request_id).pendings)
         due = [pending for pending in due if pending.is_open]
         has_callers = bool([pending for pending in due if pending.caller is not None])
-        count_max = CALLERS_MAX if has_callers else QUESTIONS_PER_MESSAGE_MAX
+        count_max = CALLERS_MAX if has_callers else REQUESTS_PER_MESSAGE_MAX
         for start in range(0, len(due), count_max):
             pendings = due[start : start + count_max]
             self._last_request_id += 1
             body = encode(tuple([_without_keys(pending.request) for pending in pendings]))
             callers, caller_of = callers_of(pendings) if has_callers else ((), b"")
             requests.append(LeaderRequest(self._last_request_id, body, callers, caller_of))
-            self._asked[self._last_request_id] = _Asked(
+            self._inflight[self._last_request_id] = _SentBatch(
                 pendings, now + RESEND_SECONDS, requests[-1]
             )
         return requests
 
-    def answer(self, answer: LeaderAnswer, now: float) -> None:
+    def on_response(self, response: LeaderResponse, now: float) -> None:
         """Handle the leader's response. It is ignored if the requests have since been resent with a new id."""
-        asked = self._asked.get(answer.request_id)
-        if asked is None:
+        requested = self._inflight.get(response.request_id)
+        if requested is None:
             return
-        if answer.error and not answer.body:
-            asked.ask_at, asked.sent = now + RETRY_SECONDS, None
+        if response.error and not response.body:
+            requested.send_at, requested.sent = now + RETRY_SECONDS, None
             return
-        del self._asked[answer.request_id]
-        bodies = _BODIES.decode(answer.body)
-        if len(bodies) != len(asked.pendings):
+        del self._inflight[response.request_id]
+        bodies = _BODIES.decode(response.body)
+        if len(bodies) != len(requested.pendings):
             # This mismatch can only happen if the leader runs a different version. Fail all the requests so that no
             # client gets the wrong response.
             error = UnknownError("the leader's response does not match the request")
-            for pending in asked.pendings:
+            for pending in requested.pendings:
                 self._replies.fail(pending, error)
             return
         left_open: list[Pending] = []
-        for pending, body in zip(asked.pendings, bodies, strict=True):
-            if answer.error and bytes(body) == _OPEN:
+        for pending, body in zip(requested.pendings, bodies, strict=True):
+            if response.error and bytes(body) == _OPEN:
                 left_open.append(pending)
             elif memoryview(body)[:2] != _ERROR_START:
-                self._answer(pending, body)
-            elif wants_user(pending, body):
-                self._ask_again(pending)
+                self._respond(pending, body)
+            elif is_missing_user(pending, body):
+                self._resubmit(pending)
             else:
                 self._replies.fail_encoded(pending, body)
         if left_open:
             # Retry with a new id, because a duplicate of this response would not match the remaining requests.
             self._last_request_id += 1
-            self._asked[self._last_request_id] = _Asked(left_open, now + OPEN_SECONDS)
+            self._inflight[self._last_request_id] = _SentBatch(left_open, now + OPEN_SECONDS)
 
-    def _answer(self, pending: Pending, body: msgspec.Raw) -> None:
+    def _respond(self, pending: Pending, body: msgspec.Raw) -> None:
         request = pending.request
         if type(request) is LeaseTimeToLiveRequest and request.keys:
             response = _TIME_TO_LIVE.decode(body)
             if response.ttl >= 0:
-                pending.leader_answer = response
+                pending.leader_response = response
                 self._read_keys(pending)
                 return
-        self._replies.answer_encoded(pending, body)
+        self._replies.respond_encoded(pending, body)
 
-    def ask_again(self, now: float) -> None:
+    def resend(self, now: float) -> None:
         """Resend all requests immediately, because the raft actor has restarted or the leader has changed."""
-        for asked in self._asked.values():
-            asked.ask_at, asked.sent = now, None
+        for requested in self._inflight.values():
+            requested.send_at, requested.sent = now, None
 
     def wake_at(self) -> float:
         """Return the time at which to call `take` next, or infinity if nothing is due until new input arrives."""
         if self._collecting:
             return 0.0
-        if not self._asked:
+        if not self._inflight:
             return float("inf")
-        return min(asked.ask_at for asked in self._asked.values())
+        return min(requested.send_at for requested in self._inflight.values())
 
 
 def _without_keys(request: Message) -> Message:

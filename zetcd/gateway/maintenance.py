@@ -53,20 +53,20 @@ from zetcd.messages.node import (
 #: Delay before resending a status request if the raft actor has not responded.
 STATUS_RESEND_SECONDS: Final = 0.5
 #: Background work may be throttled for up to this fraction of the client's timeout.
-_REST_SHARE: Final = 0.1
+_THROTTLE_SHARE: Final = 0.1
 #: Maximum time that background work may be throttled.
-_REST_SECONDS_MAX: Final = 60.0
+_THROTTLE_SECONDS_MAX: Final = 60.0
 #: The timeout to assume when a client does not send a deadline, since it may still enforce one locally.
 _USUAL_TIMEOUT_SECONDS: Final = 5.0
 
 
-def _rest_seconds(pending: Pending) -> float:
+def _throttle_seconds(pending: Pending) -> float:
     """Return how long background work may be throttled.
 
     After that, it must run at full speed to avoid a client timeout.
     """
     deadline = pending.client_deadline or pending.started + _USUAL_TIMEOUT_SECONDS
-    return min(_REST_SECONDS_MAX, _REST_SHARE * (deadline - pending.started))
+    return min(_THROTTLE_SECONDS_MAX, _THROTTLE_SHARE * (deadline - pending.started))
 
 
 class Maintenance:
@@ -79,9 +79,9 @@ class Maintenance:
         self._reads = reads
         self._statuses: list[Pending] = []
         self._last_status_id = 0
-        #: The time at which to call `ask_status` next, or infinity if no requests are waiting.
-        self.ask_status_at = float("inf")
-        self._moves: list[Pending] = []
+        #: The time at which to call `next_status_query` next, or infinity if no requests are waiting.
+        self.status_query_at = float("inf")
+        self._leader_transfers: list[Pending] = []
         self._defragments: dict[int, Pending] = {}
         self._last_defragment_id = 0
         self._snapshot_reads: dict[int, Pending] = {}
@@ -92,15 +92,15 @@ class Maintenance:
     def status(self, pending: Pending) -> None:
         """Schedule an immediate status query to the raft actor. All waiting requests share a single query."""
         self._statuses.append(pending)
-        self.ask_status_at = 0.0
+        self.status_query_at = 0.0
 
-    def ask_status(self, now: float) -> RaftStatusRequest | None:
+    def next_status_query(self, now: float) -> RaftStatusRequest | None:
         """Return the next status query to send, or None if no requests are still waiting."""
         self._statuses = [pending for pending in self._statuses if pending.is_open]
         if not self._statuses:
-            self.ask_status_at = float("inf")
+            self.status_query_at = float("inf")
             return None
-        self.ask_status_at = now + STATUS_RESEND_SECONDS
+        self.status_query_at = now + STATUS_RESEND_SECONDS
         self._last_status_id += 1
         wants_view = any(type(each.request) is HealthRequest for each in self._statuses)
         return RaftStatusRequest(self._last_status_id, wants_view)
@@ -110,7 +110,7 @@ class Maintenance:
         if status.request_id != self._last_status_id:
             return
         statuses, self._statuses = self._statuses, []
-        self.ask_status_at = float("inf")
+        self.status_query_at = float("inf")
         if not statuses:
             return
         size = self._reads.store_size() or BackendSize(0, 0)
@@ -131,14 +131,14 @@ class Maintenance:
         verdict = "" if status.view is None else self._verdict(status.view)
         for pending in statuses:
             if type(pending.request) is not HealthRequest:
-                self._replies.answer(pending, response)
+                self._replies.respond(pending, response)
             elif not verdict:
                 # This request arrived after the query was sent to the raft actor, so it needs a new query.
                 self.status(pending)
             else:
                 is_known = pending.caller is not None and bool(pending.caller.user)
                 removed = members.removed if is_known or not needs_user else ()
-                self._replies.answer(pending, HealthResponse(response.header, verdict, removed))
+                self._replies.respond(pending, HealthResponse(response.header, verdict, removed))
 
     def _verdict(self, view: ClusterView) -> str:
         """Return the health verdict as JSON, using the store's alarms because the raft actor's copy may be stale."""
@@ -149,7 +149,7 @@ class Maintenance:
     def raft_restarted(self, now: float) -> None:
         """Resend the status query, since the restarted raft actor has not received it."""
         if self._statuses:
-            self.ask_status_at = now
+            self.status_query_at = now
 
     # --- leadership -------------------------------------------------------------------------------
 
@@ -170,22 +170,22 @@ class Maintenance:
             raise BadLeaderTransferee
         if target == info.leader:
             # The target is already the leader. etcd also reports success in this case.
-            self._replies.answer(pending, MoveLeaderResponse(ResponseHeader(0, info.term)))
+            self._replies.respond(pending, MoveLeaderResponse(ResponseHeader(0, info.term)))
             return None
-        self._moves.append(pending)
+        self._leader_transfers.append(pending)
         return TransferLeader(target)
 
     def leader_changed(self, info: LeaderInfo) -> None:
         """Complete any MoveLeader requests whose target is now the leader."""
-        moves, self._moves = self._moves, []
+        moves, self._leader_transfers = self._leader_transfers, []
         for pending in moves:
             if cast(MoveLeaderRequest, pending.request).target_id == info.leader:
-                self._replies.answer(pending, MoveLeaderResponse(ResponseHeader(0, info.term)))
+                self._replies.respond(pending, MoveLeaderResponse(ResponseHeader(0, info.term)))
             elif pending.is_open:
-                self._moves.append(pending)
+                self._leader_transfers.append(pending)
 
-    def forget_expired(self) -> None:
-        self._moves = [pending for pending in self._moves if pending.is_open]
+    def remove_expired(self) -> None:
+        self._leader_transfers = [pending for pending in self._leader_transfers if pending.is_open]
 
     # --- the store --------------------------------------------------------------------------------
 
@@ -194,7 +194,7 @@ class Maintenance:
         pending.deadline = float("inf")
         self._last_defragment_id += 1
         self._defragments[self._last_defragment_id] = pending
-        return Defragment(self._last_defragment_id, _rest_seconds(pending))
+        return Defragment(self._last_defragment_id, _throttle_seconds(pending))
 
     def defragmented(self, message: Defragmented, term: Term) -> None:
         """Send the result of a defragmentation to the client that requested it."""
@@ -204,7 +204,7 @@ class Maintenance:
         if message.failure:
             self._replies.fail(pending, DefragmentFailed(message.failure))
         else:
-            self._replies.answer(pending, DefragmentResponse(self._header(term)))
+            self._replies.respond(pending, DefragmentResponse(self._header(term)))
 
     def apply_restarted(self) -> None:
         """Fail the defragment requests that were pending when the apply actor restarted."""
@@ -226,7 +226,7 @@ class Maintenance:
         pending.deadline = float("inf")
         self._last_snapshot_read_id += 1
         self._snapshot_reads[self._last_snapshot_read_id] = pending
-        rest_seconds = _rest_seconds(pending)
+        rest_seconds = _throttle_seconds(pending)
         return SnapshotRead(
             self._last_snapshot_read_id,
             request.id,
@@ -246,7 +246,7 @@ class Maintenance:
             response = SnapshotReadResponse(
                 self._header(term), part.snapshot_id, part.total_bytes, part.blob, STORAGE_VERSION
             )
-            self._replies.answer(pending, response)
+            self._replies.respond(pending, response)
 
     def snapshot_restarted(self) -> None:
         """Fail the requests that were pending when the snapshot actor restarted."""

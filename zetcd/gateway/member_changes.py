@@ -29,9 +29,9 @@ from zetcd.errors import (
     UnknownOutcome,
     error_of,
 )
-from zetcd.gateway.gate import Gate
+from zetcd.gateway.gate import ReadinessGate
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import Pending, Replies, begun_nothing
+from zetcd.gateway.pending import Pending, Replies, as_safe_to_retry
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import (
     Member,
@@ -56,7 +56,7 @@ _URLS_MAX: Final = 16
 #: The maximum length of a peer URL.
 _URL_CHARACTERS_MAX: Final = 512
 #: Error numbers that indicate a transient failure.
-_PASSING: Final = frozenset(
+_TRANSIENT_ERRORS: Final = frozenset(
     {NoLeader.number, NotLeader.number, LeaderChanged.number, RequestTooManyRequests.number}
 )
 
@@ -72,13 +72,13 @@ class _Change:
     member: Member | None
     #: The id of the outstanding request, or 0 if there is none.
     request_id: RequestID = 0
-    ask_at: float = 0.0
+    send_at: float = 0.0
 
 
 class MemberChanges:
     """Tracks the membership changes requested by a gateway's clients."""
 
-    def __init__(self, options: GatewayOptions, replies: Replies, gate: Gate) -> None:
+    def __init__(self, options: GatewayOptions, replies: Replies, gate: ReadinessGate) -> None:
         """Initialize with no pending changes. ``gate`` is used to recheck rejections that may be stale."""
         self._gate = gate
         self._options = options
@@ -125,10 +125,12 @@ class MemberChanges:
         if not self.has_leader:
             return []
         return [
-            self._ask(each) for each in self._changes if not each.request_id and each.ask_at <= now
+            self._build_request(each)
+            for each in self._changes
+            if not each.request_id and each.send_at <= now
         ]
 
-    def _ask(self, change: _Change) -> ChangeMember:
+    def _build_request(self, change: _Change) -> ChangeMember:
         self._last_request_id += 1
         change.request_id = self._last_request_id
         change.pending.is_proposed = True
@@ -144,15 +146,15 @@ class MemberChanges:
         if change is None:
             return
         change.pending.is_proposed = False
-        if refusal.error in _PASSING:
+        if refusal.error in _TRANSIENT_ERRORS:
             change.request_id = 0
-            change.ask_at = now + RETRY_SECONDS
+            change.send_at = now + RETRY_SECONDS
             return
         self._changes.remove(change)
-        error = begun_nothing(error_of(refusal.error, refusal.detail))
+        error = as_safe_to_retry(error_of(refusal.error, refusal.detail))
         if error.retry is RetryClass.NEVER and not change.pending.is_confirmed:
             # A deposed leader may have a stale member list.
-            self._gate.repeat_confirmed(change.pending, error, self.add)
+            self._gate.retry_after_catch_up(change.pending, error, self.add)
         else:
             self._replies.fail(change.pending, error)
 
@@ -169,16 +171,16 @@ class MemberChanges:
             response: Message = MemberAddResponse(header, change.member, members)
         else:
             response = _RESPONSES[type(request)](header, members)
-        self._replies.answer(change.pending, response)
+        self._replies.respond(change.pending, response)
 
-    def fail_asked(self, why: str) -> None:
+    def fail_inflight(self, why: str) -> None:
         """Fail the outstanding changes, because the raft or apply actor has restarted.
 
         Their outcome is reported as unknown.
         """
-        asked = [each for each in self._changes if each.request_id]
+        requested = [each for each in self._changes if each.request_id]
         self._changes = [each for each in self._changes if not each.request_id]
-        for change in asked:
+        for change in requested:
             self._replies.fail(change.pending, UnknownOutcome(why))
 
     def wake_at(self) -> float:
@@ -186,7 +188,7 @@ class MemberChanges:
         if not self._changes or not self.has_leader:
             return float("inf")
         return min(
-            (each.ask_at for each in self._changes if not each.request_id), default=float("inf")
+            (each.send_at for each in self._changes if not each.request_id), default=float("inf")
         )
 
     def _find(self, request_id: RequestID) -> _Change | None:

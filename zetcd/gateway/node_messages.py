@@ -16,14 +16,14 @@ from zetcd.errors import (
     UnknownOutcome,
     ZetcdError,
 )
-from zetcd.gateway.destinations import Destinations, ToApply, ToRaft
+from zetcd.gateway.destinations import RequestQueues, ToApply, ToRaft
 from zetcd.gateway.gate import Confirmation
 from zetcd.gateway.leader_absence import LeaderAbsence
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
-from zetcd.gateway.routing import Routing
+from zetcd.gateway.routing import RequestRouter
 from zetcd.gateway.timeouts import Timeouts
-from zetcd.health.serving import Need
+from zetcd.health.serving import Requirement
 from zetcd.messages.auth import AuthenticateRequest
 from zetcd.messages.base import Message
 from zetcd.messages.clock import ClockOffset
@@ -38,11 +38,11 @@ from zetcd.messages.node import (
     ChangeMemberRefused,
     Defragment,
     Defragmented,
-    LeaderAnswer,
     LeaderInfo,
+    LeaderResponse,
     MemberChanged,
     MemberTable,
-    OverviewAnswer,
+    OverviewResult,
     PasswordCheck,
     PasswordChecked,
     PasswordHash,
@@ -55,7 +55,7 @@ from zetcd.messages.node import (
     SnapshotRead,
 )
 from zetcd.messages.standby import RoleChanged
-from zetcd.messages.top import TopAnswer
+from zetcd.messages.top import TopResult
 
 
 class _Barrier(Message, frozen=True):
@@ -71,33 +71,33 @@ class _Barrier(Message, frozen=True):
 _NEED_APPLY: Final = kinds_with(Route.MEMBER_TABLE, Route.LOGIN) | {_Barrier, Confirmation}
 
 
-class NodeMessages:
+class NodeMessageHandler:
     """Handles the messages that a `Service` receives from the node's other actors."""
 
     def __init__(
         self,
         options: GatewayOptions,
         replies: Replies,
-        to: Destinations,
-        routing: Routing,
+        queues: RequestQueues,
+        router: RequestRouter,
         timeouts: Timeouts,
     ) -> None:
         self._options = options
         self._replies = replies
-        self._to = to
-        self._routing = routing
+        self._queues = queues
+        self._router = router
         self._timeouts = timeouts
-        self._gate = to.gate
-        self._standing = to.gate.standing
-        self._limits = to.admission.limits
+        self._gate = queues.gate
+        self._serving_state = queues.gate.serving_state
+        self._limits = queues.auth_interceptor.limits
         self.leader_absence = LeaderAbsence(options.election_timeout_seconds)
         #: Whether the apply actor is busy with a slow log entry.
         self.is_apply_busy = False
         #: Whether the store was recently unreadable because it was replaced or fell behind.
         self.was_unreadable = True
-        self._handlers = self._table(to)
+        self._handlers = self._table(queues)
 
-    def _table(self, to: Destinations) -> dict[type[Message], Callable[[Any, float], None]]:
+    def _table(self, to: RequestQueues) -> dict[type[Message], Callable[[Any, float], None]]:
         return {
             ApplyReached: self._on_apply_reached,
             ApplyBusy: self._on_apply_busy,
@@ -110,23 +110,23 @@ class NodeMessages:
             RaftStatus: self._on_raft_status,
             RoleChanged: self._on_role_changed,
             ChangeMemberRefused: to.changes.refused,
-            LeaderAnswer: to.questions.answer,
+            LeaderResponse: to.lease_forwarder.on_response,
             ProposeRefused: to.proposals.refused,
             Defragmented: lambda each, _: to.maintenance.defragmented(each, to.info.term),
             MemberChanged: lambda each, _: to.changes.changed(each, to.info.term),
-            OverviewAnswer: lambda each, _: to.overviews.answered(each),
-            PasswordHashed: lambda each, _: to.logins.hashed(each),
+            OverviewResult: lambda each, _: to.overviews.on_response(each),
+            PasswordHashed: lambda each, _: to.logins.on_password_hashed(each),
             SnapshotPart: lambda each, _: to.maintenance.snapshot_part(each, to.info.term),
-            TopAnswer: lambda each, _: to.top.answered(each),
+            TopResult: lambda each, _: to.top.on_response(each),
         }
 
     def step(self, message: Message, now: float) -> None:
         """Handle one message. The two most frequent message types bypass the dispatch table for speed."""
         if type(message) is ApplyResults:
             if self._limits.is_active:
-                pendings = self._to.proposals.pendings_of(message.batch_id)
+                pendings = self._queues.proposals.pendings_of(message.batch_id)
                 self._limits.written.applied(pendings, message, now)
-            self._to.proposals.results(message, now)
+            self._queues.proposals.deliver_results(message, now)
         elif type(message) is ReadIndexResult:
             self._on_read_index(message, now)
         elif type(message) in self._handlers:
@@ -144,26 +144,28 @@ class NodeMessages:
             self._options.audit.backlog.written(has_failed=message.has_failed)
 
     def _on_clock_offset(self, message: ClockOffset, _now: float) -> None:
-        self._to.admission.identity.set_clock_offset(message.seconds)
+        self._queues.auth_interceptor.identity.set_clock_offset(message.seconds)
 
     def _on_auth_changed(self, message: AuthChanged, now: float) -> None:
-        self._to.admission.guard.reload()
+        self._queues.auth_interceptor.authorizer.reload()
         self._limits.reload()
-        self.note_store()
+        self.record_store()
 
     def _on_raft_status(self, status: RaftStatus, now: float) -> None:
-        to = self._to
-        to.maintenance.raft_status(status, to.members, needs_user=to.admission.identity.is_enabled)
+        to = self._queues
+        to.maintenance.raft_status(
+            status, to.members, needs_user=to.auth_interceptor.identity.is_enabled
+        )
 
     def _on_role_changed(self, message: RoleChanged, now: float) -> None:
-        self._standing.note_role(message.record, message.index)
+        self._serving_state.record_role(message.record, message.index)
         self._gate.changed()
 
     def _on_members(self, table: MemberTable, now: float) -> None:
-        self._to.members = table
+        self._queues.members = table
         has_budgets = table.log_version >= LOG_VERSION_BUDGETS
-        self._to.proposals.budget_of = self._limits.budgets.of_write if has_budgets else None
-        self._standing.is_listed_as_voter = any(
+        self._queues.proposals.budget_of = self._limits.budgets.for_write if has_budgets else None
+        self._serving_state.is_listed_as_voter = any(
             each.id == self._options.node_id and not each.is_learner for each in table.members
         )
         self._gate.changed()
@@ -172,93 +174,93 @@ class NodeMessages:
         if not self.is_readable():
             # The store was replaced during the check and may now contain an outdated password.
             checked = PasswordChecked(checked.request_id, error=TimeoutWaitAppliedIndex.number)
-        self._to.logins.checked(checked)
+        self._queues.logins.on_password_checked(checked)
 
     def is_readable(self) -> bool:
-        return self._standing.obstacle(Need.READING) is None
+        return self._serving_state.obstacle(Requirement.READING) is None
 
-    def note_store(self) -> None:
+    def record_store(self) -> None:
         """Record the store's applied index, so that a replacement store is not read until it has caught up."""
-        self._standing.note_applied(self._to.reads.applied_index())
+        self._serving_state.record_applied(self._queues.reads.applied_index())
         self._gate.changed()
 
     def not_sent(self, message: ToRaft | ToApply, now: float) -> None:
         """Treat a failed send as a rejection by the recipient, unless the message will be retried anyway."""
         if type(message) is Propose:
-            self._to.proposals.refused(ProposeRefused(message.batch_id, NoLeader.number), now)
+            self._queues.proposals.refused(ProposeRefused(message.batch_id, NoLeader.number), now)
         elif type(message) is ChangeMember:
             refusal = ChangeMemberRefused(message.origin, message.request_id, NoLeader.number)
-            self._to.changes.refused(refusal, now)
+            self._queues.changes.refused(refusal, now)
         elif type(message) is Defragment:
             failed = Defragmented(message.request_id, "the apply process is unreachable")
-            self._to.maintenance.defragmented(failed, self._to.info.term)
+            self._queues.maintenance.defragmented(failed, self._queues.info.term)
         elif type(message) is SnapshotRead:
             missing = SnapshotPart(
                 message.request_id, 0, failure="the snapshot process is unreachable"
             )
-            self._to.maintenance.snapshot_part(missing, self._to.info.term)
+            self._queues.maintenance.snapshot_part(missing, self._queues.info.term)
         elif type(message) is PasswordCheck:
             busy = RequestTooManyRequests.number
-            self._to.logins.checked(PasswordChecked(message.request_id, error=busy))
+            self._queues.logins.on_password_checked(PasswordChecked(message.request_id, error=busy))
         elif type(message) is PasswordHash:
             busy = RequestTooManyRequests.number
-            self._to.logins.hashed(PasswordHashed(message.request_id, error=busy))
+            self._queues.logins.on_password_hashed(PasswordHashed(message.request_id, error=busy))
 
-    def neighbour_started(self, neighbour: ActorRole, now: float) -> None:
+    def on_actor_started(self, neighbour: ActorRole, now: float) -> None:
         """Handle the restart of another actor. The restarted actor has lost its state and any unsent messages."""
         if neighbour is ActorRole.RAFT:
-            self._give_up_proposals("raft")
-            self._to.rounds.ask_again(now)
-            self._to.questions.ask_again(now)
-            self._to.maintenance.raft_restarted(now)
+            self._fail_proposals("raft")
+            self._queues.rounds.resend(now)
+            self._queues.lease_forwarder.resend(now)
+            self._queues.maintenance.raft_restarted(now)
         elif neighbour is ActorRole.APPLY:
-            self._give_up_proposals("apply")
+            self._fail_proposals("apply")
             self.is_apply_busy = False
-            self._to.reads.apply_restarted()
-            self._to.maintenance.apply_restarted()
+            self._queues.reads.apply_restarted()
+            self._queues.maintenance.apply_restarted()
         elif neighbour is ActorRole.SNAPSHOT:
-            self._to.maintenance.snapshot_restarted()
+            self._queues.maintenance.snapshot_restarted()
         elif neighbour is ActorRole.PASSWORD:
-            self._to.logins.password_restarted()
+            self._queues.logins.password_restarted()
 
-    def _give_up_proposals(self, actor: str) -> None:
+    def _fail_proposals(self, actor: str) -> None:
         """Fail all proposed requests, because ``actor`` has restarted. Their outcome is reported as unknown."""
-        self._to.proposals.fail_proposed(
+        self._queues.proposals.fail_proposed(
             UnknownOutcome(f"the {actor} actor restarted while the request was in flight")
         )
-        self._to.changes.fail_asked(
+        self._queues.changes.fail_inflight(
             f"the {actor} actor restarted while the membership change was in flight"
         )
 
     def _on_read_index(self, message: ReadIndexResult, now: float) -> None:
         """Schedule a round's reads so that they resume once their read index has been applied."""
-        confirmed = self._to.rounds.result(message, now)
+        confirmed = self._queues.rounds.result(message, now)
         if confirmed is None:
             return
         index, pendings = confirmed
         # The apply actor sends results and membership updates through the same pipe as `ApplyReached`. Requests that
         # depend on those messages must therefore wait for `ApplyReached`, even if the store is already up to date.
         ordered = [each for each in pendings if type(each.request) in _NEED_APPLY]
-        self._to.reads.wait_for(
+        self._queues.reads.wait_for(
             index, [each for each in pendings if type(each.request) not in _NEED_APPLY]
         )
         if ordered:
-            self._to.reads.wait_for_message(index, ordered)
+            self._queues.reads.wait_for_message(index, ordered)
 
     def _on_apply_reached(self, message: ApplyReached, now: float) -> None:
         """Resume all requests that were waiting for this index to be applied."""
-        waited = self._to.reads.reached(message.index)
+        waited = self._queues.reads.reached(message.index)
         if not self._gate.is_clear:
             self._gate.changed()
         if waited:
-            self._to.quota.store_advanced()
+            self._queues.quota.store_advanced()
         for pending in waited:
             if type(pending.request) is Confirmation:
                 self._gate.end(pending, is_confirmed=True)
             elif type(pending.request) is AuthenticateRequest:
                 self._authenticate(pending)
             elif type(pending.request) is _Barrier:
-                lost_at = self._to.proposals.fail_older_than(
+                lost_at = self._queues.proposals.fail_older_than(
                     pending.request.term,
                     TimeoutDueToLeaderFail("the leader changed before the proposal was committed"),
                     self._timeouts.is_compacting,
@@ -266,11 +268,11 @@ class NodeMessages:
                 )
                 self._timeouts.due_at = min(self._timeouts.due_at, lost_at)
             else:
-                self._routing.answer_members(pending)
+                self._router.respond_with_members(pending)
 
     def _authenticate(self, pending: Pending) -> None:
         try:
-            self._to.logins.authenticate(pending)
+            self._queues.logins.authenticate(pending)
         except ZetcdError as error:
             self._replies.fail(pending, error)
         except Exception as error:
@@ -278,31 +280,31 @@ class NodeMessages:
 
     def _on_leader_info(self, info: LeaderInfo, now: float) -> None:
         """Record the current leader. Requests sent to a previous leader may have been lost."""
-        before, self._to.info = self._to.info, info
-        self.leader_absence.note(now, has_leader=bool(info.leader))
+        before, self._queues.info = self._queues.info, info
+        self.leader_absence.record(now, has_leader=bool(info.leader))
         if before.leader and not info.leader and info.term > before.term:
             self.leader_absence.expect_successor(now)
-        self._standing.note_raft(info)
+        self._serving_state.record_raft(info)
         self.was_unreadable |= not self.is_readable()
         self._gate.changed()
         if before.leader and info.leader != before.leader:
             self._timeouts.leader_lost_at = now
         if info.term != before.term:
-            self._to.proposals.leader_changed(info.term)
-        self._to.proposals.leader_known(is_known=bool(info.leader))
-        self._to.changes.has_leader = bool(info.leader)
+            self._queues.proposals.leader_changed(info.term)
+        self._queues.proposals.set_has_leader(is_known=bool(info.leader))
+        self._queues.changes.has_leader = bool(info.leader)
         if not info.leader:
             return
-        if not self._standing.has_caught_up:
+        if not self._serving_state.has_caught_up:
             self._gate.confirm(now, float("inf"), self._on_first_index, awaits_leader=False)
-        self._to.rounds.ask_again(now)
-        self._to.questions.ask_again(now)
-        self._to.maintenance.leader_changed(info)
-        if self._to.proposals.has_older_than(info.term):
+        self._queues.rounds.resend(now)
+        self._queues.lease_forwarder.resend(now)
+        self._queues.maintenance.leader_changed(info)
+        if self._queues.proposals.has_older_than(info.term):
             # Any earlier proposal that survived the election will have been applied by the time this barrier's read
             # index is reached.
             barrier = Pending(None, 0, _Barrier(info.term), started=now, deadline=float("inf"))
-            self._to.rounds.add(barrier)
+            self._queues.rounds.add(barrier)
 
     def _on_first_index(self, is_confirmed: bool) -> None:
         """Record that a member with a new log has caught up for the first time.
@@ -310,5 +312,5 @@ class NodeMessages:
         The member may still be unable to vote.
         """
         if is_confirmed:
-            self._standing.has_caught_up = True
+            self._serving_state.has_caught_up = True
             self._gate.changed()

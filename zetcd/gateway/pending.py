@@ -34,7 +34,7 @@ class _NoCredentials:
     common_name = ""
 
 
-class ProvenUser:
+class AuthenticatedUser:
     """Credentials for a user who was authenticated earlier in the same call.
 
     These credentials remain valid even if the token expires.
@@ -47,9 +47,9 @@ class ProvenUser:
 
 
 #: Credentials for an anonymous client.
-NOTHING: Final[Credentials] = _NoCredentials()
+NO_CREDENTIALS: Final[Credentials] = _NoCredentials()
 #: Credentials for the member's own internal requests. They grant read access to everything.
-INSIDE: Final[Credentials] = _NoCredentials()
+INTERNAL_CREDENTIALS: Final[Credentials] = _NoCredentials()
 
 
 class Pending:
@@ -73,7 +73,7 @@ class Pending:
         "is_confirmed",
         "is_open",
         "is_proposed",
-        "leader_answer",
+        "leader_response",
         "owner",
         "parts_bytes",
         "request",
@@ -111,7 +111,7 @@ class Pending:
         self.client_deadline: float | None = None
         self.body_bytes = body_bytes
         #: The client's credentials.
-        self.credentials = NOTHING
+        self.credentials = NO_CREDENTIALS
         #: The user making the request, or None if no user has been identified (for example, when authentication is
         #: disabled).
         self.caller: Caller | None = None
@@ -126,14 +126,14 @@ class Pending:
         #: Size of the response data that was handled in parts or left encoded. See `long_lists`.
         self.parts_bytes = 0
         #: The leader's response, if data from the local store still has to be added to it.
-        self.leader_answer: Message | None = None
+        self.leader_response: Message | None = None
 
 
 class TakesEncodedRanges:
     """Marker class for recipients that accept a range result in the form of an `EncodedRange`."""
 
 
-def begun_nothing(error: ZetcdError) -> ZetcdError:
+def as_safe_to_retry(error: ZetcdError) -> ZetcdError:
     """Reclassify an AMBIGUOUS error as SAFE to retry, for a request that is known not to have started."""
     if error.retry is RetryClass.AMBIGUOUS:
         error.retry = RetryClass.SAFE
@@ -143,19 +143,19 @@ def begun_nothing(error: ZetcdError) -> ZetcdError:
 class Replies(Protocol):
     """The interface for sending responses. A response to a closed request is ignored."""
 
-    def answer(self, pending: Pending, response: Message) -> None:
+    def respond(self, pending: Pending, response: Message) -> None:
         """Complete the request with a response built by this gateway."""
         ...
 
-    def answer_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
+    def respond_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """Complete the request with a response that was built and encoded by another actor."""
         ...
 
-    def can_take(self, pending: Pending, now: float) -> bool:
+    def can_accept_response(self, pending: Pending, now: float) -> bool:
         """Return whether the client can accept another, possibly large, response."""
         ...
 
-    def taken_bytes(self, pending: Pending) -> int:
+    def consumed_bytes(self, pending: Pending) -> int:
         """Return a counter that increases whenever the client reads response data, for this or any other request."""
         ...
 
@@ -167,7 +167,7 @@ class Replies(Protocol):
         """Return the total size of the large responses that have been built but not yet sent."""
         ...
 
-    def answer_part(self, pending: Pending, part: RangeResponse) -> bool:
+    def respond_part(self, pending: Pending, part: RangeResponse) -> bool:
         """Send part of a response. Return False if the client's queue is full and the caller should retry later."""
         ...
 

@@ -17,7 +17,7 @@ from zetcd.gateway.checks import PUT_COST_BYTES
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.read_server import ReadServer
-from zetcd.gateway.reads.plain_size import DowngradeRoom
+from zetcd.gateway.reads.plain_size import DowngradeSpaceCheck
 from zetcd.messages.cluster import AlarmAction, AlarmMember, AlarmRequest, AlarmType
 
 #: Interval between store size measurements.
@@ -76,7 +76,7 @@ class Quota:
         self, pending: Pending, conclude: Callable[[NotCapable | None], None]
     ) -> None:
         """Check whether the store would fit its quota if decompressed. Call ``conclude`` with an error or None."""
-        self._reads.add_room_check(pending, DowngradeRoom(self._quota_bytes, conclude))
+        self._reads.add_space_check(pending, DowngradeSpaceCheck(self._quota_bytes, conclude))
 
     def refusal_of_any_put(self) -> str:
         """Return the reason why even the smallest put would be rejected, or "" if it would fit.

@@ -38,7 +38,7 @@ class RunningRead:
         #: The time at which the read will be retried, or 0 if the read is not waiting.
         self.retry_at = 0.0
         #: The number of bytes that the client had consumed when this read was last paused.
-        self.taken_bytes = -1
+        self.consumed_bytes = -1
         #: The auth revision at which the read was authorized.
         self.auth_revision = 0
 
@@ -60,19 +60,19 @@ class ReadQueue:
         self._largest: RunningRead | None = None
         self.held_bytes = 0
 
-    def add(self, answer: RunningRead) -> None:
+    def add(self, response: RunningRead) -> None:
         """Queue a read for its next step."""
-        answer.retry_at = 0.0
-        lane = self._lanes.get(answer.connection)
+        response.retry_at = 0.0
+        lane = self._lanes.get(response.connection)
         if lane is None:
-            lane = self._lanes[answer.connection] = deque()
-            self._order.append(answer.connection)
-        lane.append(answer)
+            lane = self._lanes[response.connection] = deque()
+            self._order.append(response.connection)
+        lane.append(response)
 
-    def add_later(self, answer: RunningRead, now: float) -> None:
+    def add_later(self, response: RunningRead, now: float) -> None:
         """Queue a read to be retried after a short delay."""
-        answer.retry_at = now + RETRY_SECONDS
-        self._waiting.append(answer)
+        response.retry_at = now + RETRY_SECONDS
+        self._waiting.append(response)
 
     def wake(self, now: float, answers_max: int) -> None:
         """Requeue the reads that are due for a retry."""
@@ -86,12 +86,12 @@ class ReadQueue:
             return None
         connection = self._order.popleft()
         lane = self._lanes[connection]
-        answer = lane.popleft()
+        response = lane.popleft()
         if lane:
             self._order.append(connection)
         else:
             del self._lanes[connection]
-        return answer
+        return response
 
     def wake_at(self) -> float:
         """Return the time at which the next read can run, or infinity if no reads are queued."""
@@ -101,53 +101,53 @@ class ReadQueue:
 
     # --- memory -----------------------------------------------------------------------------------
 
-    def hold(self, answer: RunningRead, size: int) -> None:
+    def hold(self, response: RunningRead, size: int) -> None:
         """Record a read's current memory usage. Pass 0 when the read finishes."""
-        before, answer.held_bytes = answer.held_bytes, size
+        before, response.held_bytes = response.held_bytes, size
         self.held_bytes += size - before
         if size > _SMALL_BYTES:
-            self._holders[answer] = None
-            answer.is_large = True
+            self._holders[response] = None
+            response.is_large = True
             if self._largest is None or size > self._largest.held_bytes:
-                self._largest = answer
+                self._largest = response
         elif before > _SMALL_BYTES:
-            del self._holders[answer]
-            if answer is self._largest:
+            del self._holders[response]
+            if response is self._largest:
                 self._largest = max(self._holders, key=_held_by) if self._holders else None
 
     @property
-    def is_memory_short(self) -> bool:
+    def is_memory_low(self) -> bool:
         """Whether memory is running low, in which case reads should flush their results early."""
         return self.held_bytes > self._memory_bytes_max // 2
 
-    def must_wait(self, answer: RunningRead, unsent_bytes: int) -> bool:
+    def must_wait(self, response: RunningRead, unsent_bytes: int) -> bool:
         """Return whether a read must wait before it uses more memory.
 
         ``unsent_bytes`` is the size of the finished responses that have not been sent yet.
         """
-        if answer.held_bytes <= _SMALL_BYTES:
+        if response.held_bytes <= _SMALL_BYTES:
             return False
         if unsent_bytes > self._memory_bytes_max // 2:
             return True
-        return self.is_memory_short and answer is not self._largest
+        return self.is_memory_low and response is not self._largest
 
     @property
     def is_largest_advancing(self) -> bool:
         """Whether the largest read is making progress, rather than waiting for its client."""
         return self._largest is not None and not self._largest.retry_at
 
-    def is_over_limit(self, answer: RunningRead) -> bool:
+    def is_over_limit(self, response: RunningRead) -> bool:
         """Whether a read must release its memory and wait, because too many reads have started at once."""
         others_bytes = self.held_bytes - (0 if self._largest is None else self._largest.held_bytes)
         is_too_much = others_bytes > self._memory_bytes_max
-        return is_too_much and answer.held_bytes > _SMALL_BYTES and answer is not self._largest
+        return is_too_much and response.held_bytes > _SMALL_BYTES and response is not self._largest
 
-    def lacks_room(self, answer: RunningRead) -> bool:
+    def needs_memory(self, response: RunningRead) -> bool:
         """Whether a large read must wait for memory to become available before it can start."""
         others_bytes = self.held_bytes - (0 if self._largest is None else self._largest.held_bytes)
-        is_empty = answer.held_bytes <= _SMALL_BYTES
-        return answer.is_large and is_empty and others_bytes > self._memory_bytes_max // 2
+        is_empty = response.held_bytes <= _SMALL_BYTES
+        return response.is_large and is_empty and others_bytes > self._memory_bytes_max // 2
 
 
-def _held_by(answer: RunningRead) -> int:
-    return answer.held_bytes
+def _held_by(response: RunningRead) -> int:
+    return response.held_bytes

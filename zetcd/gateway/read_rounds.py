@@ -32,7 +32,7 @@ class _Round:
     pendings: list[Pending]
     #: The ids of this round's ReadIndex requests. All of them were sent after the round's last read arrived.
     request_ids: list[int] = field(default_factory=list)
-    ask_at: float = 0.0
+    send_at: float = 0.0
 
 
 class ReadRounds:
@@ -55,7 +55,7 @@ class ReadRounds:
     def take(self, now: float) -> ReadIndex | None:
         """Return the ReadIndex request to send now, if any."""
         current = self._round
-        if current is not None and now < current.ask_at:
+        if current is not None and now < current.send_at:
             return None
         if current is None or not any(pending.is_open for pending in current.pendings):
             current = self._next_round()
@@ -64,7 +64,7 @@ class ReadRounds:
         self.repeated_count += bool(current.request_ids)
         self._last_request_id += 1
         current.request_ids.append(self._last_request_id)
-        current.ask_at = now + self._resend_seconds
+        current.send_at = now + self._resend_seconds
         return ReadIndex(self._last_request_id)
 
     def _next_round(self) -> _Round | None:
@@ -86,15 +86,15 @@ class ReadRounds:
         if result.error:
             # Ignore failures of earlier attempts, because the latest attempt may still succeed.
             if result.request_id == current.request_ids[-1]:
-                current.ask_at = now + RETRY_SECONDS
+                current.send_at = now + RETRY_SECONDS
             return None
         self._round = None
         return result.index, current.pendings
 
-    def ask_again(self, now: float) -> None:
+    def resend(self, now: float) -> None:
         """Resend the ReadIndex request immediately, because the raft actor has restarted or the leader has changed."""
         if self._round is not None:
-            self._round.ask_at = now
+            self._round.send_at = now
 
     def wake_at(self) -> float:
         """Return the time at which `take` should next be called.
@@ -102,5 +102,5 @@ class ReadRounds:
         Return infinity if there is nothing to do until new input arrives.
         """
         if self._round is not None:
-            return self._round.ask_at
+            return self._round.send_at
         return 0.0 if self._collecting else float("inf")

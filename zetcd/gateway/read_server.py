@@ -9,7 +9,7 @@ Invariants
       read until it has caught up to the read's index. The liveness probe is the only exception.
     - Views never outlive an event loop iteration, because an open view prevents its pages from being reused. An
       unfinished read continues in the next iteration at its original revision.
-    - The work spent on reads is limited to roughly `TURN_COST_MAX` per event loop iteration, so reads never starve
+    - The work spent on reads is limited to roughly `ITERATION_COST_MAX` per event loop iteration, so reads never starve
       writes.
     - If a client stops consuming responses, its reads are paused without blocking other clients.
     - When authentication is enabled, each read is authorized in the same transaction that serves it. A large read is
@@ -37,16 +37,16 @@ from zetcd.core.mvcc.state import StoreState, load_state
 from zetcd.core.mvcc.view import View
 from zetcd.errors import Compacted, PermissionDenied, ZetcdError
 from zetcd.gateway.auth import user_answers
-from zetcd.gateway.auth.guard import Guard
-from zetcd.gateway.gate import Gate
+from zetcd.gateway.auth.guard import Authorizer
+from zetcd.gateway.gate import ReadinessGate
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import INSIDE, Pending, Replies, TakesEncodedRanges
+from zetcd.gateway.pending import INTERNAL_CREDENTIALS, Pending, Replies, TakesEncodedRanges
 from zetcd.gateway.read_queue import ReadQueue, RunningRead
 from zetcd.gateway.reads import children, ranges, records, search, sizes
-from zetcd.gateway.reads.plain_size import DowngradeRoom
+from zetcd.gateway.reads.plain_size import DowngradeSpaceCheck
 from zetcd.gateway.reads.standby import RoleReads, list_granted_ttls, list_users
-from zetcd.gateway.reads.turn import Moment, Slices, Turn
-from zetcd.health.serving import Need
+from zetcd.gateway.reads.turn import ReadIteration, RevisionBounds, Slices
+from zetcd.health.serving import Requirement
 from zetcd.messages.auth import Caller
 from zetcd.messages.browse import (
     ChildrenRequest,
@@ -68,7 +68,7 @@ from zetcd.messages.standby import (
 )
 
 #: Work budget per event loop iteration, measured in keys. At about 2 µs per key, this comes to a few milliseconds.
-TURN_COST_MAX: Final = 4_000
+ITERATION_COST_MAX: Final = 4_000
 #: Fixed cost per read, in addition to the cost of its keys.
 _READ_COST: Final = 4
 #: Reading this many bytes costs the same as reading one key.
@@ -97,7 +97,7 @@ class _Wait:
     pendings: list[Pending]
     #: Whether to wait for a message from the apply actor even if the store has already reached the index.
     needs_message: bool
-    is_asked: bool = False
+    is_requested: bool = False
 
 
 class ReadServer:
@@ -107,33 +107,33 @@ class ReadServer:
         self,
         options: GatewayOptions,
         replies: Replies,
-        gate: Gate,
-        guard: Guard,
+        gate: ReadinessGate,
+        authorizer: Authorizer,
         budget_of: BudgetOf,
     ) -> None:
-        """Initialize with no store attached. ``guard`` is used to authorize each read."""
+        """Initialize with no store attached. ``authorizer`` is used to authorize each read."""
         self._backend: Backend | None = None
         self._gate = gate
-        self._standing = gate.standing
-        self._guard = guard
+        self._serving_state = gate.serving_state
+        self._authorizer = authorizer
         self._budget_of = budget_of
         self._defects = options.defects
         self._encode_key = options.encode_key
         #: Whether authentication is enabled, as of the current event loop iteration.
-        self._is_guarded = False
+        self._is_auth_enabled = False
         self._replies = replies
         self._stall_seconds = options.dead_after_seconds
         limits = options.limits
         self.roles = RoleReads()
-        self._turn = Turn(limits)
+        self._context = ReadIteration(limits)
         self._blocks = KeyBlocks()
         self._ready: deque[Pending] = deque()
         self._queue = ReadQueue(limits.read_memory_bytes_max)
         self._waits: list[_Wait] = []
         self._probes: list[Pending] = []
-        self._room_checks: deque[tuple[Pending, DowngradeRoom]] = deque()
+        self._space_checks: deque[tuple[Pending, DowngradeSpaceCheck]] = deque()
         #: The last `ServingState.needed_index` for which a notification was requested from the apply actor.
-        self._asked_index: Index = 0
+        self._requested_index: Index = 0
         #: These counters are reported in the gateway's status.
         self.served_count = 0
         self.ranges_count = 0
@@ -141,11 +141,11 @@ class ReadServer:
     def set_backend(self, backend: Backend | None) -> None:
         """Set the store to read from. Reads are blocked while the store is None."""
         self._backend = backend
-        self._standing.note_store(None if backend is None else self.applied_index())
+        self._serving_state.record_store(None if backend is None else self.applied_index())
         self._blocks = KeyBlocks()
-        self._turn.list_counts = ListCounts()
-        self._turn.recent = RecentKeys()
-        self._turn.encoded = None if self._encode_key is None else EncodedKeys(self._encode_key)
+        self._context.list_counts = ListCounts()
+        self._context.recent = RecentKeys()
+        self._context.encoded = None if self._encode_key is None else EncodedKeys(self._encode_key)
 
     # --- queuing reads ----------------------------------------------------------------------------
 
@@ -160,12 +160,12 @@ class ReadServer:
         """
         self._probes = [*(each for each in self._probes if each.is_open), pending]
 
-    def add_room_check(self, pending: Pending, check: DowngradeRoom) -> None:
+    def add_space_check(self, pending: Pending, check: DowngradeSpaceCheck) -> None:
         """Schedule a space check for a downgrade.
 
         The check runs one step per event loop iteration until it finishes or its request is closed.
         """
-        self._room_checks.append((pending, check))
+        self._space_checks.append((pending, check))
 
     def wait_for(self, index: Index, pendings: list[Pending]) -> None:
         """Queue reads to be served once ``index`` has been applied."""
@@ -178,7 +178,7 @@ class ReadServer:
 
     def reached(self, index: Index) -> list[Pending]:
         """Record that ``index`` has been applied, and return the requests that were waiting for this notification."""
-        self._standing.note_applied(index)
+        self._serving_state.record_applied(index)
         waiting, told = [], []
         for wait in self._waits:
             if wait.index > index:
@@ -194,20 +194,20 @@ class ReadServer:
         """Return the wait requests to send to the apply actor now."""
         asks: list[ApplyWait] = []
         for wait in self._waits:
-            if not wait.is_asked:
-                wait.is_asked = True
+            if not wait.is_requested:
+                wait.is_requested = True
                 asks.append(ApplyWait(wait.index))
-        needed_index = self._standing.needed_index
-        if 0 <= self._standing.store_index < needed_index != self._asked_index:
-            self._asked_index = needed_index
+        needed_index = self._serving_state.needed_index
+        if 0 <= self._serving_state.store_index < needed_index != self._requested_index:
+            self._requested_index = needed_index
             asks.append(ApplyWait(needed_index))
         return asks
 
     def apply_restarted(self) -> None:
         """Resend the wait requests, since the restarted apply actor has not received them."""
-        self._asked_index = 0
+        self._requested_index = 0
         for wait in self._waits:
-            wait.is_asked = False
+            wait.is_requested = False
 
     def waiting_for_apply(self) -> set[Pending]:
         """Return the reads that have received a read index and are waiting for it to be applied."""
@@ -217,55 +217,60 @@ class ReadServer:
 
     def serve(self, now: float, term: Term) -> None:
         """Serve queued reads until the work budget for this event loop iteration is used up."""
-        if self._room_checks and self._backend is not None:
-            self._check_room(self._backend, now)
-        has_new_wait = any(not wait.is_asked and not wait.needs_message for wait in self._waits)
+        if self._space_checks and self._backend is not None:
+            self._check_space(self._backend, now)
+        has_new_wait = any(not wait.is_requested and not wait.needs_message for wait in self._waits)
         if self._backend is None or not (self._ready or has_new_wait or self.wake_at() <= now):
             return
-        self._queue.wake(now, TURN_COST_MAX)
+        self._queue.wake(now, ITERATION_COST_MAX)
         with self._backend.read() as transaction:
-            turn = self._turn
-            turn.term, turn.transaction = term, transaction
-            turn.view = View(transaction, blocks=self._blocks)
-            self._is_guarded = self._guard.refresh(transaction)
+            iteration = self._context
+            iteration.term, iteration.transaction = term, transaction
+            iteration.view = View(transaction, blocks=self._blocks)
+            self._is_auth_enabled = self._authorizer.refresh(transaction)
             while self._probes:
                 self._start(self._probes.pop(), now)
-            index = turn.view.state.consistent_index
-            self._standing.note_store(index)
-            if index > self._standing.record_index:
-                self._note_role(load_record(transaction), index)
-            if index < self._standing.needed_index or not self._gate.is_clear:
+            index = iteration.view.state.consistent_index
+            self._serving_state.record_store(index)
+            if index > self._serving_state.record_index:
+                self._record_role(load_record(transaction), index)
+            if index < self._serving_state.needed_index or not self._gate.is_clear:
                 self._gate.changed()
                 if self._is_forbidden():
                     return
             self._release(index)
             # Give half of the budget to reads that are already in progress, so that old and new reads cannot starve
             # each other.
-            cost = self._step_answers(now, TURN_COST_MAX // 2)
+            cost = self._step_reads(now, ITERATION_COST_MAX // 2)
             is_primary = self._gate.is_primary
-            while self._ready and cost < TURN_COST_MAX:
+            while self._ready and cost < ITERATION_COST_MAX:
                 pending = self._ready.popleft()
-                if pending.is_open and (is_primary or not self._gate.diverts(pending, self.add)):
+                if pending.is_open and (
+                    is_primary or not self._gate.try_redirect(pending, self.add)
+                ):
                     cost += self._start(pending, now)
-            self._step_answers(now, TURN_COST_MAX - cost)
+            self._step_reads(now, ITERATION_COST_MAX - cost)
 
-    def _check_room(self, backend: Backend, now: float) -> None:
-        pending, check = self._room_checks.popleft()
+    def _check_space(self, backend: Backend, now: float) -> None:
+        pending, check = self._space_checks.popleft()
         try:
             if pending.is_open and not check.step(backend):
                 self._extend(pending, now)
-                self._room_checks.append((pending, check))
+                self._space_checks.append((pending, check))
         except Exception as error:
             self._fail(pending, error, has_sent=True)
 
-    def _note_role(self, record: StandbyRecord, index: Index) -> None:
+    def _record_role(self, record: StandbyRecord, index: Index) -> None:
         """Update the cluster's role from the store, because the apply actor's notification may arrive later."""
-        self._standing.note_role(record, index)
+        self._serving_state.record_role(record, index)
         if record is not NO_RECORD:
             self._gate.changed()
 
     def _is_forbidden(self) -> bool:
-        return not self._gate.is_clear and self._standing.obstacle(Need.READING) is not None
+        return (
+            not self._gate.is_clear
+            and self._serving_state.obstacle(Requirement.READING) is not None
+        )
 
     def _release(self, consistent_index: Index) -> None:
         """Resume the reads whose read index has already been applied to the store."""
@@ -281,103 +286,103 @@ class ReadServer:
         """Serve a single-key read immediately, or queue any other kind of read. Return the cost."""
         request = pending.request
         try:
-            if self._is_guarded:
+            if self._is_auth_enabled:
                 self._authorize(pending, now)
             self.served_count += 1
             if type(request) is RangeRequest:
                 self.ranges_count += 1
-                if not request.range_end and self._replies.can_take(pending, now):
+                if not request.range_end and self._replies.can_accept_response(pending, now):
                     return self._get(pending, request)
         except Exception as error:
             self._fail(pending, error)
             return _READ_COST
-        answer = RunningRead(pending, self._replies.connection_of(pending))
-        answer.auth_revision = self._guard.revision
-        self._queue.add(answer)
+        response = RunningRead(pending, self._replies.connection_of(pending))
+        response.auth_revision = self._authorizer.revision
+        self._queue.add(response)
         return 1
 
     def _fail(self, pending: Pending, error: Exception, *, has_sent: bool = False) -> None:
         """Fail a read. If the error may be due to stale state, first catch up with the cluster and retry."""
         if not isinstance(error, ZetcdError):
             self._replies.fail(pending, self._defects.contain("a read", error))
-        elif has_sent or not self._gate.defers(pending, error, self.add):
+        elif has_sent or not self._gate.try_defer(pending, error, self.add):
             self._replies.fail(pending, error)
 
     def _authorize(self, pending: Pending, now: float) -> None:
         """Raise an error unless the current permissions allow the read."""
-        if pending.credentials is INSIDE:
+        if pending.credentials is INTERNAL_CREDENTIALS:
             return
         if pending.caller is None:
-            pending.caller = self._guard.caller_of(pending.credentials, now)
-        self._guard.authorize_read(pending.caller, pending.request, self._turn.transaction)
+            pending.caller = self._authorizer.caller_of(pending.credentials, now)
+        self._authorizer.authorize_read(pending.caller, pending.request, self._context.transaction)
 
     def _get(self, pending: Pending, request: RangeRequest) -> int:
         """Serve a single-key read. This is by far the most common kind of read."""
-        turn = self._turn
-        response = execute_range(turn.view, request, raft_term=turn.term)
+        iteration = self._context
+        response = execute_range(iteration.view, request, raft_term=iteration.term)
         value_bytes = len(response.kvs[0].value) if response.kvs else 0
         if pending.caller is not None or value_bytes >= _BYTES_PER_COST // 2:
-            Meter(self._budget_of(pending)).answer(response_bytes(response.kvs))
-        self._replies.answer(pending, response)
+            Meter(self._budget_of(pending)).charge_response(response_bytes(response.kvs))
+        self._replies.respond(pending, response)
         return _READ_COST + value_bytes // _BYTES_PER_COST
 
-    def _step_answers(self, now: float, cost_max: int) -> int:
+    def _step_reads(self, now: float, cost_max: int) -> int:
         """Advance the queued reads by one step each, round-robin, and return the cost."""
         cost = 0
         while cost < cost_max:
-            answer = self._queue.take()
-            if answer is None:
+            response = self._queue.take()
+            if response is None:
                 break
             cost += _READ_COST
             try:
-                if answer.pending.is_open:
-                    cost += self._step(answer, now)
+                if response.pending.is_open:
+                    cost += self._step(response, now)
             except Exception as error:
-                self._end_or_repeat(answer, error)
-            if not answer.pending.is_open:
-                self._queue.hold(answer, 0)
+                self._fail_or_restart(response, error)
+            if not response.pending.is_open:
+                self._queue.hold(response, 0)
         return cost
 
-    def _end_or_repeat(self, answer: RunningRead, error: Exception) -> None:
+    def _fail_or_restart(self, response: RunningRead, error: Exception) -> None:
         """Fail a read that raised an error, or restart it if a compaction interrupted it."""
-        self._queue.hold(answer, 0)
+        self._queue.hold(response, 0)
         if (
             isinstance(error, Compacted)
-            and not answer.has_sent
-            and answer.starts_count < _STARTS_MAX
+            and not response.has_sent
+            and response.starts_count < _STARTS_MAX
         ):
-            answer.slices = None
-            self._queue.add(answer)
+            response.slices = None
+            self._queue.add(response)
         else:
-            self._fail(answer.pending, error, has_sent=answer.has_sent)
+            self._fail(response.pending, error, has_sent=response.has_sent)
 
-    def _step(self, answer: RunningRead, now: float) -> int:
+    def _step(self, response: RunningRead, now: float) -> int:
         """Run one step of a read, and requeue the read if it is not finished."""
-        pending = answer.pending
-        if self._is_guarded and answer.auth_revision != self._guard.revision:
-            answer.auth_revision = self._guard.revision
+        pending = response.pending
+        if self._is_auth_enabled and response.auth_revision != self._authorizer.revision:
+            response.auth_revision = self._authorizer.revision
             self._authorize(pending, now)
             if type(pending.request) in _LISTS:
                 # Restart the listing, because it was being filtered with the caller's old permissions.
-                answer.slices = None
-        if not self._replies.can_take(pending, now):
-            self._wait_for_client(answer, now)
+                response.slices = None
+        if not self._replies.can_accept_response(pending, now):
+            self._wait_for_client(response, now)
             return 0
         cost = 0
-        if answer.part is None:
+        if response.part is None:
             request = pending.request
             # A range that is read in key order does not need to wait, because it can free memory by sending its keys.
             is_streamed = type(request) is RangeRequest and not needs_all_keys(request)
-            if self._queue.lacks_room(answer) or (
-                not is_streamed and self._queue.must_wait(answer, self._replies.unsent_bytes())
+            if self._queue.needs_memory(response) or (
+                not is_streamed and self._queue.must_wait(response, self._replies.unsent_bytes())
             ):
                 if self._queue.is_largest_advancing:
                     self._extend(pending, now)
-                self._queue.add_later(answer, now)
+                self._queue.add_later(response, now)
                 return 0
-            cost = self._read_slice(answer, now)
+            cost = self._read_slice(response, now)
         if pending.is_open:
-            self._send_part(answer, now)
+            self._send_part(response, now)
         return cost
 
     def _read_slice(self, answer: RunningRead, now: float) -> int:
@@ -385,11 +390,11 @@ class ReadServer:
         if answer.slices is None:
             answer.starts_count += 1
             answer.slices = self._slices_of(pending)
-        self._turn.is_memory_short = queue.is_memory_short
+        self._context.is_memory_low = queue.is_memory_low
         cost, response, is_last, held_bytes = next(answer.slices)
         if is_last:
             assert response is not None
-            self._replies.answer(pending, response)
+            self._replies.respond(pending, response)
             return cost
         # Only range responses are split into parts.
         answer.part = cast(RangeResponse | None, response)
@@ -402,78 +407,80 @@ class ReadServer:
         self._extend(pending, now)
         return cost
 
-    def _send_part(self, answer: RunningRead, now: float) -> None:
+    def _send_part(self, response: RunningRead, now: float) -> None:
         """Send the read's pending part, if any, and requeue the read."""
-        pending = answer.pending
-        if answer.part is not None:
-            if not self._replies.answer_part(pending, answer.part):
-                self._wait_for_client(answer, now)
+        pending = response.pending
+        if response.part is not None:
+            if not self._replies.respond_part(pending, response.part):
+                self._wait_for_client(response, now)
                 return
-            answer.part, answer.has_sent = None, True
+            response.part, response.has_sent = None, True
             # Once sending has begun, the request does not time out as long as the client keeps reading.
             pending.deadline = max(pending.deadline, now + self._stall_seconds)
         if pending.is_open:
-            self._queue.add(answer)
+            self._queue.add(response)
 
     def _extend(self, pending: Pending, now: float) -> None:
         """Extend the deadline of a read that is making progress, up to the client's own deadline."""
         deadline = min(now + self._stall_seconds, pending.client_deadline or float("inf"))
         pending.deadline = max(pending.deadline, deadline)
 
-    def _wait_for_client(self, answer: RunningRead, now: float) -> None:
+    def _wait_for_client(self, response: RunningRead, now: float) -> None:
         """Schedule a read to be retried. It will not time out as long as the client is consuming other responses."""
-        taken_bytes = self._replies.taken_bytes(answer.pending)
-        if taken_bytes != answer.taken_bytes:
-            answer.taken_bytes = taken_bytes
-            answer.pending.deadline = max(answer.pending.deadline, now + self._stall_seconds)
-        self._queue.add_later(answer, now)
+        taken_bytes = self._replies.consumed_bytes(response.pending)
+        if taken_bytes != response.consumed_bytes:
+            response.consumed_bytes = taken_bytes
+            response.pending.deadline = max(response.pending.deadline, now + self._stall_seconds)
+        self._queue.add_later(response, now)
 
     # --- request types ----------------------------------------------------------------------------
 
     def _slices_of(self, pending: Pending) -> Slices:
-        request, turn = pending.request, self._turn
+        request, iteration = pending.request, self._context
         meter = Meter(self._budget_of(pending))
         if isinstance(request, RangeRequest):
-            encoded = turn.encoded if isinstance(pending.owner, TakesEncodedRanges) else None
-            return ranges.read_range(turn, request, meter, encoded)
+            encoded = iteration.encoded if isinstance(pending.owner, TakesEncodedRanges) else None
+            return ranges.read_range(iteration, request, meter, encoded)
         if isinstance(request, TxnRequest):
-            return ranges.read_txn(turn, pending, request, meter)
+            return ranges.read_txn(iteration, pending, request, meter)
         if isinstance(request, LeaseLeasesRequest):
-            return records.list_leases(turn, pending, meter, self._key_check(pending.caller))
+            return records.list_leases(iteration, pending, meter, self._key_check(pending.caller))
         if isinstance(request, LeaseTimeToLiveRequest):
-            return records.list_keys_of_lease(turn, pending, meter, self._key_check(pending.caller))
+            return records.list_keys_of_lease(
+                iteration, pending, meter, self._key_check(pending.caller)
+            )
         if isinstance(request, HashKVRequest):
-            return records.hash_history(turn, request)
+            return records.hash_history(iteration, request)
         if isinstance(request, AlarmRequest):
-            return records.list_alarms(turn, request)
+            return records.list_alarms(iteration, request)
         if isinstance(request, LimitListRequest):
-            return records.list_limits(turn)
+            return records.list_limits(iteration)
         if isinstance(request, ClusterRoleRequest):
-            return self.roles.answer(turn, request, pending.started)
+            return self.roles.respond(iteration, request, pending.started)
         if isinstance(request, GrantedTTLsRequest):
-            return list_granted_ttls(turn, request)
+            return list_granted_ttls(iteration, request)
         if isinstance(request, UsersRequest):
-            return list_users(turn)
+            return list_users(iteration)
         if isinstance(request, HistoryRequest):
-            return records.list_changes(turn, request, meter)
+            return records.list_changes(iteration, request, meter)
         if type(request) in _LISTS:
-            readable = self._guard.readable(pending.caller)
-            return _LISTS[type(request)](turn, request, meter, readable)
-        return records.answer_about_users(turn, cast(user_answers.Question, request))
+            readable = self._authorizer.readable(pending.caller)
+            return _LISTS[type(request)](iteration, request, meter, readable)
+        return records.read_auth_info(iteration, cast(user_answers.AuthQuery, request))
 
     def _key_check(self, caller: Caller | None) -> records.KeyCheck | None:
         """Return a function that rejects keys the caller may not read, or None if the caller may read all keys."""
-        if caller is None or not self._is_guarded:
+        if caller is None or not self._is_auth_enabled:
             return None
         try:
-            self._guard.authorize_read(caller, _EVERYTHING, self._turn.transaction)
+            self._authorizer.authorize_read(caller, _EVERYTHING, self._context.transaction)
         except PermissionDenied:
             return partial(self._check_keys, caller)
         return None
 
     def _check_keys(self, caller: Caller, keys: list[bytes]) -> None:
         for key in keys:
-            self._guard.authorize_read(caller, RangeRequest(key), self._turn.transaction)
+            self._authorizer.authorize_read(caller, RangeRequest(key), self._context.transaction)
 
     def alarms(self) -> tuple[AlarmMember, ...]:
         """Return the active alarms in the local store."""
@@ -492,14 +499,14 @@ class ReadServer:
         with self._backend.read() as transaction:
             return load_state(transaction).current_revision
 
-    def note_time(self, second: int, *, has_leader: bool) -> None:
+    def record_time(self, second: int, *, has_leader: bool) -> None:
         """Record the store's current revision together with the given Unix time, in seconds."""
         if self._backend is not None:
-            self._turn.times.note(self.current_revision(), second, has_leader=has_leader)
+            self._context.times.record(self.current_revision(), second, has_leader=has_leader)
 
-    def moment_at(self, second: int) -> Moment | None:
+    def revision_bounds_at(self, second: int) -> RevisionBounds | None:
         """Return lower and upper bounds for the store's revision at the given Unix time, in seconds."""
-        return self._turn.times.at(second)
+        return self._context.times.at(second)
 
     def applied_index(self) -> Index:
         """Return the index of the last applied entry, or 0 if there is no entry or no store yet."""
@@ -519,7 +526,7 @@ class ReadServer:
         """
         if self._backend is None:
             return float("inf")
-        if self._probes or self._room_checks:
+        if self._probes or self._space_checks:
             return 0.0
         if self._is_forbidden():
             return float("inf")

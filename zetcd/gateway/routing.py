@@ -16,7 +16,7 @@ from zetcd.core.auth import has_budget, is_extended
 from zetcd.core.membership.cluster_version import proposal_for, would_convert
 from zetcd.errors import CannotEncrypt, NotCapable, Unhealthy
 from zetcd.gateway import checks
-from zetcd.gateway.destinations import Destinations
+from zetcd.gateway.destinations import RequestQueues
 from zetcd.gateway.fencing import fence_of
 from zetcd.gateway.gate import Step
 from zetcd.gateway.options import GatewayOptions
@@ -91,19 +91,19 @@ class LeaseIDs:
                 return lease_id
 
 
-class Routing:
+class RequestRouter:
     """Routes each request to the handler for its type. Handlers reject a request by raising an error.
 
-    If a rejection may be based on stale state, `Gate` calls the handler again. Any changes that a handler makes to the
-    request must therefore be idempotent.
+    If a rejection may be based on stale state, `ReadinessGate` calls the handler again. Any changes that a handler
+    makes to the request must therefore be idempotent.
     """
 
-    def __init__(self, options: GatewayOptions, replies: Replies, to: Destinations) -> None:
+    def __init__(self, options: GatewayOptions, replies: Replies, queues: RequestQueues) -> None:
         self._options = options
         self._replies = replies
-        self._to = to
-        self._identity = to.admission.identity
-        self._limits = to.admission.limits
+        self._queues = queues
+        self._identity = queues.auth_interceptor.identity
+        self._limits = queues.auth_interceptor.limits
         self._lease_ids = LeaseIDs(options.node_id, options.start_id, options.incarnation)
         self.handlers = self._handlers_by_kind()
 
@@ -113,9 +113,9 @@ class Routing:
             Route.LOG: self._mutate,
             Route.STORE: self._from_store,
             Route.CONFIRMED: self._linearizable,
-            Route.LESSOR: self._question,
+            Route.LESSOR: self._forward_to_leader,
             Route.MEMBER_TABLE: self._member_list,
-            Route.MEMBER_CHANGE: self._to.changes.add,
+            Route.MEMBER_CHANGE: self._queues.changes.add,
             Route.LOGIN: self._linearizable,
             Route.FENCE: self._fence,
         }
@@ -127,8 +127,8 @@ class Routing:
             LeaseGrantRequest: self._lease_grant,
             LeaseLeasesRequest: self._list_leases,
             AlarmRequest: self._alarm,
-            StatusRequest: self._to.maintenance.status,
-            HealthRequest: self._to.maintenance.status,
+            StatusRequest: self._queues.maintenance.status,
+            HealthRequest: self._queues.maintenance.status,
             MoveLeaderRequest: self._move_leader,
             DefragmentRequest: self._defragment,
             SnapshotReadRequest: self._read_snapshot,
@@ -146,12 +146,12 @@ class Routing:
         request = cast(PutRequest, pending.request)
         checks.check_put(request)
         cost_bytes = checks.PUT_COST_BYTES + len(request.key) + len(request.value)
-        self._to.quota.check(cost_bytes, pending)
+        self._queues.quota.check(cost_bytes, pending)
         self._propose(pending)
 
     def _put_ttl(self, pending: Pending) -> None:
         request = cast(PutTTLRequest, pending.request)
-        self._to.quota.check(checks.check_put_ttl(request), pending)
+        self._queues.quota.check(checks.check_put_ttl(request), pending)
         ttl = max(request.ttl, self._options.lease_ttl_seconds_min)
         pending.request = replace(request, ttl=ttl, id=request.id or self._lease_ids.take())
         self._propose(pending)
@@ -164,28 +164,29 @@ class Routing:
         request = cast(TxnRequest, pending.request)
         checks.check_txn(request, self._options.txn_ops_max, self._options.limits.txn_depth_max)
         if not checks.is_read_only(request):
-            self._to.quota.check(checks.txn_cost_bytes(request), pending)
+            self._queues.quota.check(checks.txn_cost_bytes(request), pending)
             self._propose(pending)
         elif checks.is_serializable(request):
-            self._to.reads.add(pending)
+            self._queues.reads.add(pending)
         else:
             self._linearizable(pending)
 
     def _lease_grant(self, pending: Pending) -> None:
         request = cast(LeaseGrantRequest, pending.request)
         checks.check_lease_grant(request)
-        self._to.quota.check(checks.LEASE_COST_BYTES, pending)
+        self._queues.quota.check(checks.LEASE_COST_BYTES, pending)
         ttl = max(request.ttl, self._options.lease_ttl_seconds_min)
         if request.id == 0 or ttl != request.ttl:
             pending.request = LeaseGrantRequest(ttl, request.id or self._lease_ids.take())
         self._propose(pending)
 
     def _limit_set(self, pending: Pending) -> None:
-        asked = cast(LimitSetRequest, pending.request)
-        limit, members = asked.limit, self._to.members
-        # Log version 2 also measures the initial usage for a new limit more accurately. See `Use.skips_compacted`.
+        requested = cast(LimitSetRequest, pending.request)
+        limit, members = requested.limit, self._queues.members
+        # Log version 2 also measures the initial usage for a new limit more accurately. See
+        # `UsageCounter.skips_compacted`.
         is_upgraded = bool(members.members) and not members.outdated
-        request: Message = asked
+        request: Message = requested
         if has_budget(limit):
             request = BudgetLimitSetRequest(limit)
         elif is_extended(limit) or (is_upgraded and (limit.keys or limit.stored_bytes)):
@@ -195,33 +196,33 @@ class Routing:
         self._propose(pending)
 
     def _downgrade(self, pending: Pending) -> None:
-        if would_convert(cast(DowngradeRequest, pending.request), self._to.members):
-            self._to.quota.check_downgrade(pending, partial(self._room_checked, pending))
+        if would_convert(cast(DowngradeRequest, pending.request), self._queues.members):
+            self._queues.quota.check_downgrade(pending, partial(self._on_space_checked, pending))
         else:
             self._change_version(pending)
 
-    def _room_checked(self, pending: Pending, refusal: NotCapable | None) -> None:
+    def _on_space_checked(self, pending: Pending, refusal: NotCapable | None) -> None:
         if refusal is None:
-            self._to.gate.run(self._change_version, pending)
-        elif not self._to.gate.defers(pending, refusal, self._downgrade):
+            self._queues.gate.run(self._change_version, pending)
+        elif not self._queues.gate.try_defer(pending, refusal, self._downgrade):
             self._replies.fail(pending, refusal)
 
     def _change_version(self, pending: Pending) -> None:
-        request, members = cast(DowngradeRequest, pending.request), self._to.members
+        request, members = cast(DowngradeRequest, pending.request), self._queues.members
         proposal = proposal_for(request, members)
         if proposal is not None:
             pending.request = proposal
             self._propose(pending)
         elif pending.is_confirmed or request.action is DowngradeAction.VALIDATE:
-            header = ResponseHeader(0, self._to.info.term)
+            header = ResponseHeader(0, self._queues.info.term)
             is_enabled = members.cluster_version.is_downgrade
-            self._replies.answer(pending, DowngradeResponse(header, is_enabled))
+            self._replies.respond(pending, DowngradeResponse(header, is_enabled))
         else:
             refusal = NotCapable("no change is needed according to the local member list")
-            self._to.gate.repeat_confirmed(pending, refusal, self._downgrade)
+            self._queues.gate.retry_after_catch_up(pending, refusal, self._downgrade)
 
     def _switch(self, pending: Pending) -> None:
-        if self._to.members.cluster_version.log_version < LOG_VERSION_STANDBY:
+        if self._queues.members.cluster_version.log_version < LOG_VERSION_STANDBY:
             raise NotCapable(
                 "older versions do not support cutover; upgrade all members or cancel the downgrade first"
             )
@@ -233,7 +234,7 @@ class Routing:
         Any error that is not classified as SAFE causes the client to abandon its fencing guarantee.
         """
         fence_of(cast(FenceRequest, pending.request))
-        members = self._to.members
+        members = self._queues.members
         if not members.versions:
             raise Unhealthy(
                 "this member cannot propose a write-fencing request; try another member"
@@ -241,22 +242,22 @@ class Routing:
         checks.check_versions(pending.request, members)
         if members.write_refusal:
             raise CannotEncrypt(members.write_refusal)
-        self._to.proposals.is_fencing = True
-        self._to.proposals.add(pending)
+        self._queues.proposals.is_fencing = True
+        self._queues.proposals.add(pending)
 
     def _propose(self, pending: Pending) -> None:
-        if self._to.members.outdated:
-            checks.check_versions(pending.request, self._to.members)
-        if self._to.members.write_refusal:
-            raise CannotEncrypt(self._to.members.write_refusal)
+        if self._queues.members.outdated:
+            checks.check_versions(pending.request, self._queues.members)
+        if self._queues.members.write_refusal:
+            raise CannotEncrypt(self._queues.members.write_refusal)
         if not self._limits.is_active or self._limits.admit_write(pending):
-            self._to.proposals.add(pending)
+            self._queues.proposals.add(pending)
 
     def _range(self, pending: Pending) -> None:
         request = cast(RangeRequest, pending.request)
         checks.check_range(request)
         if request.serializable:
-            self._to.reads.add(pending)
+            self._queues.reads.add(pending)
         else:
             self._linearizable(pending)
 
@@ -266,17 +267,17 @@ class Routing:
 
     def _linearizable(self, pending: Pending) -> None:
         pending.is_confirmed = True
-        self._to.rounds.add(pending)
+        self._queues.rounds.add(pending)
 
     def _from_store(self, pending: Pending) -> None:
         checks.check_request(pending.request)
         if getattr(pending.request, "serializable", True):
-            self._to.reads.add(pending)
+            self._queues.reads.add(pending)
         else:
             self._linearizable(pending)
 
     def _list_leases(self, pending: Pending) -> None:
-        if self._to.awaits_leader:
+        if self._queues.awaits_leader:
             # etcd serves this request even without a quorum.
             self._current_if_possible(pending, self._from_store)
         else:
@@ -288,14 +289,14 @@ class Routing:
         If there is no quorum, fall back to local state.
         """
         deadline = pending.started + self._options.election_timeout_seconds
-        gate = self._to.gate
+        gate = self._queues.gate
         gate.confirm(
             pending.started, deadline, lambda _: gate.run(step, pending), awaits_leader=False
         )
 
     def _change_users(self, pending: Pending) -> None:
         """Propose a user or role change, after filling in the fields that only the gateway is allowed to set."""
-        checks.check_versions(pending.request, self._to.members)
+        checks.check_versions(pending.request, self._queues.members)
         request = pending.request
         if type(request) is AuthEnableRequest:
             pending.request = AuthEnableRequest(secrets.token_bytes(_TOKEN_KEY_BYTES))
@@ -304,25 +305,25 @@ class Routing:
         elif type(request) is UserAddRequest or (
             type(request) is UserChangePasswordRequest and request.password
         ):
-            self._to.logins.hash(pending, partial(self._to.gate.run, self._propose))
-            self._to.to_apply.extend(self._to.logins.take())
+            self._queues.logins.hash(pending, partial(self._queues.gate.run, self._propose))
+            self._queues.to_apply.extend(self._queues.logins.take())
             return
         self._propose(pending)
 
-    def _question(self, pending: Pending) -> None:
+    def _forward_to_leader(self, pending: Pending) -> None:
         checks.check_request(pending.request)
-        self._to.questions.add(pending)
+        self._queues.lease_forwarder.add(pending)
 
     def _member_list(self, pending: Pending) -> None:
         if cast(MemberListRequest, pending.request).linearizable:
             self._linearizable(pending)
         else:
-            self.answer_members(pending)
+            self.respond_with_members(pending)
 
-    def answer_members(self, pending: Pending) -> None:
+    def respond_with_members(self, pending: Pending) -> None:
         """Respond with the current member list."""
-        header = ResponseHeader(0, self._to.info.term)
-        self._replies.answer(pending, MemberListResponse(header, self._to.members.members))
+        header = ResponseHeader(0, self._queues.info.term)
+        self._replies.respond(pending, MemberListResponse(header, self._queues.members.members))
 
     def _alarm(self, pending: Pending) -> None:
         request = cast(AlarmRequest, pending.request)
@@ -333,26 +334,28 @@ class Routing:
             self._propose(pending)
 
     def _move_leader(self, pending: Pending) -> None:
-        transfer = self._to.maintenance.move_leader(pending, self._to.info, self._to.members)
+        transfer = self._queues.maintenance.move_leader(
+            pending, self._queues.info, self._queues.members
+        )
         if transfer is not None:
-            self._to.to_raft.append(transfer)
+            self._queues.to_raft.append(transfer)
 
     def _overview(self, pending: Pending) -> None:
-        self._to.to_apply.append(self._to.overviews.ask(pending))
+        self._queues.to_apply.append(self._queues.overviews.query(pending))
 
     def _top(self, pending: Pending) -> None:
-        self._to.to_apply.append(self._to.top.ask(pending))
+        self._queues.to_apply.append(self._queues.top.query(pending))
 
     def _defragment(self, pending: Pending) -> None:
-        self._to.to_apply.append(self._to.maintenance.defragment(pending))
+        self._queues.to_apply.append(self._queues.maintenance.defragment(pending))
 
     def _read_snapshot(self, pending: Pending) -> None:
         if cast(SnapshotReadRequest, pending.request).id:
-            self._ask_for_snapshot(pending)
+            self._request_snapshot(pending)
         else:
-            self._current_if_possible(pending, self._ask_for_snapshot)
+            self._current_if_possible(pending, self._request_snapshot)
 
-    def _ask_for_snapshot(self, pending: Pending) -> None:
-        standing = self._to.gate.standing
-        indexes = standing.needed_index, standing.info.unconfirmed_index
-        self._to.to_apply.append(self._to.maintenance.read_snapshot(pending, *indexes))
+    def _request_snapshot(self, pending: Pending) -> None:
+        serving_state = self._queues.gate.serving_state
+        indexes = serving_state.needed_index, serving_state.info.unconfirmed_index
+        self._queues.to_apply.append(self._queues.maintenance.read_snapshot(pending, *indexes))

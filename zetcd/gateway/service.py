@@ -1,14 +1,14 @@
 """The protocol-independent core of a gateway, which processes all requests.
 
-`Gate` admits a request if this member is able to serve it. `Routing` then validates the request and sends it along the
-route specified in `zetcd.api.calls`:
+`ReadinessGate` admits a request if this member is able to serve it. `RequestRouter` then validates the request and
+sends it along the route specified in `zetcd.api.calls`:
 
     mutation        → `ProposalQueue` → raft → log → apply → result
     read            → `ReadRounds` (unless serializable) → `ReadServer` → served from the store
-    lease query     → `LeaderQuestions` → the leader's lessor
+    lease query     → `LeaseForwarder` → the leader's lessor
     anything else   → handled locally, possibly after querying another actor (`Maintenance`)
 
-When authentication is enabled, `Admission` holds a request until its caller has been identified.
+When authentication is enabled, `AuthInterceptor` holds a request until its caller has been identified.
 
 Nothing in this module blocks or has side effects. Messages for other actors are queued until `take_messages` is called,
 and responses are passed to the protocol's `Replies`. Messages from other actors are handled by `step`.
@@ -27,29 +27,29 @@ from zetcd.common.version import LOG_VERSION_FENCES
 from zetcd.core.mvcc.backend import Backend
 from zetcd.errors import Unhealthy, ZetcdError
 from zetcd.gateway import checks
-from zetcd.gateway.auth.admission import Admission
+from zetcd.gateway.auth.admission import AuthInterceptor
 from zetcd.gateway.auth.limits import IsConnected, OpenWatches, is_never_open
-from zetcd.gateway.destinations import Destinations, ToApply, ToRaft
-from zetcd.gateway.gate import Gate, need_of
-from zetcd.gateway.node_messages import NodeMessages
+from zetcd.gateway.destinations import RequestQueues, ToApply, ToRaft
+from zetcd.gateway.gate import ReadinessGate, requirement_of
+from zetcd.gateway.node_messages import NodeMessageHandler
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import INSIDE, Pending, Replies
+from zetcd.gateway.pending import INTERNAL_CREDENTIALS, Pending, Replies
 from zetcd.gateway.read_rounds import ReadRounds
-from zetcd.gateway.routing import Routing
+from zetcd.gateway.routing import RequestRouter
 from zetcd.gateway.timeouts import Timeouts
-from zetcd.gateway.traffic import CALL_BYTES, Traffic
+from zetcd.gateway.traffic import CALL_BYTES, TrafficSampler
 from zetcd.gateway.write_check import WriteCheck
-from zetcd.health.serving import Need, Obstacle
+from zetcd.health.serving import Obstacle, Requirement
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.fence import FenceRequest
 from zetcd.messages.kv import RangeRequest, ResponseHeader
-from zetcd.messages.node import Figure, LeaderInfo
+from zetcd.messages.node import LeaderInfo, MetricSample
 from zetcd.messages.standby import Counterpart
 from zetcd.telemetry.metrics import sample
 
 
-class Service:
+class RequestPipeline:
     """Processes a gateway's requests. See the module docstring for an overview."""
 
     def __init__(
@@ -60,7 +60,7 @@ class Service:
         awaits_leader: bool = False,
         watches: OpenWatches = tuple,
         is_connected: IsConnected = is_never_open,
-        traffic: Traffic | None = None,
+        traffic: TrafficSampler | None = None,
     ) -> None:
         """Initialize with no leader, members or store. See `ProposalQueue` for ``awaits_leader``."""
         self._options = options
@@ -68,35 +68,35 @@ class Service:
         self.audit = options.audit
         self.defects = options.defects
         self.failures = options.failures
-        self.traffic: Traffic = traffic or Traffic(options.failures)
+        self.traffic: TrafficSampler = traffic or TrafficSampler(options.failures)
         self.encryption_keys = options.encryption_keys
         rounds = ReadRounds(options.limits.read_retry_interval)
-        self.gate = Gate(
+        self.gate = ReadinessGate(
             replies,
             rounds,
             options.defects,
             timeout_seconds=options.request_timeout_seconds,
             awaits_leader=awaits_leader,
         )
-        self.standing = self.gate.standing
-        self.admission = Admission(
+        self.serving_state = self.gate.serving_state
+        self.auth_interceptor = AuthInterceptor(
             options,
             replies,
             self.gate,
             self.submit,
-            self._begin,
+            self._dispatch,
             watches=watches,
             is_connected=is_connected,
         )
-        self.identity = self.admission.identity
-        self.guard = self.admission.guard
-        self.limits = self.admission.limits
-        self._to = Destinations(options, replies, self.admission, rounds, self.gate)
-        self._routing = Routing(options, replies, self._to)
-        self._timeouts = Timeouts(replies, self._to)
-        self.write_check = WriteCheck(options, self._to)
+        self.identity = self.auth_interceptor.identity
+        self.authorizer = self.auth_interceptor.authorizer
+        self.limits = self.auth_interceptor.limits
+        self._queues = RequestQueues(options, replies, self.auth_interceptor, rounds, self.gate)
+        self._router = RequestRouter(options, replies, self._queues)
+        self._timeouts = Timeouts(replies, self._queues)
+        self.write_check = WriteCheck(options, self._queues)
         self.failures.listener = self.write_check.failed
-        self.node = NodeMessages(options, replies, self._to, self._routing, self._timeouts)
+        self.node = NodeMessageHandler(options, replies, self._queues, self._router, self._timeouts)
         self.leader_absence = self.node.leader_absence
 
     # --- requests -------------------------------------------------------------------------------
@@ -113,18 +113,18 @@ class Service:
             traffic.sample_call(pending)
         if pending.body_bytes > self._options.request_bytes_max:
             checks.check_size(pending.body_bytes, self._options.request_bytes_max)
-        self._timeouts.note(pending)
+        self._timeouts.record(pending)
         if not self.gate.is_clear:
-            self.gate.admit_request(self._need_of(pending.request), pending, self._take)
+            self.gate.admit_request(self._requirement_of(pending.request), pending, self._process)
             return
         try:
-            self._take(pending)
+            self._process(pending)
         except ZetcdError as error:
-            if not self.gate.defers(pending, error, self._take):
+            if not self.gate.try_defer(pending, error, self._process):
                 raise
 
-    def _need_of(self, request: Message) -> Need:
-        need = need_of(request)
+    def _requirement_of(self, request: Message) -> Requirement:
+        need = requirement_of(request)
         if not self.is_learner:
             return need
         if type(request) is FenceRequest:
@@ -132,36 +132,38 @@ class Service:
             raise Unhealthy(
                 "this member cannot propose a write-fencing request; try another member"
             )
-        is_narrowed = self._to.awaits_leader and need in (Need.STATUS, Need.LOCAL)
-        return Need.CURRENT if is_narrowed and not is_served_by_etcd_learner(request) else need
+        is_narrowed = self._queues.awaits_leader and need in (Requirement.STATUS, Requirement.LOCAL)
+        return (
+            Requirement.CURRENT if is_narrowed and not is_served_by_etcd_learner(request) else need
+        )
 
-    def _take(self, pending: Pending) -> None:
+    def _process(self, pending: Pending) -> None:
         """Process a request that the gate has admitted. Raise an error if the request is rejected."""
         if self.audit is not None and self.audit.backlog.is_blocked:
             self.audit.admit(pending.request)
         if self.limits.is_active and not self.limits.admit(pending):
             # The request will be rejected after a short delay.
             return
-        if self.identity.is_enabled and self.guard.must_ask(pending.request):
-            self.admission.admit(pending)
+        if self.identity.is_enabled and self.authorizer.needs_authorization(pending.request):
+            self.auth_interceptor.admit(pending)
         elif self.limits.is_active:
             # If this step is retried, the request must not be counted against the limits a second time.
-            self.gate.run(self._begin, pending)
+            self.gate.run(self._dispatch, pending)
         else:
-            self._routing.handlers[type(pending.request)](pending)
+            self._router.handlers[type(pending.request)](pending)
 
-    def _begin(self, pending: Pending) -> None:
+    def _dispatch(self, pending: Pending) -> None:
         """Dispatch a request to the handler for its type. Raise an error if the request is rejected."""
-        self._routing.handlers[type(pending.request)](pending)
+        self._router.handlers[type(pending.request)](pending)
 
-    def submit_inside(self, pending: Pending) -> None:
+    def submit_internal(self, pending: Pending) -> None:
         """Submit a read for a health probe. The probe has already checked that the member can serve requests."""
-        pending.credentials = INSIDE
+        pending.credentials = INTERNAL_CREDENTIALS
         if cast(RangeRequest, pending.request).serializable:
-            self._to.reads.add_probe(pending)
+            self._queues.reads.add_probe(pending)
         else:
-            self._to.rounds.add(pending)
-        self._timeouts.note(pending)
+            self._queues.rounds.add(pending)
+        self._timeouts.record(pending)
 
     # --- node events ----------------------------------------------------------------------------
 
@@ -174,26 +176,26 @@ class Service:
 
     def set_backend(self, backend: Backend | None) -> None:
         """Set the store to read from. Reads are blocked while the store is None."""
-        self._to.reads.set_backend(backend)
+        self._queues.reads.set_backend(backend)
         self.gate.changed()
         self.node.was_unreadable = True
-        self.guard.set_backend(backend)
+        self.authorizer.set_backend(backend)
         self.limits.set_backend(backend)
 
     def drain(self) -> None:
         """Stop accepting new requests. Requests that were already accepted are still processed."""
-        self.standing.is_stopping = True
+        self.serving_state.is_stopping = True
         self.gate.changed()
         self.stop_awaiting_leader()
 
     def stop_awaiting_leader(self) -> None:
         """Make writes stop waiting for a leader to be elected, because the member is shutting down."""
-        self._to.proposals.drain()
+        self._queues.proposals.drain()
 
     @property
     def is_draining(self) -> bool:
         """Whether the member is shutting down and no longer accepting requests."""
-        return self.standing.is_stopping
+        return self.serving_state.is_stopping
 
     @property
     def is_backed_up(self) -> bool:
@@ -202,74 +204,74 @@ class Service:
         This property becomes false after a long time without a leader. Otherwise, a new request would have to wait for
         all the earlier requests to time out.
         """
-        return self._to.proposals.is_backed_up and not self.leader_absence.has_lasted
+        return self._queues.proposals.is_backed_up and not self.leader_absence.has_timed_out
 
-    def bulky_waits_until(self) -> float:
-        return self._to.proposals.bulky_waits_until()
+    def huge_waits_until(self) -> float:
+        return self._queues.proposals.huge_waits_until()
 
     def writes_count(self) -> int:
         """Return how many writes are queued or proposed."""
-        return self._to.proposals.waiting_count + self._to.proposals.proposed_count
+        return self._queues.proposals.waiting_count + self._queues.proposals.proposed_count
 
     def are_writes_stalled(self, now: float) -> bool:
         """Return whether writes are piling up without completing, as happens when most members' disks stall."""
-        return self._to.proposals.is_stalled(now)
+        return self._queues.proposals.is_stalled(now)
 
     @property
     def info(self) -> LeaderInfo:
-        return self._to.info
+        return self._queues.info
 
     @property
     def has_leader(self) -> bool:
         """Whether this member currently has a leader."""
-        return bool(self._to.info.leader)
+        return bool(self._queues.info.leader)
 
     @property
     def is_learner(self) -> bool:
         """Whether this member is a learner."""
-        return self.standing.obstacle(Need.VOTE) is Obstacle.LEARNER
+        return self.serving_state.obstacle(Requirement.VOTE) is Obstacle.LEARNER
 
     @property
     def waits_for_apply(self) -> bool:
         """Whether any read is waiting for its read index to be applied."""
-        return bool(self._to.reads.waiting_for_apply())
+        return bool(self._queues.reads.waiting_for_apply())
 
     def reported_conflict(self, now: float) -> Counterpart | None:
         """Return the conflict recently reported by another cluster's replicator, if any."""
-        return self._to.reads.roles.reported(now)
+        return self._queues.reads.roles.reported(now)
 
     def alarms(self) -> tuple[AlarmType, ...]:
         """Return the active alarms. No alarms are returned during log replay, because they could be out of date."""
         if not self.node.is_readable():
             return ()
-        return tuple(each.alarm for each in self._to.reads.alarms())
+        return tuple(each.alarm for each in self._queues.reads.alarms())
 
     @property
     def has_fences(self) -> bool:
         """Whether all members support fences."""
-        return self._to.members.log_version >= LOG_VERSION_FENCES
+        return self._queues.members.log_version >= LOG_VERSION_FENCES
 
     def begin_write_ids(self) -> None:
         """Record that requests may carry write ids from now on."""
-        self._to.proposals.is_fencing = True
+        self._queues.proposals.is_fencing = True
 
     def applied_index(self) -> int:
         """Return the index of the last log entry applied to the store."""
-        return self._to.reads.applied_index()
+        return self._queues.reads.applied_index()
 
     def has_applied(self) -> bool:
         """Return whether this member has ever applied an entry, which implies that the cluster once had a leader."""
-        return self._to.reads.applied_index() > 0
+        return self._queues.reads.applied_index() > 0
 
-    def note_time(self) -> None:
+    def record_time(self) -> None:
         """Record the current revision and time, so that a key's history can show the time of each change."""
         is_current = self.has_leader and self.node.is_readable()
-        self._to.reads.note_time(int(self._options.wall_seconds()), has_leader=is_current)
-        self.node.note_store()
+        self._queues.reads.record_time(int(self._options.wall_seconds()), has_leader=is_current)
+        self.node.record_store()
 
     def header(self) -> ResponseHeader:
         """Return a response header with this member's current revision and term."""
-        return self._to.header()
+        return self._queues.header()
 
     # --- once per event loop iteration ----------------------------------------------------------
 
@@ -279,20 +281,20 @@ class Service:
             self._timeouts.expire(now)
         if self.node.was_unreadable and self.node.is_readable():
             # Watchers were not reauthorized while the store was unreadable.
-            self.node.was_unreadable, self.guard.has_changed = False, True
+            self.node.was_unreadable, self.authorizer.has_changed = False, True
         if now >= self.gate.due_at:
             self.gate.advance(now)
-        self.limits.answer(now)
-        self._to.advance(now)
+        self.limits.send_rejections(now)
+        self._queues.advance(now)
 
     @property
     def has_messages(self) -> bool:
         """Whether any messages are waiting to be collected by `take_messages`."""
-        return bool(self._to.to_raft or self._to.to_apply)
+        return bool(self._queues.to_raft or self._queues.to_apply)
 
     def take_messages(self) -> tuple[list[ToRaft], list[ToApply]]:
         """Return the messages queued for the raft actor and the other actors since the last call, in order."""
-        to = self._to
+        to = self._queues
         taken = to.to_raft, to.to_apply
         to.to_raft, to.to_apply = [], []
         return taken
@@ -301,25 +303,25 @@ class Service:
         return min(
             self._timeouts.due_at,
             self.gate.due_at,
-            self._to.wake_at(),
+            self._queues.wake_at(),
             self.limits.wake_at(),
         )
 
-    def metrics(self) -> tuple[Figure, ...]:
-        proposals, rounds, audit = self._to.proposals, self._to.rounds, self.audit
-        lost_lines: tuple[Figure, ...] = ()
+    def metrics(self) -> tuple[MetricSample, ...]:
+        proposals, rounds, audit = self._queues.proposals, self._queues.rounds, self.audit
+        lost_lines: tuple[MetricSample, ...] = ()
         if audit is not None:
             lost_lines = (
                 sample("zetcd_audit_lines_total", audit.backlog.lost_count, "lost"),
                 sample("zetcd_audit_lines_total", audit.backlog.omitted_count, "omitted"),
             )
         return (
-            sample("etcd_mvcc_range_total", self._to.reads.ranges_count),
+            sample("etcd_mvcc_range_total", self._queues.reads.ranges_count),
             sample("etcd_server_proposals_pending", proposals.inflight_count),
             sample("etcd_server_proposals_failed_total", proposals.failed_count),
             sample("etcd_server_slow_read_indexes_total", rounds.repeated_count),
-            sample("zetcd_auth_logins_total", self._to.logins.success_count, "success"),
-            sample("zetcd_auth_logins_total", self._to.logins.failure_count, "failure"),
+            sample("zetcd_auth_logins_total", self._queues.logins.success_count, "success"),
+            sample("zetcd_auth_logins_total", self._queues.logins.failure_count, "failure"),
             *lost_lines,
             sample("zetcd_contained_errors_total", self.defects.count),
             sample("zetcd_limits_refused_total", self.limits.refused_count),
@@ -329,13 +331,13 @@ class Service:
 
     def facts(self) -> dict[str, int]:
         return {
-            "batches": self._to.proposals.batches_count,
-            "batches_inflight": self._to.proposals.inflight_count,
-            "proposed": self._to.proposals.requests_count,
-            "queued": self._to.proposals.waiting_count,
-            "read_rounds": self._to.rounds.rounds_count,
-            "reads": self._to.reads.served_count,
+            "batches": self._queues.proposals.batches_count,
+            "batches_inflight": self._queues.proposals.inflight_count,
+            "proposed": self._queues.proposals.requests_count,
+            "queued": self._queues.proposals.waiting_count,
+            "read_rounds": self._queues.rounds.rounds_count,
+            "reads": self._queues.reads.served_count,
         }
 
     def check(self) -> None:
-        self._to.proposals.check()
+        self._queues.proposals.check()

@@ -17,15 +17,15 @@ from zetcd.errors import (
 )
 from zetcd.gateway import checks
 from zetcd.gateway.batching import is_physical_compaction
-from zetcd.gateway.destinations import Destinations
-from zetcd.gateway.pending import Pending, Replies, begun_nothing
-from zetcd.health.serving import Need
+from zetcd.gateway.destinations import RequestQueues
+from zetcd.gateway.pending import Pending, Replies, as_safe_to_retry
+from zetcd.health.serving import Requirement
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import MemberAddRequest, MoveLeaderRequest
 from zetcd.messages.kv import CompactionRequest, TxnRequest
 
 #: Minimum interval between timeout scans, since each scan visits every pending request.
-EXPIRY_GRAIN_SECONDS: Final = 0.02
+EXPIRY_RESOLUTION_SECONDS: Final = 0.02
 #: If a physical compaction is still running at its deadline, the deadline is extended by this much each time.
 _COMPACTING_SECONDS: Final = 5.0
 
@@ -37,21 +37,21 @@ _NOT_PROPOSED: Final = kinds_with(Route.STORE, Route.MEMBER_TABLE, Route.MAINTEN
 class Timeouts:
     """Enforces the deadlines of a gateway's open requests."""
 
-    def __init__(self, replies: Replies, to: Destinations) -> None:
+    def __init__(self, replies: Replies, queues: RequestQueues) -> None:
         self._replies = replies
-        self._to = to
+        self._queues = queues
         #: The time at which `expire` should next be called.
         self.due_at = float("inf")
         #: The last time this member lost its leader.
         self.leader_lost_at = float("-inf")
 
-    def note(self, pending: Pending) -> None:
+    def record(self, pending: Pending) -> None:
         self.due_at = min(self.due_at, pending.deadline)
 
     def expire(self, now: float) -> None:
         """Fail every request whose deadline has passed."""
         earliest = float("inf")
-        behind = self._to.reads.waiting_for_apply()
+        behind = self._queues.reads.waiting_for_apply()
         for pending in list(self._replies.waiting()):
             if pending.deadline <= now and self.is_compacting(pending):
                 later = now + _COMPACTING_SECONDS
@@ -60,18 +60,18 @@ class Timeouts:
                 self._replies.fail(pending, self._timeout_of(pending, pending in behind))
             else:
                 earliest = min(earliest, pending.deadline)
-        self.due_at = max(earliest, now + EXPIRY_GRAIN_SECONDS)
-        self._to.proposals.forget_expired(now)
-        self._to.maintenance.forget_expired()
-        self._to.overviews.forget_expired()
-        self._to.top.forget_expired()
+        self.due_at = max(earliest, now + EXPIRY_RESOLUTION_SECONDS)
+        self._queues.proposals.remove_expired(now)
+        self._queues.maintenance.remove_expired()
+        self._queues.overviews.remove_expired()
+        self._queues.top.remove_expired()
 
     def is_compacting(self, pending: Pending) -> bool:
         """Return whether a request is a physical compaction that is still deleting history. This can take minutes."""
         if not (pending.is_proposed and is_physical_compaction(pending)):
             return False
         revision = cast(CompactionRequest, pending.request).revision
-        state = self._to.reads.store_state()
+        state = self._queues.reads.store_state()
         return state.compact_finished_revision < revision <= state.compact_revision
 
     def _timeout_of(self, pending: Pending, waits_for_apply: bool) -> ZetcdError:
@@ -80,22 +80,22 @@ class Timeouts:
         kind = type(pending.request)
         if kind is MoveLeaderRequest:
             return TimeoutLeaderTransfer()
-        if self._to.awaits_leader and not self._to.info.leader and not pending.is_proposed:
+        if self._queues.awaits_leader and not self._queues.info.leader and not pending.is_proposed:
             if kind in _NEED_LESSOR:
                 return NoLeader()
             if kind is MemberAddRequest:
                 return Unhealthy()
             if _is_for_log(pending.request):
                 return WaitedForLeader()
-        standing = self._to.gate.standing
-        obstacle = None if pending.is_proposed else standing.obstacle(Need.READING)
+        serving_state = self._queues.gate.serving_state
+        obstacle = None if pending.is_proposed else serving_state.obstacle(Requirement.READING)
         if obstacle is not None:
-            error = TimeoutWaitAppliedIndex(standing.explain(obstacle))
+            error = TimeoutWaitAppliedIndex(serving_state.explain(obstacle))
         elif waits_for_apply:
             error = TimeoutWaitAppliedIndex()
         elif self.leader_lost_at >= pending.started:
             error = TimeoutDueToLeaderFail()
-        return error if pending.is_proposed else begun_nothing(error)
+        return error if pending.is_proposed else as_safe_to_retry(error)
 
 
 def _is_for_log(request: Message) -> bool:

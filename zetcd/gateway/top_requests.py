@@ -6,11 +6,11 @@ from collections.abc import Callable
 
 import msgspec
 
-from zetcd.gateway.auth.admission import Admission
+from zetcd.gateway.auth.admission import AuthInterceptor
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.health.top import top_of
 from zetcd.messages.kv import ResponseHeader
-from zetcd.messages.top import TopAnswer, TopQuery, TopResponse
+from zetcd.messages.top import TopQuery, TopResponse, TopResult
 
 
 class TopRequests:
@@ -20,27 +20,35 @@ class TopRequests:
     """
 
     def __init__(
-        self, replies: Replies, admission: Admission, header: Callable[[], ResponseHeader]
+        self,
+        replies: Replies,
+        auth_interceptor: AuthInterceptor,
+        header: Callable[[], ResponseHeader],
     ) -> None:
         self._replies = replies
-        self._admission = admission
+        self._auth_interceptor = auth_interceptor
         self._header = header
         self._waiting: list[Pending] = []
 
-    def ask(self, pending: Pending) -> TopQuery:
+    def query(self, pending: Pending) -> TopQuery:
         """Queue a request, and return the query to send to the supervisor."""
         self._waiting.append(pending)
         return TopQuery()
 
-    def answered(self, answer: TopAnswer) -> None:
+    def on_response(self, response: TopResult) -> None:
         """Respond to all waiting requests."""
         waiting, self._waiting = self._waiting, []
         if waiting:
-            limits, has_users = self._admission.limits.stored, self._admission.identity.is_enabled
-            found = top_of(answer.members, limits, has_users=has_users, pressure=answer.pressure)
+            limits, has_users = (
+                self._auth_interceptor.limits.stored,
+                self._auth_interceptor.identity.is_enabled,
+            )
+            found = top_of(
+                response.members, limits, has_users=has_users, pressure=response.pressure
+            )
             top = msgspec.json.encode(found).decode()
             for pending in waiting:
-                self._replies.answer(pending, TopResponse(self._header(), top))
+                self._replies.respond(pending, TopResponse(self._header(), top))
 
-    def forget_expired(self) -> None:
+    def remove_expired(self) -> None:
         self._waiting = [each for each in self._waiting if each.is_open]

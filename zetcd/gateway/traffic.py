@@ -14,7 +14,7 @@ import random
 from collections import deque
 from typing import Final
 
-from zetcd.api.calls import CALLS, Counted, kinds_with
+from zetcd.api.calls import CALLS, RateLimitScope, kinds_with
 from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.gateway.checks import PUT_COST_BYTES
 from zetcd.gateway.pending import Credentials, Pending
@@ -28,17 +28,17 @@ from zetcd.messages.top import TopRequest, Usage, WriteSpan
 CALL_BYTES: Final = 4096
 _PERIOD_SECONDS: Final = 10.0
 #: Sampling periods older than this are discarded. The remaining ones cover one minute on average.
-_KEPT_SECONDS: Final = 65.0
+_RETENTION_SECONDS: Final = 65.0
 #: Number of samples to take before moving on to the next interval in `_DISTANCES`.
 _STEP_SAMPLES: Final = 48
 #: The sequence of mean sampling intervals, in calls. An interval of 0 means that every call is sampled.
 _DISTANCES: Final = (0, 8, 64, 256, 512)
 #: After the last value in `_DISTANCES`, the interval doubles each time this many samples have been taken.
 _DOUBLING_SAMPLES: Final = 128
-_KEY_OF: Final = {kind: CALLS[kind].key_of for kind in kinds_with(Counted.KEYS)}
+_KEY_OF: Final = {kind: CALLS[kind].key_of for kind in kinds_with(RateLimitScope.KEYS)}
 
 
-class Traffic:
+class TrafficSampler:
     """Samples a gateway's traffic over the last minute.
 
     For speed, the hottest code paths decrement ``left`` directly instead of calling `sent`.
@@ -70,7 +70,7 @@ class Traffic:
         if self.left < 0:
             self.sample_response(pending, size)
 
-    def watch_asked(self, call: int, shown: Credentials, key: bytes) -> None:
+    def record_watch_create(self, call: int, shown: Credentials, key: bytes) -> None:
         """Count a watch create request as one call."""
         self.left -= CALL_BYTES
         if self.left < 0:
@@ -84,7 +84,7 @@ class Traffic:
         weight = self._weight(size + CALL_BYTES)
         # Skip range requests of size 0. The gateway generates these itself for its second pass over a large range.
         if size or type(pending.request) not in (RangeRequest, TxnRequest):
-            self._keep(pending, Usage(weight, weight * size, is_estimated=weight > 1))
+            self._add_sample(pending, Usage(weight, weight * size, is_estimated=weight > 1))
         key = _put_key(pending.request)
         if key:
             address = self.address_of(pending.request_id, pending.credentials)
@@ -95,7 +95,7 @@ class Traffic:
     def sample_response(self, pending: Pending, size: int) -> None:
         """Sample the response that exhausted the countdown."""
         weight = self._weight(size)
-        self._keep(pending, Usage(sent_bytes=weight * size, is_estimated=weight > 1))
+        self._add_sample(pending, Usage(sent_bytes=weight * size, is_estimated=weight > 1))
 
     def sample_events(
         self, call: int, credentials: Credentials, user: str, key: bytes, size: int
@@ -109,7 +109,7 @@ class Traffic:
         """Return a client's address, in the same format for both protocols."""
         return self._clients.host_at(call, credentials).strip("[]").removeprefix("::ffff:")
 
-    def _keep(self, pending: Pending, usage: Usage) -> None:
+    def _add_sample(self, pending: Pending, usage: Usage) -> None:
         if type(pending.request) is not TopRequest:
             shown = pending.credentials
             address = self.address_of(pending.request_id, shown)
@@ -134,16 +134,16 @@ class Traffic:
             add(periods[-1][1], (user if has_users else "", address, prefix), usage)
         self._fresh = []
         if self._fresh_writes:
-            self._file_writes(has_users=has_users)
+            self._count_writes(has_users=has_users)
         if now >= periods[-1][0] + _PERIOD_SECONDS:
-            self._history.note(self._written, _PERIOD_SECONDS, now)
+            self._history.record(self._written, _PERIOD_SECONDS, now)
             self._written = {}
             periods.append((now, {}))
             self.left = self._distance = self._samples_count = 0
-        while periods[0][0] < now - _KEPT_SECONDS:
+        while periods[0][0] < now - _RETENTION_SECONDS:
             periods.popleft()
 
-    def _file_writes(self, *, has_users: bool) -> None:
+    def _count_writes(self, *, has_users: bool) -> None:
         """Count the sampled writes that have been proposed, and retain those that may still be proposed."""
         sampled, self._fresh_writes = self._fresh_writes, []
         for pending, address, prefix, size in sampled:

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
-from zetcd.gateway.gateway import Gateway
+from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.watches.session import WatchSession
-from zetcd.health.top.flows import Source, add, folded, prefix_of, summed
+from zetcd.health.top.flows import Source, add, merge_flows, prefix_of, sum_by_key
 from zetcd.messages.top import Flow, GatewayTraffic, Usage
 
 #: Approximate number of watchers to sample. If there are more watchers than this, each sample represents several.
@@ -20,7 +20,9 @@ _VISIT_WORK: Final = 20
 _FLOWS_MAX: Final = 1_000
 
 
-def report_of(gateway: Gateway, flows_max: int, now: float) -> Iterator[GatewayTraffic | None]:
+def report_of(
+    gateway: ProtocolGateway, flows_max: int, now: float
+) -> Iterator[GatewayTraffic | None]:
     """Build the traffic report incrementally, yielding None after each step and the finished report at the end."""
     service, traffic = gateway.service, gateway.service.traffic
     traffic.advance(now, has_users=service.identity.is_enabled)
@@ -30,18 +32,18 @@ def report_of(gateway: Gateway, flows_max: int, now: float) -> Iterator[GatewayT
     for _, period in list(traffic.periods):
         for source, usage in period.items():
             add(table, source, usage)
-        table = folded(table, _FLOWS_MAX)
+        table = merge_flows(table, _FLOWS_MAX)
         yield None
     for found in _watchers(gateway):
         for source, usage in found:
             add(table, source, usage)
-        table = folded(table, _FLOWS_MAX)
+        table = merge_flows(table, _FLOWS_MAX)
         yield None
-    table = folded(table, flows_max)
+    table = merge_flows(table, flows_max)
     # A certificate can identify a user that does not exist, and limits cannot be set on such a user.
     names = {user for user, _, _ in table if user}
     unknown = {each for each in names if (service.identity.look_up(each) or (0, None))[1] is None}
-    table = summed(
+    table = sum_by_key(
         (("" if user in unknown else user, address, prefix), usage)
         for (user, address, prefix), usage in table.items()
     )
@@ -49,7 +51,7 @@ def report_of(gateway: Gateway, flows_max: int, now: float) -> Iterator[GatewayT
     yield GatewayTraffic(seconds, flows, writes)
 
 
-def _watchers(gateway: Gateway) -> Iterator[list[tuple[Source, Usage]]]:
+def _watchers(gateway: ProtocolGateway) -> Iterator[list[tuple[Source, Usage]]]:
     """Yield watcher usage in batches, using sampling for the sessions that have few watchers and no backlog."""
     step = gateway.watches.watchers_count // WATCHERS_VISITED + 1
     found: list[tuple[Source, Usage]] = []
@@ -62,7 +64,7 @@ def _watchers(gateway: Gateway) -> Iterator[list[tuple[Source, Usage]]]:
             stands_for, passed = step * (passed // step), passed % step
         if stands_for:
             visited = max(1, count // step)
-            found += _of_session(gateway, session, visited, stands_for)
+            found += _sample_session(gateway, session, visited, stands_for)
             work += visited * _VISIT_WORK
         if work >= _SLICE_WORK:
             yield found
@@ -70,8 +72,8 @@ def _watchers(gateway: Gateway) -> Iterator[list[tuple[Source, Usage]]]:
     yield found
 
 
-def _of_session(
-    gateway: Gateway, session: WatchSession, visited: int, stands_for: int
+def _sample_session(
+    gateway: ProtocolGateway, session: WatchSession, visited: int, stands_for: int
 ) -> list[tuple[Source, Usage]]:
     """Sample a session's first few watchers, and divide the session's watcher count and backlog among them."""
     streams = islice(session.streams.values(), WATCHERS_VISITED)

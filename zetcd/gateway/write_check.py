@@ -18,10 +18,10 @@ from typing import Final
 
 from zetcd.errors import CannotAudit, CannotEncrypt, Code, RetryClass, Timeout, ZetcdError
 from zetcd.gateway.audit.lines import is_read
-from zetcd.gateway.destinations import Destinations
+from zetcd.gateway.destinations import RequestQueues
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
-from zetcd.health.serving import Need, Obstacle
+from zetcd.health.serving import Obstacle, Requirement
 from zetcd.health.verdict.evidence import Cause
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, PutTTLRequest, TxnRequest
 from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
@@ -30,7 +30,7 @@ from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
 IDLE_SECONDS: Final = 300.0
 #: A write problem is reported once it has lasted this long. This is also the minimum interval between probes. A
 #: timed-out request is ignored if the client's deadline was shorter than this.
-LASTING_SECONDS: Final = 2.0
+SUSTAINED_SECONDS: Final = 2.0
 #: The delay between unanswered probes, as a fraction of how long proposals have gone unanswered.
 _PAUSE_SHARE: Final = 0.1
 #: Maximum delay between unanswered probes.
@@ -65,8 +65,8 @@ _OWN_CODES: Final = (Code.CANCELED, Code.RESOURCE_EXHAUSTED, Code.FAILED_PRECOND
 class WriteCheck:
     """Tracks whether writes through a gateway are succeeding."""
 
-    def __init__(self, options: GatewayOptions, to: Destinations) -> None:
-        self._to = to
+    def __init__(self, options: GatewayOptions, queues: RequestQueues) -> None:
+        self._queues = queues
         self._audit = options.audit
         self._timeout_seconds = options.request_timeout_seconds
         self._audit_at = 0.0
@@ -75,7 +75,7 @@ class WriteCheck:
         #: Only writes that started after this time, and in the current term, are taken into account.
         self._since = _NEVER
         self._term = 0
-        self._answered_at = self._probed_at = 0.0
+        self._last_result_at = self._probed_at = 0.0
         #: The time since which proposals have been pending without any of them completing.
         self._waits_since = _NEVER
         #: The number of writes that have failed since the last success.
@@ -91,7 +91,7 @@ class WriteCheck:
 
     def failed(self, pending: Pending, error: ZetcdError, now: float) -> None:
         """Record the error of a failed request."""
-        if pending.started < self._since or not _is_evidence(pending, error):
+        if pending.started < self._since or not _is_write_failure(pending, error):
             return
         if not self._failures or now - self._last_failed_at > _GAP_SECONDS_MAX:
             self._failures, self._first_failed_at = 0, now
@@ -109,61 +109,63 @@ class WriteCheck:
             self._audit_at = now + _AUDIT_SECONDS
             self._audit.backlog.probe()
         self._count(now)
-        self._note_hold(now)
+        self._record_hold(now)
         if self._is_probe_due(now):
             self._probed_at, self._waits_since = now, min(self._waits_since, now)
-            self._to.to_raft.append(self._to.proposals.probe())
+            self._queues.to_raft.append(self._queues.proposals.probe())
         found = (Cause.LISTENER, listeners) if listeners else self._cause(now)
         self._found_since = _NEVER if found is None else min(self._found_since, now)
-        return found if now - self._found_since >= LASTING_SECONDS else None
+        return found if now - self._found_since >= SUSTAINED_SECONDS else None
 
     def _count(self, now: float) -> None:
         """Record the outcomes of the proposals since the last check."""
-        to, proposals = self._to, self._to.proposals
+        to, proposals = self._queues, self._queues.proposals
         if proposals.results_count != self._results:
-            self._answered_at, self._waits_since = now, _NEVER
+            self._last_result_at, self._waits_since = now, _NEVER
         elif proposals.batches_count != self._batches:
             self._waits_since = min(self._waits_since, now)
         if proposals.written_count != self._written:
             self._failures = 0
         self._batches, self._results = proposals.batches_count, proposals.results_count
         self._written = proposals.written_count
-        is_serving = to.info.leader != 0 and to.gate.standing.obstacle(Need.FORWARDING) is None
+        is_serving = (
+            to.info.leader != 0 and to.gate.serving_state.obstacle(Requirement.FORWARDING) is None
+        )
         if not is_serving or not to.gate.is_primary or to.members.write_refusal:
-            self._forget(_NEVER, now)
+            self._reset_failures(_NEVER, now)
         elif self._since == _NEVER or to.info.term != self._term:
-            self._forget(now, now)
+            self._reset_failures(now, now)
 
-    def _note_hold(self, now: float) -> None:
-        standing = self._to.gate.standing
-        if standing.obstacle(Need.PRIMARY) is not Obstacle.HELD:
+    def _record_hold(self, now: float) -> None:
+        serving_state = self._queues.gate.serving_state
+        if serving_state.obstacle(Requirement.PRIMARY) is not Obstacle.HELD:
             self._held_since = _NEVER
-        elif standing.record.attempt != self._held_attempt:
-            self._held_attempt, self._held_since = standing.record.attempt, now
+        elif serving_state.record.attempt != self._held_attempt:
+            self._held_attempt, self._held_since = serving_state.record.attempt, now
 
-    def _forget(self, since: float, now: float) -> None:
+    def _reset_failures(self, since: float, now: float) -> None:
         """Discard earlier failures after a leader change.
 
         Earlier failures no longer apply, because the new leader has just committed an entry and older proposals may
         have been lost.
         """
-        self._since, self._term = since, self._to.info.term
-        self._answered_at, self._waits_since, self._failures = now, _NEVER, 0
+        self._since, self._term = since, self._queues.info.term
+        self._last_result_at, self._waits_since, self._failures = now, _NEVER, 0
 
     def _is_probe_due(self, now: float) -> bool:
         if self._waits_since != _NEVER:
             waited = now - self._waits_since
-            pause = min(max(LASTING_SECONDS, waited * _PAUSE_SHARE), _PAUSE_SECONDS_MAX)
+            pause = min(max(SUSTAINED_SECONDS, waited * _PAUSE_SHARE), _PAUSE_SECONDS_MAX)
             return now >= max(self._waits_since, self._probed_at) + pause
         if self._are_writes_failing():
             return now >= self._last_failed_at + _FAILURE_SECONDS
-        return now >= self._answered_at + IDLE_SECONDS
+        return now >= self._last_result_at + IDLE_SECONDS
 
     def _are_writes_failing(self) -> bool:
         return (
             self._failures >= _FAILURES_MIN
-            and self._last_failed_at - self._first_failed_at >= LASTING_SECONDS
-            and self._answered_at < self._last_failed_at + _FAILURE_SECONDS
+            and self._last_failed_at - self._first_failed_at >= SUSTAINED_SECONDS
+            and self._last_result_at < self._last_failed_at + _FAILURE_SECONDS
         )
 
     def _cause(self, now: float) -> tuple[Cause, str] | None:
@@ -172,7 +174,7 @@ class WriteCheck:
         if self._audit is not None and self._audit.backlog.is_blocked:
             return Cause.AUDIT, ""
         # Check the quota only if the store is up to date, because a pending compaction may free space.
-        if self._to.gate.is_clear and (refusal := self._to.quota.refusal_of_any_put()):
+        if self._queues.gate.is_clear and (refusal := self._queues.quota.refusal_of_any_put()):
             return Cause.QUOTA, refusal
         if self._are_writes_failing():
             return Cause.UNKNOWN, self._error
@@ -181,7 +183,7 @@ class WriteCheck:
         return None
 
 
-def _is_evidence(pending: Pending, error: ZetcdError) -> bool:
+def _is_write_failure(pending: Pending, error: ZetcdError) -> bool:
     """Return whether an error indicates that writes are failing.
 
     Client errors are ignored, and so are failures whose causes are checked separately.
@@ -191,6 +193,6 @@ def _is_evidence(pending: Pending, error: ZetcdError) -> bool:
     if type(error) in (CannotAudit, CannotEncrypt):
         return False
     deadline = pending.client_deadline
-    if deadline is not None and deadline - pending.started < LASTING_SECONDS:
+    if deadline is not None and deadline - pending.started < SUSTAINED_SECONDS:
         return False
     return type(pending.request) in _WRITES and not is_read(pending.request)

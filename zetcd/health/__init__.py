@@ -31,7 +31,7 @@ Limits
 """
 
 from zetcd.health.verdict import Finding, MemberState, Severity, Status, Step, Verdict, Writes
-from zetcd.health.verdict.assessment import assess, most_informed, unknown
+from zetcd.health.verdict.assessment import assess, most_informed, unknown_verdict
 
 __all__ = [
     "Finding",
@@ -43,5 +43,5 @@ __all__ = [
     "Writes",
     "assess",
     "most_informed",
-    "unknown",
+    "unknown_verdict",
 ]

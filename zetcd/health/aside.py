@@ -19,10 +19,10 @@ Invariants
       does not count as a delay.
     - This module does not control what a client may read. That is the responsibility of `zetcd.health.serving`.
 
-    >>> rule = AsideRule(patience_seconds=1.0)
-    >>> rule.advance(Progress(applied=7, committed=7, elsewhere=7), 0.1)
+    >>> rule = StepAsidePolicy(patience_seconds=1.0)
+    >>> rule.advance(MemberProgress(applied=7, committed=7, elsewhere=7), 0.1)
     >>> for _ in range(32):
-    ...     rule.advance(Progress(applied=7, committed=9, elsewhere=9), 0.1)
+    ...     rule.advance(MemberProgress(applied=7, committed=9, elsewhere=9), 0.1)
     >>> rule.reason
     'its store does not keep up with the cluster'
 """
@@ -32,7 +32,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from zetcd.common.scalars import Index
-from zetcd.health.serving import Need, ServingState
+from zetcd.health.serving import Requirement, ServingState
 from zetcd.messages.health import MemberReport
 
 STALLED: Final = "its store does not keep up with the cluster"
@@ -50,7 +50,7 @@ _KEEPS_UP_SHARE: Final = 0.5
 _ASIDE_FACTOR: Final = 3.0
 
 
-class Progress(NamedTuple):
+class MemberProgress(NamedTuple):
     """A member's progress at one point in time."""
 
     applied: Index
@@ -67,17 +67,20 @@ class Progress(NamedTuple):
     is_backlog_nearly_full: bool = False
 
 
-def serves(report: MemberReport) -> bool:
+def can_take_clients(report: MemberReport) -> bool:
     """Return whether the voter that sent this report could take over another member's clients."""
-    return not report.is_lagging and ServingState.of_report(report).obstacle(Need.CURRENT) is None
+    return (
+        not report.is_lagging
+        and ServingState.from_report(report).obstacle(Requirement.CURRENT) is None
+    )
 
 
-class AsideRule:
+class StepAsidePolicy:
     """Tracks a member's lag and decides whether the member should step aside."""
 
-    def __init__(self, patience_seconds: float) -> None:
+    def __init__(self, timeout_seconds: float) -> None:
         """Start in the catching-up state. ``patience_seconds`` is the delay at which a member counts as lagging."""
-        self._patience_seconds = patience_seconds
+        self._timeout_seconds = timeout_seconds
         #: The reason why this member is lagging behind the cluster, or an empty string if it is keeping up.
         self.lag = ""
         #: The reason why the member is sending its clients elsewhere, or an empty string if it is not.
@@ -94,7 +97,7 @@ class AsideRule:
         self._disk_seconds = 0.0
 
     @property
-    def should_hand_over(self) -> bool:
+    def should_transfer_leadership(self) -> bool:
         """Whether this member has stalled, and another member would be a better leader."""
         return self.lag == STALLED and self._is_overtaken
 
@@ -102,7 +105,7 @@ class AsideRule:
         """Record that the apply actor has restarted and may have to rebuild its store."""
         self._is_catching_up = True
 
-    def advance(self, progress: Progress, seconds: float) -> None:
+    def advance(self, progress: MemberProgress, seconds: float) -> None:
         """Process an observation made ``seconds`` after the previous one."""
         if progress.applied >= self._target:
             self._take_next_target(progress)
@@ -118,13 +121,13 @@ class AsideRule:
             self._is_overtaken = True
         self.reason = self._next_reason(progress)
 
-    def _next_reason(self, progress: Progress) -> str:
+    def _next_reason(self, progress: MemberProgress) -> str:
         if progress.is_contradicted and progress.elsewhere is not None:
             return CONTRADICTED
         is_due = self.reason or progress.is_backlog_nearly_full or self._is_behind(_ASIDE_FACTOR)
         return self.lag if is_due and self._is_overtaken else ""
 
-    def _take_next_target(self, progress: Progress) -> None:
+    def _take_next_target(self, progress: MemberProgress) -> None:
         if self._target > 0 and not self._is_behind(_KEEPS_UP_SHARE):
             self.lag = ""
         if not self._is_behind(_ASIDE_FACTOR):
@@ -135,9 +138,9 @@ class AsideRule:
             self._is_catching_up = False
 
     def _is_behind(self, factor: float) -> bool:
-        return self.behind_seconds >= factor * self._patience_seconds
+        return self.behind_seconds >= factor * self._timeout_seconds
 
-    def _count_delay(self, progress: Progress, seconds: float) -> None:
+    def _count_delay(self, progress: MemberProgress, seconds: float) -> None:
         # The member that reported the target index may no longer be available.
         self._target = min(self._target, max(progress.committed, progress.elsewhere or 0))
         self.behind_seconds += seconds
@@ -156,5 +159,5 @@ class AsideRule:
         if self._is_catching_up:
             if self._is_behind(_CATCH_UP_FACTOR):
                 self.lag = CATCHING_UP
-        elif max(self._idle_seconds, self._disk_seconds) >= self._patience_seconds:
+        elif max(self._idle_seconds, self._disk_seconds) >= self._timeout_seconds:
             self.lag = STALLED

@@ -20,7 +20,7 @@ _SAMPLES: Final = 8
 _SPACING_MS: Final = 250
 
 
-class _Measured:
+class _PeerSamples:
     """The measurements for one peer."""
 
     def __init__(self) -> None:
@@ -31,7 +31,7 @@ class _Measured:
         self.clock_ahead_ms = 0
 
 
-class Distances:
+class PeerTimings:
     """Tracks the round-trip time and clock offset of each peer.
 
     In all methods, ``now`` is the monotonic time and ``wall`` is the Unix time in seconds.
@@ -39,7 +39,7 @@ class Distances:
 
     def __init__(self, node_id: NodeID) -> None:
         self._node_id = node_id
-        self._members: dict[NodeID, _Measured] = {}
+        self._members: dict[NodeID, _PeerSamples] = {}
 
     def times(self, now: float, wall: float) -> ReportTimes:
         """Return the timestamps to include in an outgoing report."""
@@ -50,7 +50,7 @@ class Distances:
     def received(self, sender: NodeID, times: ReportTimes, now: float, wall: float) -> None:
         """Record the timestamps received in another member's report."""
         now_ms = round(now * 1000)
-        member = self._members.setdefault(sender, _Measured())
+        member = self._members.setdefault(sender, _PeerSamples())
         member.shift_ms = times.monotonic_ms - now_ms
         echo = dict(times.echoes).get(self._node_id)
         if echo is None:
@@ -63,11 +63,11 @@ class Distances:
         least = times.wall_ms - round(wall * 1000)
         member.clock_ahead_ms = max(least, min(0, least + round_trip))
 
-    def keep(self, members: Container[NodeID]) -> None:
+    def retain(self, members: Container[NodeID]) -> None:
         """Discard the measurements for all members except the given ones."""
         self._members = {key: each for key, each in self._members.items() if key in members}
 
-    def measured(self) -> tuple[Distance, ...]:
+    def measurements(self) -> tuple[Distance, ...]:
         """Return the measurements for each member that has responded to a report."""
         return tuple(
             Distance(

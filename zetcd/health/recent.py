@@ -9,12 +9,12 @@ from typing import Final
 _SAMPLES: Final = 30
 
 
-class Recent:
+class WindowedCounter:
     """Samples a counter over a sliding time window, using a bounded amount of memory.
 
-    >>> restarts = Recent(60)
+    >>> restarts = WindowedCounter(60)
     >>> for second, total in ((0, 2), (30, 5), (80, 6), (100, 6)):
-    ...     restarts.note(total, second)
+    ...     restarts.record(total, second)
     >>> restarts.oldest, restarts.growth
     (5, 1)
     """
@@ -24,7 +24,7 @@ class Recent:
         self._samples: deque[tuple[float, float]] = deque()
         self._newest = 0.0
 
-    def note(self, value: float, now: float) -> None:
+    def record(self, value: float, now: float) -> None:
         """Record the counter's value. A decrease means that the process restarted, and resets the samples."""
         samples = self._samples
         if value < self._newest:

@@ -13,7 +13,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from zetcd.health.verdict import MemberHealth, MemberState, Verdict, Writes, quorum_of
-from zetcd.health.words import argument, counted, label, listed
+from zetcd.health.words import argument, join_names, label, pluralize
 from zetcd.messages.cluster import Member
 from zetcd.messages.request_text import printable
 
@@ -29,7 +29,7 @@ class Action(Enum):
     REFUSE = "refuse"
 
 
-class Order(NamedTuple):
+class ReplaceRequest(NamedTuple):
     """The user's request to replace a member."""
 
     #: Name or hexadecimal id of the old member.
@@ -42,7 +42,7 @@ class Order(NamedTuple):
     program: str = "zetcdctl"
 
 
-class Move(NamedTuple):
+class ReplaceStep(NamedTuple):
     """The next step in a member replacement."""
 
     action: Action
@@ -66,17 +66,20 @@ def refusal_to_replace(old: MemberHealth, members: Sequence[MemberHealth]) -> st
         )
     learners = [each for each in members if each.is_learner]
     if learners:
-        return f"promote or remove the learner {listed(learners)} first"
+        return f"promote or remove the learner {join_names(learners)} first"
     return ""
 
 
-def next_move(
-    order: Order, verdict: Verdict, members: Sequence[Member], removed: Sequence[Member]
-) -> Move:
+def next_step(
+    order: ReplaceRequest, verdict: Verdict, members: Sequence[Member], removed: Sequence[Member]
+) -> ReplaceStep:
     """Determine the next step from one voter's verdict and member list."""
     if verdict.writes in (Writes.STOPPED, Writes.UNKNOWN):
         return _refuse(f"cluster membership cannot be changed without a quorum. {verdict.summary}")
-    current, former = matching(order.target, members), matching(order.target, removed)
+    current, former = (
+        matching_members(order.target, members),
+        matching_members(order.target, removed),
+    )
     if len(current) > 1:
         ids = ", ".join(f"{each.id:x}" for each in current)
         return _refuse(f"multiple members have this name; specify one of these ids instead: {ids}")
@@ -88,7 +91,7 @@ def next_move(
         names = printable(", ".join(sorted(each.name for each in members if each.name)))
         return _refuse(f"no member has this name or id; the members are {names}")
     if current and not current[0].is_learner:
-        return _of_voter(order, current[0], verdict, members, was_replaced=bool(former))
+        return _voter_step(order, current[0], verdict, members, was_replaced=bool(former))
     if not former:
         return _refuse(
             "the member is a learner; use member remove and member add --learner instead"
@@ -96,11 +99,11 @@ def next_move(
     return _after_removal(order, former, verdict, members)
 
 
-def _refuse(text: str) -> Move:
-    return Move(Action.REFUSE, text=text)
+def _refuse(text: str) -> ReplaceStep:
+    return ReplaceStep(Action.REFUSE, text=text)
 
 
-def matching(target: str, members: Sequence[Member]) -> list[Member]:
+def matching_members(target: str, members: Sequence[Member]) -> list[Member]:
     """Return the members whose id matches ``target`` or, if there are none, those whose name matches."""
     by_id = [each for each in members if f"{each.id:x}" == target.lower().lstrip("0")]
     return by_id or [each for each in members if target and each.name == target]
@@ -110,9 +113,14 @@ def _health_of(member: Member, verdict: Verdict) -> MemberHealth | None:
     return next((each for each in verdict.members if each.id == f"{member.id:x}"), None)
 
 
-def _of_voter(
-    order: Order, old: Member, verdict: Verdict, members: Sequence[Member], *, was_replaced: bool
-) -> Move:
+def _voter_step(
+    order: ReplaceRequest,
+    old: Member,
+    verdict: Verdict,
+    members: Sequence[Member],
+    *,
+    was_replaced: bool,
+) -> ReplaceStep:
     health = _health_of(old, verdict)
     if health is None or len(verdict.members) != len(members):
         return _refuse("a membership change is in progress; try again")
@@ -122,13 +130,13 @@ def _of_voter(
         )
         is_in_place = sorted(order.peer_urls or old.peer_urls) == sorted(old.peer_urls)
         if was_replaced and is_in_place and health.votes:
-            return Move(Action.DONE, old, f"To replace it again, run: {again}")
+            return ReplaceStep(Action.DONE, old, f"To replace it again, run: {again}")
         refusal = refusal_to_replace(health, verdict.members)
         return _refuse(
             refusal or f"the member is still running. To replace it anyway, run: {again}"
         )
     refusal = refusal_to_replace(health, verdict.members) or _taken(order.peer_urls, old, members)
-    return _refuse(refusal) if refusal else Move(Action.REMOVE, old)
+    return _refuse(refusal) if refusal else ReplaceStep(Action.REMOVE, old)
 
 
 def _taken(urls: Sequence[str], old: Member, members: Sequence[Member]) -> str:
@@ -141,8 +149,8 @@ def _taken(urls: Sequence[str], old: Member, members: Sequence[Member]) -> str:
 
 
 def _after_removal(
-    order: Order, former: Sequence[Member], verdict: Verdict, members: Sequence[Member]
-) -> Move:
+    order: ReplaceRequest, former: Sequence[Member], verdict: Verdict, members: Sequence[Member]
+) -> ReplaceStep:
     """Return the next step after the old member is removed: continue with its successor, or add one."""
     name = former[0].name
     places = sorted({tuple(sorted(order.peer_urls or each.peer_urls)) for each in former})
@@ -150,7 +158,7 @@ def _after_removal(
         # Once started, the learner may have a different name, such as its hostname.
         is_in_place = tuple(sorted(each.peer_urls)) in places
         if (name and each.name == name) or (each.is_learner and is_in_place):
-            return successor_move(Member(each.id, each.name or name, each.peer_urls), verdict)
+            return successor_step(Member(each.id, each.name or name, each.peer_urls), verdict)
     learner = next((each for each in members if each.is_learner), None)
     if learner is not None:
         urls = printable(",".join(learner.peer_urls))
@@ -164,17 +172,17 @@ def _after_removal(
         )
     urls_wanted = order.peer_urls or former[0].peer_urls
     refusal = _taken(urls_wanted, former[0], members)
-    return _refuse(refusal) if refusal else Move(Action.ADD, Member(0, name, urls_wanted))
+    return _refuse(refusal) if refusal else ReplaceStep(Action.ADD, Member(0, name, urls_wanted))
 
 
-def successor_move(new: Member, verdict: Verdict) -> Move:
+def successor_step(new: Member, verdict: Verdict) -> ReplaceStep:
     """Return the next step for a member that was added as a learner."""
     health, name = _health_of(new, verdict), printable(new.name)
     if health is not None and health.votes:
-        return Move(Action.DONE, new)
+        return ReplaceStep(Action.DONE, new)
     if health is None or not health.answers:
-        return Move(Action.WAIT, new, f"Waiting for {name} to start.")
+        return ReplaceStep(Action.WAIT, new, f"Waiting for {name} to start.")
     if health.state is not MemberState.OK:
-        left = f": {counted(health.lag, 'entry', 'entries')} remaining" if health.lag else ""
-        return Move(Action.WAIT, new, f"{name} is catching up{left}.")
-    return Move(Action.PROMOTE, new)
+        left = f": {pluralize(health.lag, 'entry', 'entries')} remaining" if health.lag else ""
+        return ReplaceStep(Action.WAIT, new, f"{name} is catching up{left}.")
+    return ReplaceStep(Action.PROMOTE, new)

@@ -1,8 +1,8 @@
 """Decides whether this member may serve a request. This module performs no I/O.
 
 Gateways, snapshots, new watches, health probes and the verdict all call `ServingState.obstacle`. Each request is
-classified by a `Need`, which determines the obstacles that can block it. A member without a quorum still serves its
-local data, and only requests that require a quorum have to wait.
+classified by a `Requirement`, which determines the obstacles that can block it. A member without a quorum still serves
+its local data, and only requests that require a quorum have to wait.
 
 Invariants
     - No data is served from a store that is behind `ServingState.needed_index`. That index never decreases and is at
@@ -13,12 +13,12 @@ Invariants
 
     >>> from zetcd.messages.node import LeaderInfo, Role
     >>> member = ServingState()
-    >>> member.note_raft(LeaderInfo(3, 0, Role.FOLLOWER, serves_from=40))
-    >>> member.note_store(25)
-    >>> member.obstacle(Need.LOCAL), member.obstacle(Need.STATUS)
+    >>> member.record_raft(LeaderInfo(3, 0, Role.FOLLOWER, serves_from=40))
+    >>> member.record_store(25)
+    >>> member.obstacle(Requirement.LOCAL), member.obstacle(Requirement.STATUS)
     (<Obstacle.BEHIND: 4>, None)
-    >>> member.note_applied(40)
-    >>> member.obstacle(Need.LOCAL), member.obstacle(Need.QUORUM_NOW)
+    >>> member.record_applied(40)
+    >>> member.obstacle(Requirement.LOCAL), member.obstacle(Requirement.QUORUM_NOW)
     (None, <Obstacle.NO_LEADER: 7>)
 """
 
@@ -73,7 +73,7 @@ class Obstacle(Enum):
     SYNC_STALLED = 12
 
 
-class Need(Enum):
+class Requirement(Enum):
     """The requirement that a member must meet in order to serve a request."""
 
     #: Requests for the member's own status, verdict or liveness.
@@ -100,41 +100,41 @@ class Need(Enum):
     CLIENTS = 10
 
 
-_OF_STORE: Final = (
+_STORE_OBSTACLES: Final = (
     Obstacle.CONTRADICTED,
     Obstacle.REPAIRING,
     Obstacle.NOT_CAUGHT_UP,
     Obstacle.BEHIND,
 )
-#: Maps each `Need` to the obstacles that block it. The first applicable obstacle is reported.
-_OBSTACLES: Final[Mapping[Need, tuple[Obstacle, ...]]] = {
-    Need.STATUS: (Obstacle.STOPPING,),
-    Need.FORWARDING: (
+#: Maps each `Requirement` to the obstacles that block it. The first applicable obstacle is reported.
+_OBSTACLES: Final[Mapping[Requirement, tuple[Obstacle, ...]]] = {
+    Requirement.STATUS: (Obstacle.STOPPING,),
+    Requirement.FORWARDING: (
         Obstacle.STOPPING,
         Obstacle.CONTRADICTED,
         Obstacle.REPAIRING,
         Obstacle.LEARNER,
     ),
-    Need.LOCAL: (Obstacle.STOPPING, *_OF_STORE),
-    Need.CURRENT: (Obstacle.STOPPING, *_OF_STORE, Obstacle.LEARNER),
-    Need.CURRENT_AT_VOTER: (
+    Requirement.LOCAL: (Obstacle.STOPPING, *_STORE_OBSTACLES),
+    Requirement.CURRENT: (Obstacle.STOPPING, *_STORE_OBSTACLES, Obstacle.LEARNER),
+    Requirement.CURRENT_AT_VOTER: (
         Obstacle.STOPPING,
-        *_OF_STORE,
+        *_STORE_OBSTACLES,
         Obstacle.LEARNER,
         Obstacle.NO_VOTE,
         Obstacle.SYNC_STALLED,
     ),
-    Need.READING: _OF_STORE,
-    Need.QUORUM_NOW: (
+    Requirement.READING: _STORE_OBSTACLES,
+    Requirement.QUORUM_NOW: (
         Obstacle.STOPPING,
         Obstacle.CONTRADICTED,
         Obstacle.NO_LEADER,
-        *_OF_STORE,
+        *_STORE_OBSTACLES,
         Obstacle.ASIDE,
     ),
-    Need.VOTE: (Obstacle.CONTRADICTED, Obstacle.LEARNER, Obstacle.NO_VOTE),
-    Need.PRIMARY: (Obstacle.HELD, Obstacle.STANDBY),
-    Need.CLIENTS: (Obstacle.REPAIRING, Obstacle.ASIDE),
+    Requirement.VOTE: (Obstacle.CONTRADICTED, Obstacle.LEARNER, Obstacle.NO_VOTE),
+    Requirement.PRIMARY: (Obstacle.HELD, Obstacle.STANDBY),
+    Requirement.CLIENTS: (Obstacle.REPAIRING, Obstacle.ASIDE),
 }
 
 
@@ -177,10 +177,10 @@ class ServingState:
         self.record_index: Index = 0
 
     @staticmethod
-    def of_report(report: MemberReport) -> ServingState:
+    def from_report(report: MemberReport) -> ServingState:
         """Build the serving state from a member's report."""
-        standing = ServingState()
-        standing.note_raft(
+        serving_state = ServingState()
+        serving_state.record_raft(
             LeaderInfo(
                 report.term,
                 report.leader,
@@ -190,41 +190,41 @@ class ServingState:
                 contradiction=report.contradiction,
             )
         )
-        standing.note_store(report.applied)
-        standing.repaired_part = report.condition.repair.part
-        return standing
+        serving_state.record_store(report.applied)
+        serving_state.repaired_part = report.condition.repair.part
+        return serving_state
 
-    def note_raft(self, info: LeaderInfo) -> None:
+    def record_raft(self, info: LeaderInfo) -> None:
         """Record the raft actor's state. Earlier progress is preserved if the raft actor restarts."""
         self.info = info
         if info.serves_from is not None:
             self.has_caught_up = True
             self.needed_index = max(self.needed_index, info.serves_from)
 
-    def note_store(self, index: Index | None) -> None:
+    def record_store(self, index: Index | None) -> None:
         """Record the store's current index. Pass None if no store is open."""
         self.store_index = _NO_STORE if index is None else index
         self.needed_index = max(self.needed_index, self.store_index)
 
-    def note_applied(self, index: Index) -> None:
+    def record_applied(self, index: Index) -> None:
         """Record that the apply actor has reached ``index``."""
         self.needed_index = max(self.needed_index, index)
         if self.store_index != _NO_STORE:
             self.store_index = max(self.store_index, index)
 
-    def note_role(self, record: StandbyRecord, index: Index) -> None:
+    def record_role(self, record: StandbyRecord, index: Index) -> None:
         """Record the cluster's role at ``index``. Older records from a store that is being rebuilt are ignored."""
         if index >= self.record_index:
             self.record, self.record_index = record, index
 
-    def obstacle(self, need: Need) -> Obstacle | None:
-        """Return the obstacle that blocks requests with the given `Need`, or None if they can be served."""
+    def obstacle(self, need: Requirement) -> Obstacle | None:
+        """Return the obstacle that blocks requests with the given `Requirement`, or None if they can be served."""
         for each in _OBSTACLES[need]:
-            if self._holds(each):
+            if self._applies(each):
                 return each
         return None
 
-    def _holds(self, obstacle: Obstacle) -> bool:
+    def _applies(self, obstacle: Obstacle) -> bool:
         if obstacle is Obstacle.BEHIND:
             return self.store_index < self.needed_index
         if obstacle is Obstacle.NOT_CAUGHT_UP:
@@ -265,10 +265,12 @@ class ServingState:
             Obstacle.STANDBY: IsStandby.text,
         }[obstacle]
 
-    def why_aside(self) -> str:
+    def step_aside_reason(self) -> str:
         """Return the most specific known reason for sending clients to other members, or an empty string if none."""
-        obstacle = self.obstacle(Need.CLIENTS)
-        return "" if obstacle is None else self.explain(self.obstacle(Need.READING) or obstacle)
+        obstacle = self.obstacle(Requirement.CLIENTS)
+        return (
+            "" if obstacle is None else self.explain(self.obstacle(Requirement.READING) or obstacle)
+        )
 
     @property
     def has_store(self) -> bool:

@@ -1,10 +1,10 @@
 """Chooses the member from which to recover a cluster that has lost quorum. This module performs no I/O.
 
 A member has *copies* of the state (stores and checkpoints) and *runs* of consecutive entries (its log, and the intact
-parts of damaged logs). `plan_recovery` finds the combination that recovers the most recent state, and `ranked` compares
-the members. Both compare logs as Raft does (§5.4.1), first by term and then by index. However, part of a damaged log
-can have a later term and still be missing committed entries. A candidate therefore always takes priority if it contains
-every entry that is known to be committed.
+parts of damaged logs). `plan_recovery` finds the combination that recovers the most recent state, and `rank_survivors`
+compares the members. Both compare logs as Raft does (§5.4.1), first by term and then by index. However, part of a
+damaged log can have a later term and still be missing committed entries. A candidate therefore always takes priority if
+it contains every entry that is known to be committed.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from zetcd.common.scalars import Index, Term
-from zetcd.messages.raft import FOUNDING_TERM
+from zetcd.messages.raft import BOOTSTRAP_TERM
 from zetcd.messages.recovery import Recoverable
 
 _Key = TypeVar("_Key")
 
 
-class Source(StrEnum):
+class RecoverySource(StrEnum):
     """A type of file from which data can be recovered."""
 
     STORE = "store"
@@ -36,7 +36,7 @@ class Source(StrEnum):
     LOG_SET_ASIDE = "log set aside"
 
 
-_REGULAR = (Source.STORE, Source.CHECKPOINT, Source.LOG)
+_REGULAR = (RecoverySource.STORE, RecoverySource.CHECKPOINT, RecoverySource.LOG)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class StateCopy:
 
     index: Index
     term: Term
-    source: Source
+    source: RecoverySource
     #: The location of the copy. The value is opaque to this module.
     path: str = ""
 
@@ -61,7 +61,7 @@ class LogRun:
     previous_term: Term = 0
     #: The commit index that the log had recorded at the end of the run.
     committed: Index = 0
-    source: Source = Source.LOG
+    source: RecoverySource = RecoverySource.LOG
 
     def continues(self, end: Recoverable) -> bool:
         """Return whether Raft's log matching property (§5.3) guarantees that these entries continue from ``end``."""
@@ -78,7 +78,7 @@ class LogRun:
 
 
 @dataclass(frozen=True, slots=True)
-class Recovery:
+class RecoveryPlan:
     """A recovery plan: a store or checkpoint, and the runs of log entries to replay on top of it, in order."""
 
     #: The copy to start from, or None to start from an empty store.
@@ -98,7 +98,7 @@ def plan_recovery(
     *,
     log_counts: bool = False,
     committed: Index = 0,
-) -> Recovery:
+) -> RecoveryPlan:
     """Return the recovery plan that reaches the most recent entry.
 
     Args:
@@ -114,10 +114,10 @@ def plan_recovery(
     lost = max(end.index, committed, *(each.committed for each in runs)) - end.index
     is_intact = log_counts and best.is_regular and not lost
     end = replace(end, committed=held, lost_entries=lost, is_intact=is_intact)
-    return Recovery(best.base, best.runs, end)
+    return RecoveryPlan(best.base, best.runs, end)
 
 
-def ranked(members: Mapping[_Key, Recoverable]) -> list[_Key]:
+def rank_survivors(members: Mapping[_Key, Recoverable]) -> list[_Key]:
     """Return the members that have recoverable data, from best to worst. Ties preserve the original order."""
     committed = max((each.committed for each in members.values()), default=0)
     return sorted(
@@ -133,14 +133,14 @@ def _has_data(end: Recoverable) -> bool:
     A log that contains only bootstrap entries is ignored, because a founding member recreates those entries after
     losing its disk.
     """
-    return end.term > FOUNDING_TERM or (end.is_intact and end.index > 0)
+    return end.term > BOOTSTRAP_TERM or (end.is_intact and end.index > 0)
 
 
 def _reach(end: Recoverable, committed: Index) -> tuple[bool, Term, Index]:
     return end.index >= committed, end.term, end.index
 
 
-def _preference(recovery: Recovery) -> tuple[bool, bool, Index]:
+def _preference(recovery: RecoveryPlan) -> tuple[bool, bool, Index]:
     """Return a sort key for choosing between equally recent recovery plans.
 
     The sort order favors copies that were not set aside by a repair, then the regular log, and then the shortest
@@ -150,16 +150,16 @@ def _preference(recovery: Recovery) -> tuple[bool, bool, Index]:
     return base is None or base.source in _REGULAR, recovery.is_regular, base.index if base else 0
 
 
-def _recoveries(base: StateCopy | None, runs: Sequence[LogRun]) -> list[Recovery]:
+def _recoveries(base: StateCopy | None, runs: Sequence[LogRun]) -> list[RecoveryPlan]:
     """Return a recovery plan that uses only ``base``, plus one plan for each run that is reachable from it."""
     start = Recoverable()
     if base is not None:
         start = Recoverable(base.index, base.term, base.index, sources=(base.source.value,))
-    found = [Recovery(base, (), start)]
+    found = [RecoveryPlan(base, (), start)]
     for run in sorted(runs, key=lambda each: each.last_index):
         before = next((each for each in found if run.continues(each.recoverable)), None)
         if before is not None:
-            found.append(Recovery(base, (*before.runs, run), _after(before.recoverable, run)))
+            found.append(RecoveryPlan(base, (*before.runs, run), _after(before.recoverable, run)))
     return found
 
 

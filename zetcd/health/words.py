@@ -19,7 +19,7 @@ def label(member: MemberHealth) -> str:
     return printable(member.name) or member.id
 
 
-def listed(members: Iterable[MemberHealth]) -> str:
+def join_names(members: Iterable[MemberHealth]) -> str:
     """Join the members' names in the form ``a, b and c``."""
     *first, last = map(label, members)
     return f"{', '.join(first)} and {last}" if first else last
@@ -33,7 +33,7 @@ def argument(member: MemberHealth, members: Sequence[MemberHealth]) -> str:
     return shlex.quote(name) if is_unique and is_usable else member.id
 
 
-def counted(number: int, one: str, several: str) -> str:
+def pluralize(number: int, one: str, several: str) -> str:
     """Format a count followed by the appropriate singular or plural phrase."""
     return f"{number:,} {one if number == 1 else several}"
 

@@ -10,29 +10,29 @@ Message routes (sender → receiver: messages)
     gateway → raft        Propose, ReadIndex, LeaderRequest, TransferLeader, RaftStatusRequest
     gateway → apply       ApplyWait
     gateway → watch       WatchForward, WatchSessionClosed
-    raft    → raft        the peer messages in `raft`; LeaderQuery, LeaderAnswer, PeerRejected
-    snapshot → raft → raft → snapshot  HashQuery, HashAnswer, DigestResult, between members
+    raft    → raft        the peer messages in `raft`; LeaderQuery, LeaderResponse, PeerRejected
+    snapshot → raft → raft → snapshot  HashQuery, HashReply, DigestResult, between members
     snapshot → raft → raft → apply  DigestQuery
     snapshot → raft       Propose
     raft    → wal         StorageAppend, LogRead, LogRelease, MemberTable, LivenessQuery
-    wal     → raft        WalState, Appended, LogReadResp, LivenessAnswer; AppendResp, VoteResp to other members
+    wal     → raft        WalState, Appended, LogReadResp, LivenessResponse; AppendResp, VoteResp to other members
     wal     → raft, snapshot  CheckpointMarked
     wal     → snapshot    LogSize
     snapshot → wal        CheckpointMark, CheckpointsKept
     raft    → apply       StorageApply, LeaderQuery, LeaderInfo, LivenessQuery
-    apply   → raft        ApplyState, Applied, Propose, LeaderAnswer, LivenessAnswer
+    apply   → raft        ApplyState, Applied, Propose, LeaderResponse, LivenessAnswer
     apply   → gateway     ApplyResults, ApplyReached
     apply   → watch       EventBatch
     watch   → gateway     WatchDelivery
     watch   → apply, raft  WatchInterest
     raft   ↔ supervisor   ClusterView; NodeCondition
     supervisor → snapshot  AlarmRequest
-    gateway ↔ supervisor  OverviewQuery; OverviewAnswer
-    gateway ↔ supervisor  TopQuery, GatewayTraffic; TopAnswer, TrafficQuery
+    gateway ↔ supervisor  OverviewQuery; OverviewResult
+    gateway ↔ supervisor  TopQuery, GatewayTraffic; TopResult, TrafficQuery
     raft    → all actors  LeaderInfo
     any actor → supervisor  DamageFound
     supervisor → raft, gateway  Repairing
-    raft    → snapshot    CheckpointWanted
+    raft    → snapshot    CheckpointNeeded
     any actor ↔ supervisor  ActorReport, Drained; Shutdown, ActorGone
 
     See `docs/internals/messages.md` for the ordering, durability and delivery guarantees of each message.

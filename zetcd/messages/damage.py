@@ -57,7 +57,7 @@ class CheckpointVerified(Message, frozen=True, tag=350):
     snapshot: SnapshotMetadata
 
 
-class AdmitterHeard(Message, frozen=True, tag=351):
+class PeerActive(Message, frozen=True, tag=351):
     """raft → supervisor: reports that a peer is still leading or campaigning.
 
     The peer continues to lead or campaign even though this member is not responding to it.
@@ -76,7 +76,7 @@ class Repairing(Message, frozen=True, tag=161):
     part: Part | None
 
 
-class CheckpointWanted(Message, frozen=True, tag=162):
+class CheckpointNeeded(Message, frozen=True, tag=162):
     """raft → snapshot, periodically: reports that a peer is waiting for a checkpoint at or after ``index``."""
 
     index: Index

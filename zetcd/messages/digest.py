@@ -9,7 +9,7 @@ from zetcd.messages.base import Message
 class DigestQuery(Message, frozen=True, tag=167):
     """Requests a member's digest at ``index`` (leader's snapshot actor → raft → raft on ``to`` → apply).
 
-    The member responds with a `HashAnswer`, in which COMPACTED means that the digest is not available. If the query is
+    The member responds with a `HashReply`, in which COMPACTED means that the digest is not available. If the query is
     lost, it is sent again.
     """
 

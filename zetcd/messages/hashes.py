@@ -34,7 +34,7 @@ class HashProgress(IntEnum):
     COMPACTED = 3
 
 
-class HashAnswer(Message, frozen=True, tag=212):
+class HashReply(Message, frozen=True, tag=212):
     """The response to each `HashQuery` (snapshot actor on ``sender`` → raft → raft on ``to`` → snapshot)."""
 
     sender: NodeID

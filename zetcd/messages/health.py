@@ -66,8 +66,8 @@ class ReplicatorReport(Message, frozen=True):
 
     #: An upper bound on the replication lag between the source and this member.
     lag_ms: int = 0
-    #: The reason why replication from the source is blocked (a `zetcd.health.verdict.standby.Obstacle`), or empty if it
-    #: is not blocked.
+    #: The reason why replication from the source is blocked (a `zetcd.health.verdict.standby.ReplicationObstacle`), or
+    #: empty if it is not blocked.
     obstacle: str = ""
     #: A human-readable explanation. It never includes keys, user names or paths, because the verdict is public.
     detail: str = ""
@@ -205,7 +205,7 @@ class Follower(Message, frozen=True):
     id: NodeID
     is_learner: bool = False
     #: Whether the leader has received a message from the follower within the last election timeout.
-    is_heard: bool = True
+    is_active: bool = True
     #: Whether the follower has started with a new log and is not yet allowed to vote.
     is_recovering: bool = False
     #: Whether the follower's disk and apply actor are keeping up with the load.

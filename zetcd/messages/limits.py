@@ -59,13 +59,13 @@ class LimitUse(Message, frozen=True):
     is_counted: bool = True
 
 
-class StoredUse(Message, frozen=True):
+class StoredUsage(Message, frozen=True):
     """The number of keys and bytes that count toward a limit. See `zetcd.core.mvcc.usage`."""
 
     keys: int = 0
     stored_bytes: int = 0
     #: The index key at which counting will resume, or None if counting has finished.
-    place: bytes | None = None
+    resume_key: bytes | None = None
     #: Whether compacted tombstones are skipped in the current counting pass. This field is stored only when it is true.
     skips_compacted: bool = False
 

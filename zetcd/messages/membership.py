@@ -131,7 +131,7 @@ class MembersQuery(Message, frozen=True, tag=205):
     peer_urls: tuple[str, ...]
 
 
-class MembersAnswer(Message, frozen=True, tag=206):
+class MembersResponse(Message, frozen=True, tag=206):
     """raft → the joining node: the response to `MembersQuery`."""
 
     cluster_id: int

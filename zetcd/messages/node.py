@@ -10,14 +10,14 @@ Each group of related messages is defined in its own module and re-exported here
 from __future__ import annotations
 
 from zetcd.messages.base import Message
-from zetcd.messages.hashes import HashAnswer, HashProgress, HashQuery
+from zetcd.messages.hashes import HashProgress, HashQuery, HashReply
 from zetcd.messages.membership import (
     AuthChanged,
     ChangeMember,
     ChangeMemberRefused,
     MemberChanged,
-    MembersAnswer,
     MembersQuery,
+    MembersResponse,
     MemberTable,
     MemberVersion,
     PeerIntroduction,
@@ -30,10 +30,10 @@ from zetcd.messages.proposals import (
     ApplyWait,
     Defragment,
     Defragmented,
-    LeaderAnswer,
     LeaderInfo,
     LeaderQuery,
     LeaderRequest,
+    LeaderResponse,
     Origin,
     Proposal,
     ProposalBatch,
@@ -64,25 +64,25 @@ from zetcd.messages.supervision import (
     ActorGone,
     ActorReport,
     Drained,
-    Figure,
-    FiguresRequest,
-    NameFound,
-    NamesWanted,
-    NodeFigures,
-    OverviewAnswer,
+    MetricSample,
+    MetricsRequest,
+    MetricsResponse,
+    NameResolved,
     OverviewQuery,
+    OverviewResult,
+    ResolveNames,
     Shutdown,
 )
 from zetcd.messages.watch_feed import (
     EventBatch,
     RevisionEvents,
+    WatchConsumed,
     WatchDelivery,
     WatchForward,
     WatchInterest,
     WatchRegister,
     WatchResume,
     WatchSessionClosed,
-    WatchTaken,
 )
 
 __all__ = [
@@ -102,27 +102,26 @@ __all__ = [
     "Defragmented",
     "Drained",
     "EventBatch",
-    "Figure",
-    "FiguresRequest",
-    "HashAnswer",
     "HashProgress",
     "HashQuery",
+    "HashReply",
     "Hello",
-    "LeaderAnswer",
     "LeaderInfo",
     "LeaderQuery",
     "LeaderRequest",
+    "LeaderResponse",
     "MemberChanged",
     "MemberTable",
     "MemberVersion",
-    "MembersAnswer",
     "MembersQuery",
-    "NameFound",
-    "NamesWanted",
-    "NodeFigures",
+    "MembersResponse",
+    "MetricSample",
+    "MetricsRequest",
+    "MetricsResponse",
+    "NameResolved",
     "Origin",
-    "OverviewAnswer",
     "OverviewQuery",
+    "OverviewResult",
     "PasswordCheck",
     "PasswordChecked",
     "PasswordHash",
@@ -141,6 +140,7 @@ __all__ = [
     "ReadIndex",
     "ReadIndexResult",
     "Requirement",
+    "ResolveNames",
     "RevisionEvents",
     "Role",
     "RunningVersions",
@@ -149,13 +149,13 @@ __all__ = [
     "SnapshotRead",
     "StoreReplaced",
     "TransferLeader",
+    "WatchConsumed",
     "WatchDelivery",
     "WatchForward",
     "WatchInterest",
     "WatchRegister",
     "WatchResume",
     "WatchSessionClosed",
-    "WatchTaken",
 ]
 
 
@@ -172,14 +172,14 @@ class PeerRejected(Message, frozen=True, tag=204):
 #: Messages on the peer link that are not part of the Raft protocol.
 PeerControl = (
     LeaderQuery
-    | LeaderAnswer
+    | LeaderResponse
     | PeerRejected
     | HashQuery
-    | HashAnswer
+    | HashReply
     | ChangeMember
     | ChangeMemberRefused
     | PeerIntroduction
 )
 
 #: Messages exchanged between an existing member and a node that is joining the cluster.
-PeerJoin = MembersQuery | MembersAnswer
+PeerJoin = MembersQuery | MembersResponse

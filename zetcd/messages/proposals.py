@@ -274,7 +274,7 @@ class LeaderQuery(Message, frozen=True, tag=179):
     caller_of: bytes = b""
 
 
-class LeaderAnswer(Message, frozen=True, tag=180):
+class LeaderResponse(Message, frozen=True, tag=180):
     """The response to `LeaderQuery` (leader's apply → raft → origin's raft → gateway)."""
 
     origin: Origin

@@ -8,8 +8,8 @@ The ``stamp`` field contains the sender's history id, or its log id if no histor
 0.1.0 and 0.2.0 leave this field set to 0. See `zetcd.core.raft.history`.
 
 The ``counts_since`` field is the index at which the sender's log started to count toward the quorum. It is 0 if the
-sender is recovering or is running a release older than 0.4.0. The ``known`` field contains the information that the
-sender has about each member's log. See `zetcd.core.raft.old_logs`.
+sender is recovering or is running a release older than 0.4.0. The ``known_logs`` field contains the information that
+the sender has about each member's log. See `zetcd.core.raft.old_logs`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from zetcd.common.scalars import Index, NodeID, Term
 from zetcd.messages.base import Message
 
 #: The term assigned to the entries that bootstrap a cluster. No leader is ever elected in this term.
-FOUNDING_TERM: Final[Term] = 1
+BOOTSTRAP_TERM: Final[Term] = 1
 
 
 class EntryType(IntEnum):
@@ -53,7 +53,7 @@ class HardState(Message, frozen=True):
     commit: Index = 0
 
 
-class Life(Message, frozen=True):
+class LogIdentity(Message, frozen=True):
     """The persistent identity of a member's log, and whether that log counts toward the quorum.
 
     See `zetcd.core.raft.recovery`.
@@ -63,7 +63,7 @@ class Life(Message, frozen=True):
     id: int = 0
     #: Whether the member is recovering. A recovering member must not vote, because its current log may be missing votes
     #: or acknowledged entries from an earlier log.
-    is_mute: bool = False
+    is_recovering: bool = False
     #: A (member id, log id) pair for each founder that bootstrapped the cluster together with this member.
     founders: tuple[tuple[NodeID, int], ...] = ()
     #: The revision of the backup that was restored when this log was created, or 0 if the member started with an empty
@@ -150,7 +150,7 @@ class Greeting(Message, frozen=True, tag=149):
     #: Always 0, because terms from different histories are not comparable.
     term: Term
     history: History
-    #: The sender's `Life.id`, or its member id if its log was created by version 0.1.0.
+    #: The sender's `LogIdentity.id`, or its member id if its log was created by version 0.1.0.
     log_id: int
     #: The sender's commit index.
     commit: Index = 0
@@ -161,8 +161,8 @@ class Greeting(Message, frozen=True, tag=149):
     has_begun: bool = False
     #: Whether the receiver is in the sender's member list.
     lists_receiver: bool = False
-    wants_answer: bool = False
-    known: KnownLogs | None = None
+    wants_response: bool = False
+    known_logs: KnownLogs | None = None
 
 
 class HistoryState(Message, frozen=True):
@@ -178,9 +178,9 @@ class HistoryState(Message, frozen=True):
     #: been used by releases older than 0.4.0.
     counts_since: Index = 0
     #: Whether a peer has seen this member running with a newer log. If so, this member is treated as recovering,
-    #: regardless of its `Life` record.
+    #: regardless of its `LogIdentity` record.
     is_outdated: bool = False
-    known: KnownLogs = KnownLogs()
+    known_logs: KnownLogs = KnownLogs()
     divergence: Divergence | None = None
 
 
@@ -235,7 +235,7 @@ class PreVote(Message, frozen=True, tag=131):
     last_term: Term
     stamp: int = 0
     counts_since: Index = 0
-    known: KnownLogs | None = None
+    known_logs: KnownLogs | None = None
 
 
 class PreVoteResp(Message, frozen=True, tag=132):
@@ -249,8 +249,8 @@ class PreVoteResp(Message, frozen=True, tag=132):
     commit: Index = 0
     #: The term of the entry at ``commit``.
     commit_term: Term = 0
-    #: Whether the sender is recovering (see `Life`). It is set only when the vote is rejected.
-    is_mute: bool = False
+    #: Whether the sender is recovering (see `LogIdentity`). It is set only when the vote is rejected.
+    is_recovering: bool = False
     stamp: int = 0
     counts_since: Index = 0
 
@@ -268,7 +268,7 @@ class Vote(Message, frozen=True, tag=133):
     is_transfer: bool = False
     stamp: int = 0
     counts_since: Index = 0
-    known: KnownLogs | None = None
+    known_logs: KnownLogs | None = None
 
 
 class VoteResp(Message, frozen=True, tag=134):
@@ -282,8 +282,8 @@ class VoteResp(Message, frozen=True, tag=134):
     commit: Index = 0
     #: The term of the entry at ``commit``.
     commit_term: Term = 0
-    #: Whether the sender is recovering (see `Life`). It is set only when the vote is rejected.
-    is_mute: bool = False
+    #: Whether the sender is recovering (see `LogIdentity`). It is set only when the vote is rejected.
+    is_recovering: bool = False
     stamp: int = 0
     counts_since: Index = 0
 
@@ -304,10 +304,10 @@ class Append(Message, frozen=True, tag=135):
     #: Whether this message is only a commit index update for a peer that has responded to all previous appends. In that
     #: case, the peer responds only if the logs do not match. This saves one event loop iteration per commit on both the
     #: leader and the follower's wal actor.
-    is_news: bool = False
+    is_commit_update: bool = False
     stamp: int = 0
     counts_since: Index = 0
-    known: KnownLogs | None = None
+    known_logs: KnownLogs | None = None
 
 
 class AppendResp(Message, frozen=True, tag=136):
@@ -340,13 +340,13 @@ class Heartbeat(Message, frozen=True, tag=137):
     read_context: int = 0
     #: The log id of a recovering member that is being admitted, or 0 if there is none. The member can vote again once
     #: it has received the leader's entry at ``admitted_index``.
-    admitted_life: int = 0
+    admitted_log_id: int = 0
     admitted_index: Index = 0
     #: Whether the sender can admit recovering members to the quorum. Leaders running 0.1.0 do not support this.
     admits_logs: bool = False
     stamp: int = 0
     counts_since: Index = 0
-    known: KnownLogs | None = None
+    known_logs: KnownLogs | None = None
     #: The index of the entry that tests the voters' disks before a leadership transfer, or 0 if there is none. A
     #: receiver that lacks the entry syncs another write, and reports `HeartbeatResp.has_backlog` until it is done.
     probe_index: Index = 0
@@ -360,7 +360,7 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     term: Term
     read_context: int = 0
     #: Whether the sender has watchers and therefore needs to be notified of every commit immediately.
-    is_awaited: bool = False
+    wants_commit_updates: bool = False
     #: Whether the sender is fit to become leader, meaning that its disk and apply actor are keeping up with the load.
     is_fit: bool = True
     #: The last index at which the sender's in-memory log matches the leader's log. On a slow disk, the entries up to
@@ -368,8 +368,8 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     #: never to commit entries. The value is 0 if there are no matching entries beyond those already acknowledged. A
     #: recovering sender reports its persisted index instead.
     agreed_index: Index = 0
-    #: The sender's `Life.id` if it is recovering, or 0 if its log counts toward the quorum.
-    life: int = 0
+    #: The sender's `LogIdentity.id` if it is recovering, or 0 if its log counts toward the quorum.
+    log_id: int = 0
     stamp: int = 0
     counts_since: Index = 0
     #: The sender's ``leader-priority`` setting, or 0 if the sender cannot currently take over as leader without delay.
@@ -400,7 +400,7 @@ class InstallSnapshot(Message, frozen=True, tag=139):
     source_urls: tuple[str, ...] = ()
     stamp: int = 0
     counts_since: Index = 0
-    known: KnownLogs | None = None
+    known_logs: KnownLogs | None = None
 
 
 class TimeoutNow(Message, frozen=True, tag=140):
@@ -496,27 +496,27 @@ class FounderQuery(Message, frozen=True, tag=147):
     to: NodeID
     #: Always 0, because this query is not tied to any term.
     term: Term
-    #: The `Life.id` of the sender's log.
-    life: int
-    #: The sender's `Life.restored_revision`. All founders must start with the same store contents.
+    #: The `LogIdentity.id` of the sender's log.
+    log_id: int
+    #: The sender's `LogIdentity.restored_revision`. All founders must start with the same store contents.
     restored_revision: int = 0
     #: The sender's `History.digest`. It is empty if the sender was never restored, or if an older version performed the
     #: restore.
     digest: bytes = b""
 
 
-class FounderAnswer(Message, frozen=True, tag=148):
+class FounderResponse(Message, frozen=True, tag=148):
     """The response to `FounderQuery`."""
 
     sender: NodeID
     to: NodeID
     #: Always 0, because this response is not tied to any term.
     term: Term
-    #: The `Life.id` of the sender's log.
-    life: int
+    #: The `LogIdentity.id` of the sender's log.
+    log_id: int
     #: The log id that was accepted. It is 0 if the sender has already recorded a different log for the requesting
     #: member, or if the sender predates log ids.
-    accepted_life: int
+    accepted_log_id: int
 
 
 class StorageAppendResp(Message, frozen=True, tag=145):
@@ -559,4 +559,4 @@ StampedMessage = (
 )
 #: All messages exchanged between Raft cores, plus `StorageAppendResp`, which a core sends to itself through the wal
 #: actor.
-PeerMessage = StampedMessage | FounderQuery | FounderAnswer | Greeting | StorageAppendResp
+PeerMessage = StampedMessage | FounderQuery | FounderResponse | Greeting | StorageAppendResp

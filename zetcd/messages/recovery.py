@@ -23,5 +23,5 @@ class Recoverable(msgspec.Struct, frozen=True):
     #: Whether the member's log is intact, the member is allowed to vote, and recovery does not depend on any file that
     #: was moved aside.
     is_intact: bool = False
-    #: The types of file that recovery would read, in order, as `zetcd.health.survivor.Source` values.
+    #: The types of file that recovery would read, in order, as `zetcd.health.survivor.RecoverySource` values.
     sources: tuple[str, ...] = ()

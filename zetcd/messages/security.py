@@ -28,7 +28,7 @@ class PasswordChecked(Message, frozen=True, tag=243):
     """password → gateway: the response to `PasswordCheck`."""
 
     request_id: RequestID
-    is_right: bool = False
+    is_match: bool = False
     #: The error number from `zetcd.errors` if the password could not be checked, and 0 otherwise.
     error: int = 0
 

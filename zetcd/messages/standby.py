@@ -116,7 +116,7 @@ class Counterpart(Message, frozen=True):
 
     #: The id of the cluster that responded, or 0 if there was no response.
     cluster_id: int = 0
-    #: A `zetcd.health.verdict.standby.Obstacle` that explains why there was no response.
+    #: A `zetcd.health.verdict.standby.ReplicationObstacle` that explains why there was no response.
     obstacle: str = ""
     #: A `Conflict` value. It is sent as an integer so that future versions can add new values.
     conflict: int = 0
@@ -323,4 +323,4 @@ class ReplicatorPresent(Message, frozen=True, tag=314):
 #: The request types accepted on the local socket.
 LocalRequest = StandbyQuery | KeysQuery | SwitchRequest | ReplayRequest
 #: The response types sent on the local socket.
-LocalAnswer = StandbyStatus | KeysPage
+LocalResponse = StandbyStatus | KeysPage

@@ -13,8 +13,8 @@ from zetcd.messages.raft import (
     ConfState,
     HardState,
     HistoryState,
-    Life,
     LogEntry,
+    LogIdentity,
     PeerMessage,
     SnapshotMetadata,
 )
@@ -33,7 +33,7 @@ class StorageAppend(Message, frozen=True, tag=150):
     #: id.
     responses: tuple[PeerMessage, ...] = ()
     #: The log's new identity, or None if it is unchanged.
-    life: Life | None = None
+    log_identity: LogIdentity | None = None
     #: The new history state, or None if it is unchanged. It is persisted before the other fields.
     history: HistoryState | None = None
 
@@ -92,7 +92,7 @@ class LivenessQuery(Message, frozen=True, tag=158):
     """
 
 
-class LivenessAnswer(Message, frozen=True, tag=159):
+class LivenessResponse(Message, frozen=True, tag=159):
     """wal, apply → raft: the response to `LivenessQuery`, sent in the same event loop iteration."""
 
     #: The pid of the responding process. The raft actor uses it to check whether the process has been stopped by the
@@ -126,7 +126,7 @@ class WalState(Message, frozen=True, tag=156):
     first_index: Index = 0
     #: The term of the entry immediately before ``first_index``.
     previous_term: Term = 0
-    life: Life = Life()
+    log_identity: LogIdentity = LogIdentity()
     history: HistoryState = HistoryState()
 
 

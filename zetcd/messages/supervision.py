@@ -8,7 +8,7 @@ from zetcd.messages.roles import ActorRole
 from zetcd.messages.state import ActorState
 
 
-class Figure(Message, frozen=True):
+class MetricSample(Message, frozen=True):
     """A single sample of one of the metrics defined in `zetcd.telemetry.metrics.definitions`."""
 
     name: str
@@ -30,23 +30,23 @@ class ActorReport(Message, frozen=True, tag=200):
     #: The key-value pairs shown by `zetcd status`, sorted by key. They are for display only.
     facts: tuple[tuple[str, str], ...] = ()
     #: The metric samples for /metrics, accumulated since this incarnation started.
-    figures: tuple[Figure, ...] = ()
+    samples: tuple[MetricSample, ...] = ()
     #: The typed state used for automated decisions, or None if the actor currently has no state to report.
     state: ActorState | None = None
 
 
-class FiguresRequest(Message, frozen=True, tag=240):
+class MetricsRequest(Message, frozen=True, tag=240):
     """etcd gateway → supervisor: fetches the metric samples needed to serve a /metrics request."""
 
     request_id: RequestID
 
 
-class NodeFigures(Message, frozen=True, tag=241):
+class MetricsResponse(Message, frozen=True, tag=241):
     """supervisor → etcd gateway: returns the latest metric samples for all actors, including process metrics."""
 
     request_id: RequestID
     #: The combined samples from multiple actors. The same name and labels can therefore appear more than once.
-    figures: tuple[Figure, ...]
+    samples: tuple[MetricSample, ...]
     #: The member's `zetcd.health.Verdict`, encoded as JSON.
     verdict: bytes = b""
 
@@ -63,7 +63,7 @@ class OverviewQuery(Message, frozen=True, tag=237):
     moment: tuple[int, int, int] | None = None  # The `StoreMoment` as of ``since``.
 
 
-class OverviewAnswer(Message, frozen=True, tag=238):
+class OverviewResult(Message, frozen=True, tag=238):
     """supervisor → gateway: the response to `OverviewQuery`."""
 
     request_id: RequestID
@@ -71,13 +71,13 @@ class OverviewAnswer(Message, frozen=True, tag=238):
     overview: str
 
 
-class NamesWanted(Message, frozen=True, tag=250):
+class ResolveNames(Message, frozen=True, tag=250):
     """raft → supervisor: lists host names to resolve. The request is repeated for as long as the names are needed."""
 
     names: tuple[str, ...]
 
 
-class NameFound(Message, frozen=True, tag=251):
+class NameResolved(Message, frozen=True, tag=251):
     """supervisor → raft: reports the addresses that a host name most recently resolved to."""
 
     name: str

@@ -95,7 +95,7 @@ class TopQuery(Message, frozen=True, tag=188):
     """gateway → supervisor: requests ``top`` statistics on behalf of a client."""
 
 
-class TopAnswer(Message, frozen=True, tag=189):
+class TopResult(Message, frozen=True, tag=189):
     """supervisor → gateway: a single response to all of the gateway's pending `TopQuery` messages."""
 
     members: tuple[MemberTraffic, ...]

@@ -88,7 +88,7 @@ class WatchSessionClosed(Message, frozen=True, tag=192):
     session_id: int
 
 
-class WatchTaken(Message, frozen=True, tag=194):
+class WatchConsumed(Message, frozen=True, tag=194):
     """gateway → watch: reports how many response body bytes the gateway has read, so that more can be sent."""
 
     body_bytes: int

@@ -11,16 +11,16 @@ from msgspec.structs import replace
 from zetcd.config import Config
 from zetcd.errors import DataDirMismatch, InvalidArgument, WalCorruption
 from zetcd.health import MemberState, Writes
-from zetcd.health.survivor import ranked
+from zetcd.health.survivor import rank_survivors
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.check.log_check import Progress
-from zetcd.offline.check.member_lock import MemberPaths, held_still
+from zetcd.offline.check.member_lock import MemberPaths, lock_directories
 from zetcd.offline.lone_member import conf_at_end
 from zetcd.offline.survey import Survey, no_log
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history
 from zetcd.supervision.node_status import NodeStatus
-from zetcd.supervision.status_query import ask
+from zetcd.supervision.status_query import query_status
 
 
 class Candidate(msgspec.Struct, frozen=True):
@@ -46,7 +46,7 @@ class Candidates(msgspec.Struct, frozen=True):
     """
 
     cluster_id: str
-    #: The cluster's members. In the result of `merged`, the best candidate comes first.
+    #: The cluster's members. In the result of `merge_candidates`, the best candidate comes first.
     members: tuple[Candidate, ...]
     #: The cluster's history id, or empty if unknown.
     history: str = ""
@@ -64,15 +64,19 @@ def candidates_at(config: Config, progress: Progress) -> Candidates:
         DataDirMismatch: the member does not exist, or it is running but not responding.
         OSError: the member's files cannot be read.
     """
-    paths, status = MemberPaths.of_config(config), ask(config).status
-    found = _of_stopped(paths, progress) if status is None else _of_running(paths, status, progress)
+    paths, status = MemberPaths.of_config(config), query_status(config).status
+    found = (
+        _stopped_candidates(paths, progress)
+        if status is None
+        else _running_candidates(paths, status, progress)
+    )
     with suppress(WalCorruption, OSError):
         if history := read_history(OSFileSystem(), config.wal_dir).id:
             return replace(found, history=f"{history:016x}")
     return found
 
 
-def _surveyed(member: Candidate, survey: Survey) -> Candidate:
+def _survey_member(member: Candidate, survey: Survey) -> Candidate:
     data_dir, wal_dir = survey.paths.data_dir.absolute(), survey.paths.wal_dir.absolute()
     return replace(
         member,
@@ -82,13 +86,13 @@ def _surveyed(member: Candidate, survey: Survey) -> Candidate:
     )
 
 
-def _of_stopped(paths: MemberPaths, progress: Progress) -> Candidates:
+def _stopped_candidates(paths: MemberPaths, progress: Progress) -> Candidates:
     if not paths.wal_dir.is_dir():
         raise no_log(paths)
-    with held_still(paths), closing(Survey(paths, progress)) as survey:
+    with lock_directories(paths), closing(Survey(paths, progress)) as survey:
         if survey.identity is None:
             raise survey.log_error or no_log(paths)
-        own = _surveyed(Candidate(f"{survey.identity.member_id:x}"), survey)
+        own = _survey_member(Candidate(f"{survey.identity.member_id:x}"), survey)
         listed = (Candidate(f"{e.id:x}", e.name) for e in survey.members.values() if e.name)
         # After a power failure there is no store, but the log still says who else votes.
         voters = () if survey.log is None else conf_at_end(survey.log).voters
@@ -96,7 +100,7 @@ def _of_stopped(paths: MemberPaths, progress: Progress) -> Candidates:
         return Candidates(f"{survey.identity.cluster_id:x}", (own, *listed, *unnamed))
 
 
-def _of_running(paths: MemberPaths, status: NodeStatus, progress: Progress) -> Candidates:
+def _running_candidates(paths: MemberPaths, status: NodeStatus, progress: Progress) -> Candidates:
     verdict, apply = status.verdict, status.states.apply
     if apply is not None and apply.applied and not apply.applied_term:
         raise DataDirMismatch(
@@ -111,11 +115,11 @@ def _of_running(paths: MemberPaths, status: NodeStatus, progress: Progress) -> C
     ]
     has_quorum = verdict is not None and verdict.writes in (Writes.WORK, Writes.REFUSED)
     with closing(Survey(paths, progress, status.states)) as survey:
-        members = (_surveyed(own, survey), *reported)
+        members = (_survey_member(own, survey), *reported)
     return Candidates(f"{int(status.cluster_id, 16):x}", members, has_quorum=has_quorum)
 
 
-def merged(reports: Sequence[Candidates]) -> Candidates:
+def merge_candidates(reports: Sequence[Candidates]) -> Candidates:
     """Merge several reports and choose the survivor.
 
     Raises:
@@ -138,7 +142,9 @@ def merged(reports: Sequence[Candidates]) -> Candidates:
     ):
         members[each.id] = replace(each, name=each.name or members.get(each.id, each).name)
     by_name = sorted(members.values(), key=lambda each: (not each.name, each.name, each.id))
-    best = ranked({each: each.recoverable for each in by_name if each.recoverable is not None})
+    best = rank_survivors(
+        {each: each.recoverable for each in by_name if each.recoverable is not None}
+    )
     has_quorum = any(each.has_quorum for each in reports)
     is_awaited = any(each.is_running and each.recoverable is None for each in by_name)
     survivor = best[0].id if best and not has_quorum and not is_awaited else ""

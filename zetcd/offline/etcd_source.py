@@ -12,7 +12,7 @@ from zetcd.core.etcd_snapshot.bolt import BoltReader
 from zetcd.core.etcd_snapshot.members import initial_cluster_of, voters_of
 
 
-def log_beside(file: Path) -> Path | None:
+def default_wal_dir(file: Path) -> Path | None:
     """Return the default location of etcd's WAL if ``file`` is the database file in an etcd data directory."""
     file = file.absolute()
     return file.parents[1] / "wal" if file.match("member/snap/db") else None

@@ -31,7 +31,7 @@ from zetcd.core.wal.segment import (
     segment_name,
 )
 from zetcd.errors import WalCorruption
-from zetcd.health.survivor import LogRun, Source
+from zetcd.health.survivor import LogRun, RecoverySource
 from zetcd.offline.check.log_check import LogContent, Progress, no_progress
 from zetcd.runtime.files.durable import File, FileSystem
 from zetcd.runtime.files.log_reader import LogReader, Segment
@@ -70,7 +70,7 @@ def intact_parts(
     return parts
 
 
-def run_of(log: LogIndex, source: Source) -> LogRun | None:
+def run_of(log: LogIndex, source: RecoverySource) -> LogRun | None:
     """Summarize a full or partial log for `zetcd.health.survivor`. Return None if it has no entries."""
     indexes = range(log.first_index, log.last_index + 1)
     terms = []

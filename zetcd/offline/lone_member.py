@@ -27,15 +27,15 @@ from msgspec.structs import replace
 
 from zetcd.common.scalars import Index, NodeID
 from zetcd.common.version import LOG_VERSION_CLUSTER, first_release_with
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.core.apply import Identity
 from zetcd.core.apply.tables import load_conf_state, load_members
 from zetcd.core.raft import quorum
-from zetcd.core.raft.lone_member import alone, conf_after, others, successor
+from zetcd.core.raft.lone_member import conf_after, other_members, sole_voter_append, successor
 from zetcd.core.wal.segment import parse_segment_name
 from zetcd.errors import DataDirMismatch, ForceRefused, WalCorruption, ZetcdError
-from zetcd.health.survivor import Source
+from zetcd.health.survivor import RecoverySource
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import RevisionBumpRequest
@@ -63,7 +63,7 @@ from zetcd.supervision.repair_files import LEDGER_NAME, OTHERS_NAME
 #: An LMDB map size large enough to hold a copy of any store.
 _MAP_BYTES: Final = 1 << 40
 #: The connection timeout used to determine whether another member is running.
-_ANSWER_SECONDS: Final = 2.0
+_RESPONSE_SECONDS: Final = 2.0
 #: The default revision bump. It corresponds to about one day at 10,000 writes per second, which is more than a survivor
 #: could have missed.
 BUMP_REVISION: Final = 1_000_000_000
@@ -72,7 +72,7 @@ BUMP_REVISION_MAX: Final = 10**15
 _FILES: Final = OSFileSystem()
 
 
-class LoneMember(NamedTuple):
+class ForcedCluster(NamedTuple):
     """The result of converting a member into a single-member cluster."""
 
     cluster_id: int
@@ -87,14 +87,14 @@ class LoneMember(NamedTuple):
         return tuple(f"{each.name or 'member'} ({each.id:x})" for each in self.removed)
 
 
-def make_lone(
+def force_single_member(
     paths: MemberPaths,
     bump: int = BUMP_REVISION,
     min_index: Index = 0,
     progress: Progress = no_progress,
     *,
     adds_successors: bool = False,
-) -> LoneMember:
+) -> ForcedCluster:
     """Remove all other members from a stopped member's cluster, effective the next time the member starts.
 
     Args:
@@ -132,7 +132,7 @@ def make_lone(
 
 def _owned_file(paths: MemberPaths) -> Path:
     """Return a file that the member itself created in the log directory."""
-    if holds_log(str(paths.wal_dir)):
+    if contains_log(str(paths.wal_dir)):
         return min(e for e in paths.wal_dir.iterdir() if parse_segment_name(e.name) is not None)
     if not (paths.wal_dir / HISTORY_NAME).exists():
         raise no_log(paths)
@@ -163,11 +163,11 @@ def _checked_identity(survey: Survey, min_index: Index) -> Identity:
 
 def _force(
     survey: Survey, identity: Identity, bump: int, *, accepts_new_log: bool, adds_successors: bool
-) -> LoneMember:
+) -> ForcedCluster:
     log, own = _sufficient_log(survey), identity.member_id
     with ExitStack() as stack:
         store = None
-        if log is None or (log.index.life.is_mute and accepts_new_log):
+        if log is None or (log.index.log_identity.is_recovering and accepts_new_log):
             store = stack.enter_context(
                 recovered_store(survey, survey.paths.data_dir, has_values=False)
             )
@@ -176,7 +176,7 @@ def _force(
         else:
             conf, members = conf_at_end(log), dict(survey.members)
         if conf == ConfState((own,)) and (log or survey.recovery.recoverable.is_intact):
-            return LoneMember(identity.cluster_id, own, ())
+            return ForcedCluster(identity.cluster_id, own, ())
         if not accepts_new_log:
             _refuse_new_log(survey)
         _refuse_removed(conf, own)
@@ -186,10 +186,10 @@ def _force(
         _refuse_majority(conf, own, current)
         succeeded = _other_voters(conf, own, current) if adds_successors else []
         snapshot = None if store is None else _write_checkpoint(survey, identity, store)
-    _forget_repairs(survey.paths)
+    _clear_repairs(survey.paths)
     _write(survey, identity, conf, snapshot, bump, succeeded=succeeded)
-    removed = tuple(members.get(each, Member(each)) for each in others(conf, own))
-    return LoneMember(identity.cluster_id, own, removed, survey.recovery.recoverable)
+    removed = tuple(members.get(each, Member(each)) for each in other_members(conf, own))
+    return ForcedCluster(identity.cluster_id, own, removed, survey.recovery.recoverable)
 
 
 def _other_voters(conf: ConfState, own: NodeID, members: Mapping[NodeID, Member]) -> list[Member]:
@@ -204,7 +204,11 @@ def _other_voters(conf: ConfState, own: NodeID, members: Mapping[NodeID, Member]
 def _sufficient_log(survey: Survey) -> LogContent | None:
     """Return the existing log if it can be reused, meaning that a normal startup would recover all data from it."""
     log, recovery, end = survey.log, survey.recovery, survey.recovery.recoverable
-    if log is None or not recovery.is_regular or (log.index.life.is_mute and log.is_outdated):
+    if (
+        log is None
+        or not recovery.is_regular
+        or (log.index.log_identity.is_recovering and log.is_outdated)
+    ):
         return None
     base_index = 0 if recovery.base is None else recovery.base.index
     can_start = base_index >= lmdb_trust.required_index(survey.paths.store_dir)
@@ -227,7 +231,7 @@ def _rebuilt_members(survey: Survey) -> Mapping[NodeID, Member]:
 def _refuse_new_log(survey: Survey) -> None:
     """Reject a member that has a new log and cannot vote yet, unless that log replaces its own damaged log."""
     log = survey.log
-    if log is not None and log.index.life.is_mute and not log.is_outdated:
+    if log is not None and log.index.log_identity.is_recovering and not log.is_outdated:
         raise DataDirMismatch(
             "this member is new or lost its disk, and it never finished catching up with the other members. Use "
             "a different surviving member, or restore the latest backup. If neither is available, run zetcd "
@@ -251,7 +255,7 @@ def _refuse_majority(conf: ConfState, own: NodeID, members: Mapping[NodeID, Memb
         ForceRefused: enough peers are reachable to form a majority with this member.
     """
     voters = [each for each in conf.voters if each != own and each in members]
-    there = [each for each in voters if any(map(_is_answered, members[each].peer_urls))]
+    there = [each for each in voters if any(map(_is_reachable, members[each].peer_urls))]
     if there and quorum.has_majority(conf.voters, {own, *there}):
         shown = ", ".join(f"{members[each].name} ({members[each].peer_urls[0]})" for each in there)
         raise ForceRefused(
@@ -261,9 +265,9 @@ def _refuse_majority(conf: ConfState, own: NodeID, members: Mapping[NodeID, Memb
         )
 
 
-def _is_answered(url: str) -> bool:
+def _is_reachable(url: str) -> bool:
     try:
-        socket.create_connection(parse_url(url, PEER_SCHEMES), _ANSWER_SECONDS).close()
+        socket.create_connection(parse_url(url, PEER_SCHEMES), _RESPONSE_SECONDS).close()
     except OSError:
         return False
     return True
@@ -285,13 +289,13 @@ def _write_checkpoint(survey: Survey, identity: Identity, store: LmdbBackend) ->
     files = CheckpointFiles(_FILES, str(paths.checkpoint_dir), identity.cluster_id)
     # Copying raw pages does not require the encryption key.
     snapshot = files.make(LmdbSource(store, map_bytes=_MAP_BYTES), has_pages=True).snapshot
-    if recovery.runs or recovery.base is None or recovery.base.source is not Source.STORE:
+    if recovery.runs or recovery.base is None or recovery.base.source is not RecoverySource.STORE:
         with suppress(FileNotFoundError):
-            lmdb_trust.demand_checkpoint(paths.store_dir, snapshot.index)
+            lmdb_trust.require_checkpoint(paths.store_dir, snapshot.index)
     return snapshot
 
 
-def _forget_repairs(paths: MemberPaths) -> None:
+def _clear_repairs(paths: MemberPaths) -> None:
     """Clear the repair records, so that past repairs do not make the member wait for peers or give up."""
     (paths.data_dir / DAMAGED_NAME / LEDGER_NAME).unlink(missing_ok=True)
     (paths.wal_dir / OTHERS_NAME).unlink(missing_ok=True)
@@ -327,15 +331,17 @@ def _write(
             directory,
             f"{directory}/{DAMAGED_NAME}/log-{datetime.now(UTC):%Y%m%dT%H%M%S.%fZ}",
         )
-        # Pass ``place`` so that the new log inherits the cluster history from the log that it replaces.
-        options = LogOptions(cluster_id=identity.cluster_id, member_id=own, place=lambda: 0)
+        # Pass ``directory_id`` so that the new log inherits the cluster history from the log that it replaces.
+        options = LogOptions(cluster_id=identity.cluster_id, member_id=own, directory_id=lambda: 0)
     term = max(survey.term, end.term) + 1
     proposal = _bump_batch(bump) if bump else b""
     with closing(open_log(_FILES, directory, options)) as storage:
-        life = None if snapshot is None else replace(storage.life, is_mute=False)
+        log_identity = (
+            None if snapshot is None else replace(storage.log_identity, is_recovering=False)
+        )
         history = forced_history(storage, own, end.index, term)
         learners = [successor(each, history.history.id) for each in succeeded]
-        append = alone(
+        append = sole_voter_append(
             conf,
             own,
             term=term,
@@ -344,4 +350,4 @@ def _write(
             proposal=proposal,
             learners=learners,
         )
-        storage.append([replace(append, history=history, life=life)])
+        storage.append([replace(append, history=history, log_identity=log_identity)])

@@ -13,7 +13,7 @@ from contextlib import closing
 from msgspec.structs import replace
 
 from zetcd.common.scalars import Index, NodeID, Term
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.apply.standby_record import load_record
 from zetcd.core.apply.tables import load_leases
@@ -78,7 +78,7 @@ def forced_history(
         storage.history.history.id,
         fork_index,
         term=term,
-        logs=((member_id, storage.life.id or member_id),),
+        logs=((member_id, storage.log_identity.id or member_id),),
     )
     return HistoryState(history, dismissed=storage.history.dismissed)
 
@@ -95,22 +95,22 @@ def dismiss(paths: MemberPaths, history_id: int) -> None:
         InvalidArgument: the member has not encountered the given history.
         WalCorruption: the member's ``history`` file is damaged.
     """
-    if not holds_log(str(paths.wal_dir)):
+    if not contains_log(str(paths.wal_dir)):
         raise no_log(paths)
     files, directory, file = OSFileSystem(), str(paths.wal_dir), paths.wal_dir / HISTORY_NAME
     if not file.exists():
-        raise _not_met(history_id, HistoryState())
+        raise _unknown_history_error(history_id, HistoryState())
     with as_owner_of(file), closing(DataDirectory.open(paths.data_dir)):
         log_id, state = read_history_file(files, directory)
         if history_id in state.dismissed:
             return
         if state.older is None or state.older.history.id != history_id:
-            raise _not_met(history_id, state)
+            raise _unknown_history_error(history_id, state)
         dismissed = replace(state, older=None, dismissed=(*state.dismissed, history_id))
         write_history_state(files, directory, log_id, dismissed)
 
 
-def _not_met(history_id: int, state: HistoryState) -> InvalidArgument:
+def _unknown_history_error(history_id: int, state: HistoryState) -> InvalidArgument:
     met = (
         "not blocked by any other history"
         if state.older is None

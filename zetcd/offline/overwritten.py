@@ -25,7 +25,7 @@ from zetcd.core.wal.segment import segment_name
 from zetcd.errors import WalCorruption
 from zetcd.offline.check.log_check import LogContent
 from zetcd.offline.check.member_lock import MemberPaths
-from zetcd.offline.rebuild import whole_log
+from zetcd.offline.rebuild import read_verified_log
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history_state, write_history_state
@@ -39,7 +39,7 @@ from zetcd.runtime.files.log_scan import (
 from zetcd.runtime.lmdb import trust as lmdb_trust
 
 
-def return_to_copy(paths: MemberPaths) -> None:
+def roll_back_to_copy(paths: MemberPaths) -> None:
     """Roll back a stopped member's files to the point at which the copy was taken.
 
     Raises:
@@ -49,11 +49,11 @@ def return_to_copy(paths: MemberPaths) -> None:
     if paths.disk_store_dir.is_dir():
         lmdb_trust.distrust(paths.disk_store_dir)
     end = _end_before_damage(paths.wal_dir)
-    aside = "" if end is None else _cut(paths.wal_dir, *end)
-    with closing(whole_log(paths)) as log:
+    aside = "" if end is None else _truncate(paths.wal_dir, *end)
+    with closing(read_verified_log(paths)) as log:
         has_others = any(each != log.member_id for each in _voters(log))
         if has_others:
-            files, directory, log_id = OSFileSystem(), str(paths.wal_dir), log.index.life.id
+            files, directory, log_id = OSFileSystem(), str(paths.wal_dir), log.index.log_identity.id
             state = read_history_state(files, directory, log_id)
             outdated = replace(state, counts_since=0, is_outdated=True)
             write_history_state(files, directory, log_id, outdated)
@@ -80,7 +80,7 @@ def _end_before_damage(wal_dir: Path) -> tuple[str, int] | None:
     return end
 
 
-def _cut(wal_dir: Path, name: str, offset: int) -> str:
+def _truncate(wal_dir: Path, name: str, offset: int) -> str:
     """Truncate the log, move any later segments aside, and return the directory that they were moved to."""
     later = [each for each in segment_names(OSFileSystem(), str(wal_dir)) if each > name]
     aside = _move_aside(wal_dir, later, wal_dir)

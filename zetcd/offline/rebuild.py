@@ -21,26 +21,26 @@ from zetcd.offline.check.log_check import Progress, no_progress
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.check.replay import Replay
 from zetcd.offline.check.store import open_store
-from zetcd.offline.survey import OTHER_WAYS, Survey, no_log, whole_log, why_untrusted
+from zetcd.offline.survey import ALTERNATIVES_HINT, Survey, no_log, read_verified_log, why_untrusted
 from zetcd.runtime.files.checkpoints import TABLES_NAME
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
 __all__ = [
-    "everything_of",
     "loss_error",
     "no_log",
+    "open_recoverable_data",
+    "read_verified_log",
     "recovered_store",
     "unaccepted_loss",
-    "whole_log",
     "why_untrusted",
 ]
 
 
 @contextmanager
-def everything_of(
+def open_recoverable_data(
     paths: MemberPaths,
     scratch: Path,
-    say: Callable[[str], None],
+    report: Callable[[str], None],
     progress: Progress = no_progress,
     min_index: Index = 0,
 ) -> Iterator[LmdbBackend]:
@@ -49,7 +49,7 @@ def everything_of(
     Args:
         paths: the member's directories. The member must remain stopped while the store is open.
         scratch: the directory in which to rebuild the store, if necessary.
-        say: a callback that is passed a message for each sign of an unclean shutdown.
+        report: a callback that is passed a message for each sign of an unclean shutdown.
         progress: a callback for progress updates.
         min_index: the minimum log index that must be recovered. If it is 0, partial data salvaged from damaged files is
             not accepted.
@@ -62,29 +62,29 @@ def everything_of(
     with closing(Survey(paths, progress)) as survey:
         recovery, end = survey.recovery, survey.recovery.recoverable
         if survey.store_problem:
-            say(f"{survey.store_problem}; rebuilding the store from the other files")
+            report(f"{survey.store_problem}; rebuilding the store from the other files")
         if recovery.base is None and not recovery.runs:
             raise loss_error(survey)
         if end.index < min_index:
             raise NothingToRestore(
                 f"--min-index is {min_index}, but this member can only recover entries up to index {end.index}"
             )
-        if end.index and not min_index and _has_only_remains(survey):
+        if end.index and not min_index and _is_incomplete(survey):
             raise unaccepted_loss(survey, "zetcdutl export")
         with recovered_store(survey, scratch) as store:
             if not end.is_intact:
                 reason = (survey.log and survey.log.why_incomplete()) or loss_error(survey).detail
                 _refuse_empty(store, reason)
-                say(f"this member may be missing the most recent writes: {reason}")
+                report(f"this member may be missing the most recent writes: {reason}")
             if survey.store_problem or not end.is_intact:
                 lost = f"; {end.lost_entries} later entries were lost" if end.lost_entries else ""
-                say(
+                report(
                     f"recovered entries up to index {end.index} from: {', '.join(end.sources)}{lost}"
                 )
             yield store
 
 
-def _has_only_remains(survey: Survey) -> bool:
+def _is_incomplete(survey: Survey) -> bool:
     """Return whether an export could be missing substantially more data than just the latest writes.
 
     Such an export is not safe for scripts to rely on.
@@ -116,11 +116,11 @@ def loss_error(survey: Survey) -> ZetcdError:
         return survey.log_error or no_log(survey.paths)
     log, found = survey.log.index, "; ".join(survey.checkpoint_problems) or "none found"
     if reason := survey.log.why_incomplete() if log.first_index == 1 else "":
-        return NothingToRestore(f"{reason}; {OTHER_WAYS}")
+        return NothingToRestore(f"{reason}; {ALTERNATIVES_HINT}")
     return NothingToRestore(
         f"the log contains entries {log.first_index} to {log.last_index}, but the state before them is missing. "
         f"A checkpoint at index {log.first_index - 1} or later is required in {survey.paths.checkpoint_dir} "
-        f"({found}). If you have a copy of that directory, restore its files; otherwise {OTHER_WAYS}"
+        f"({found}). If you have a copy of that directory, restore its files; otherwise {ALTERNATIVES_HINT}"
     )
 
 

@@ -1,6 +1,6 @@
 """Prepares one stopped member for a recovery in which every machine takes part (`zetcd recover`).
 
-All machines get the same `Choice`. The survivor starts a new history with a successor for each other voter
+All machines get the same `RecoveryChoice`. The survivor starts a new history with a successor for each other voter
 (`zetcd.core.raft.lone_member`). Every other member moves its data aside, and joins as its own successor at its next
 start. A choice names the history that it ends, so repeating it later changes nothing.
 """
@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from zetcd.common.scalars import Index, NodeID
 from zetcd.config import Config
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.errors import DataDirMismatch, ForceRefused
 from zetcd.messages.raft import HistoryOrigin
 from zetcd.messages.recovery import Recoverable
@@ -34,7 +34,7 @@ _PARTIAL: Final = f"{BEFORE_RECOVERY_NAME}.partial"
 _FILES: Final = OSFileSystem()
 
 
-class Choice(NamedTuple):
+class RecoveryChoice(NamedTuple):
     """The administrator's decision, as `zetcd survivor` proposes it."""
 
     #: The id of the history that ends.
@@ -44,7 +44,7 @@ class Choice(NamedTuple):
     min_index: Index
 
 
-class Task(Enum):
+class RecoveryTask(Enum):
     """What a choice means for one member."""
 
     SURVIVE = auto()
@@ -52,7 +52,9 @@ class Task(Enum):
     NOTHING = auto()
 
 
-def task_of(config: Config, choice: Choice, progress: Progress) -> tuple[Task, Recoverable]:
+def task_of(
+    config: Config, choice: RecoveryChoice, progress: Progress
+) -> tuple[RecoveryTask, Recoverable]:
     """Return this member's task and the data that it has. No files are modified.
 
     Raises:
@@ -61,9 +63,9 @@ def task_of(config: Config, choice: Choice, progress: Progress) -> tuple[Task, R
     """
     data_dir = Path(config.data_dir)
     if (data_dir / _PARTIAL).exists():
-        return Task.REJOIN, Recoverable()
-    if any(data_dir.glob(f"{BEFORE_RECOVERY_NAME}-*")) and not holds_log(config.wal_dir):
-        return Task.NOTHING, Recoverable()
+        return RecoveryTask.REJOIN, Recoverable()
+    if any(data_dir.glob(f"{BEFORE_RECOVERY_NAME}-*")) and not contains_log(config.wal_dir):
+        return RecoveryTask.NOTHING, Recoverable()
     members = candidates_at(config, progress).members
     own, history = members[0], read_history(_FILES, config.wal_dir)
     end, is_survivor = own.recoverable or Recoverable(), int(own.id, 16) == choice.survivor
@@ -77,7 +79,7 @@ def task_of(config: Config, choice: Choice, progress: Progress) -> tuple[Task, R
         )
     # A power failure can leave the survivor with the new history, but without the entries that begin it.
     if is_forced and (not is_survivor or end.term >= history.term):
-        return Task.NOTHING, end
+        return RecoveryTask.NOTHING, end
     if not is_forced and history.id not in (0, choice.history):
         raise ForceRefused(
             f"--history is {choice.history:016x}, but this member has history {history.id:016x}. No changes were made"
@@ -96,7 +98,7 @@ def task_of(config: Config, choice: Choice, progress: Progress) -> tuple[Task, R
             f"zetcd survivor again. To keep the chosen survivor and lose any writes that it lacks, use --min-index "
             f"{end.committed} on this machine. No changes were made"
         )
-    return (Task.SURVIVE if is_survivor else Task.REJOIN), end
+    return (RecoveryTask.SURVIVE if is_survivor else RecoveryTask.REJOIN), end
 
 
 def move_data_aside(paths: MemberPaths) -> list[Path]:

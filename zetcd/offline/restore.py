@@ -25,7 +25,7 @@ from zetcd.core.mvcc.state import StoreState, load_state, save_state
 from zetcd.errors import DataDirMismatch, InvalidArgument
 from zetcd.messages.cluster import Member
 from zetcd.messages.raft import (
-    FOUNDING_TERM,
+    BOOTSTRAP_TERM,
     HardState,
     HistoryOrigin,
     HistoryState,
@@ -35,17 +35,17 @@ from zetcd.messages.storage import StorageAppend
 from zetcd.offline.new_history import content_digest, restored_history
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.runtime.files.given_directories import take_directory
+from zetcd.runtime.files.given_directories import prepare_directory
 from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_storage import open_log
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
-from zetcd.runtime.files.stamps import Parts, stamp_new
+from zetcd.runtime.files.stamps import MemberDirectories, stamp_new
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
 from zetcd.telemetry.progress import Progress, no_progress
 
 #: Entries that exist in the root directory of a file system even when it is empty.
-_OF_THE_DISK: Final = ("lost+found",)
+_FILESYSTEM_ENTRIES: Final = ("lost+found",)
 
 
 def restore(
@@ -64,7 +64,7 @@ def restore(
     """
 
     def fill(tables: Path) -> LmdbBackend:
-        return _imported(config, tables, reader, options, progress=progress)
+        return _import_snapshot(config, tables, reader, options, progress=progress)
 
     return make_member(config, fill, origin, progress=progress)
 
@@ -84,13 +84,13 @@ def restore_standby(
         raise InvalidArgument(
             "--standby requires a snapshot that includes the member list; create one with etcdctl snapshot save"
         )
-    if any(each.id in source for each in founders_of(config)):
+    if any(each.id in source for each in initial_members_of(config)):
         raise InvalidArgument(
             "a standby must not have the same member ids as its source; use a different --initial-cluster-token"
         )
 
     def fill(tables: Path) -> LmdbBackend:
-        return _imported(config, tables, reader, ImportOptions(), source, progress=progress)
+        return _import_snapshot(config, tables, reader, ImportOptions(), source, progress=progress)
 
     return make_member(config, fill, progress=progress)
 
@@ -122,7 +122,7 @@ def make_member(
     made = [each for each in (data_dir, wal_dir) if not each.exists()]
     for key, path in (("data-dir", data_dir), ("wal-dir", wal_dir)):
         _check_empty(path, key)
-    take_directory(data_dir, "data-dir")
+    prepare_directory(data_dir, "data-dir")
     files = OSFileSystem()
     unfinished = data_dir / UNFINISHED_NAME
     try:
@@ -132,7 +132,7 @@ def make_member(
         state = _make(config, tables, fill, (origin, parent), progress)
         shutil.rmtree(tables)
         how = f"{origin.name.lower()} at revision {state.current_revision},"
-        stamp_new(Parts(data_dir, wal_dir), how)
+        stamp_new(MemberDirectories(data_dir, wal_dir), how)
         unfinished.unlink()
         files.sync_directory(str(data_dir))
     except BaseException:
@@ -143,7 +143,7 @@ def make_member(
 
 
 def _check_empty(path: Path, key: str) -> None:
-    if path.is_dir() and any(each.name not in _OF_THE_DISK for each in path.iterdir()):
+    if path.is_dir() and any(each.name not in _FILESYSTEM_ENTRIES for each in path.iterdir()):
         raise DataDirMismatch(f"{key} {str(path)!r} is not empty; specify a new directory")
 
 
@@ -153,7 +153,7 @@ def _clear(directory: Path, *, is_made: bool) -> None:
         shutil.rmtree(directory, ignore_errors=True)
     elif directory.is_dir():
         for each in directory.iterdir():
-            if each.is_dir() and each.name not in _OF_THE_DISK:
+            if each.is_dir() and each.name not in _FILESYSTEM_ENTRIES:
                 shutil.rmtree(each, ignore_errors=True)
             elif not each.is_dir():
                 each.unlink()
@@ -177,7 +177,7 @@ def _make(
     return state
 
 
-def founders_of(config: Config) -> tuple[Member, ...]:
+def initial_members_of(config: Config) -> tuple[Member, ...]:
     """Return the initial members of a new cluster."""
     return tuple(Member(each.id, each.name, each.peer_urls) for each in config.initial_members())
 
@@ -191,7 +191,7 @@ def restored_index(founders: tuple[Member, ...]) -> int:
     return len(founders) + 1
 
 
-def _imported(
+def _import_snapshot(
     config: Config,
     tables: Path,
     reader: BoltReader,
@@ -207,7 +207,7 @@ def _imported(
     keys = keys_of_environment(config.encryption_key_file)
     backend = LmdbBackend(tables, map_bytes=_map_bytes(config, reader), keys=keys)
     try:
-        founders = founders_of(config)
+        founders = initial_members_of(config)
         initialise(backend, Identity(config.cluster_id(), config.member_id()), founders)
         with backend.write() as transaction:
             # Enable compression, because data that previously fit within the quota might otherwise exceed it.
@@ -218,7 +218,7 @@ def _imported(
         while (state := importing.step()) is None:
             progress("importing the records", importing.done_bytes, reader.data_bytes)
         state.consistent_index = restored_index(founders)
-        state.applied_term = FOUNDING_TERM
+        state.applied_term = BOOTSTRAP_TERM
         with backend.write() as transaction:
             save_state(transaction, state)
             if source:
@@ -261,10 +261,14 @@ def _log(config: Config, snapshot: SnapshotMetadata, revision: int, history: His
         ),
     )
     try:
-        state = HardState(term=FOUNDING_TERM, vote=0, commit=snapshot.index)
-        life = replace(storage.life, restored_revision=revision)
+        state = HardState(term=BOOTSTRAP_TERM, vote=0, commit=snapshot.index)
+        log_identity = replace(storage.log_identity, restored_revision=revision)
         storage.append(
-            [StorageAppend(hard_state=state, snapshot=snapshot, life=life, history=history)]
+            [
+                StorageAppend(
+                    hard_state=state, snapshot=snapshot, log_identity=log_identity, history=history
+                )
+            ]
         )
     finally:
         storage.close()

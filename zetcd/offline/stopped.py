@@ -11,14 +11,14 @@ from typing import Final
 
 import lmdb
 
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.core.etcd_snapshot import Export
 from zetcd.errors import CorruptStore, DataDirMismatch
 from zetcd.offline.check.log_check import Progress, no_progress
-from zetcd.offline.check.member_lock import MemberPaths, held_still
+from zetcd.offline.check.member_lock import MemberPaths, lock_directories
 from zetcd.offline.check.store import probe
 from zetcd.offline.owner import as_owner_of
-from zetcd.offline.rebuild import everything_of, no_log
+from zetcd.offline.rebuild import no_log, open_recoverable_data
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -33,7 +33,7 @@ _MAP_BYTES: Final = 1 << 40
 def export(
     paths: MemberPaths,
     path: Path,
-    say: Callable[[str], None],
+    report: Callable[[str], None],
     progress: Progress = no_progress,
     min_index: int = 0,
 ) -> int:
@@ -42,9 +42,9 @@ def export(
     Args:
         paths: the member's directories.
         path: the file to write.
-        say: a callback that is passed a message for each sign of an unclean shutdown.
+        report: a callback that is passed a message for each sign of an unclean shutdown.
         progress: a callback for progress updates.
-        min_index: see `everything_of`.
+        min_index: see `open_recoverable_data`.
 
     Raises:
         DataDirMismatch: the member is running or has no data.
@@ -52,9 +52,9 @@ def export(
         OSError: the output file cannot be written, or its directory does not have enough space to rebuild the store.
     """
     with (
-        held_still(paths),
+        lock_directories(paths),
         snapshot_file(path) as write,
-        everything_of(paths, path.parent, say, progress, min_index) as store,
+        open_recoverable_data(paths, path.parent, report, progress, min_index) as store,
     ):
         return write(store)
 
@@ -103,11 +103,11 @@ def defragment(paths: MemberPaths, progress: Progress = no_progress) -> tuple[in
         CorruptStore: the store is damaged.
         OSError: there is not enough disk space for a second copy of the store.
     """
-    if not (paths.store_dir / "data.mdb").exists() and not holds_log(str(paths.wal_dir)):
+    if not (paths.store_dir / "data.mdb").exists() and not contains_log(str(paths.wal_dir)):
         raise no_log(paths)
-    with held_still(paths):
+    with lock_directories(paths):
         paths.save_store()
-        if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.witness(paths.store_dir)):
+        if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.trust_token(paths.store_dir)):
             raise DataDirMismatch(
                 f"the store in {paths.store_dir} is missing or was not closed before the machine went down. The "
                 "store will be rebuilt without free pages the next time the member starts"
@@ -116,7 +116,7 @@ def defragment(paths: MemberPaths, progress: Progress = no_progress) -> tuple[in
             raise _damaged(paths, problem)
         try:
             with as_owner_of(paths.store_dir / "data.mdb"):
-                return _make_small(paths.store_dir, progress)
+                return _shrink(paths.store_dir, progress)
         except lmdb.Error as error:
             if not is_damage(error):
                 raise OSError(str(error)) from error
@@ -129,7 +129,7 @@ def _damaged(paths: MemberPaths, problem: str) -> CorruptStore:
     )
 
 
-def _make_small(store_dir: Path, progress: Progress) -> tuple[int, int]:
+def _shrink(store_dir: Path, progress: Progress) -> tuple[int, int]:
     backend = LmdbBackend(store_dir, map_bytes=_MAP_BYTES, has_values=False)
     store = DefragmentableStore(backend, store_dir, _MAP_BYTES)
     try:

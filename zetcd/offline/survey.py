@@ -24,7 +24,7 @@ from zetcd.core.checkpoint.checkpoint_format import CheckpointName
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.state import load_state
 from zetcd.errors import CorruptCheckpoint, DataDirMismatch, WalCorruption
-from zetcd.health.survivor import LogRun, Recovery, Source, StateCopy, plan_recovery
+from zetcd.health.survivor import LogRun, RecoveryPlan, RecoverySource, StateCopy, plan_recovery
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.state import ActorStates
@@ -38,7 +38,7 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.processes.process import die_with_parent
 
-OTHER_WAYS: Final = (
+ALTERNATIVES_HINT: Final = (
     "use a different surviving member, or restore the latest backup with zetcdutl snapshot restore"
 )
 _FILES: Final = OSFileSystem()
@@ -48,7 +48,7 @@ def why_untrusted(paths: MemberPaths, progress: Progress = no_progress) -> str:
     """Return the reason why a stopped member's store cannot be trusted, or an empty string if it is trustworthy."""
     if not (paths.store_dir / TABLES_NAME).exists():
         return f"no store found in {paths.store_dir}"
-    if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.witness(paths.store_dir)):
+    if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.trust_token(paths.store_dir)):
         return (
             f"the store in {paths.store_dir} may be missing recent writes: it was not closed cleanly, and the "
             "machine, disk or mount has since changed"
@@ -56,7 +56,7 @@ def why_untrusted(paths: MemberPaths, progress: Progress = no_progress) -> str:
     return probe(paths.store_dir, progress)
 
 
-def whole_log(paths: MemberPaths, progress: Progress = no_progress) -> LogContent:
+def read_verified_log(paths: MemberPaths, progress: Progress = no_progress) -> LogContent:
     """Read and verify the log.
 
     Raises:
@@ -66,7 +66,7 @@ def whole_log(paths: MemberPaths, progress: Progress = no_progress) -> LogConten
     try:
         log = read_log(_FILES, str(paths.wal_dir), progress) if paths.wal_dir.is_dir() else None
     except (WalCorruption, OSError) as error:
-        raise WalCorruption(f"{_damage_of(error)}; {OTHER_WAYS}") from error
+        raise WalCorruption(f"{_damage_of(error)}; {ALTERNATIVES_HINT}") from error
     if log is None:
         raise no_log(paths)
     return log
@@ -124,7 +124,7 @@ class Survey:
         self._verified: set[StateCopy] = set()
         self._find_log()
         self._find_store(running)
-        self._add_checkpoints(paths.checkpoint_dir, Source.CHECKPOINT)
+        self._add_checkpoints(paths.checkpoint_dir, RecoverySource.CHECKPOINT)
         self.recovery = self._plan()
         if not self.recovery.recoverable.is_intact:
             self._find_set_aside()
@@ -133,14 +133,14 @@ class Survey:
     @property
     def has_own_store(self) -> bool:
         """Whether the member's store is usable and has applied at least one entry."""
-        return any(each.source is Source.STORE and each.index for each in self._stores)
+        return any(each.source is RecoverySource.STORE and each.index for each in self._stores)
 
     def close(self) -> None:
         for each in (self.log, *self.runs.values()):
             if each is not None:
                 each.close()
 
-    def _plan(self) -> Recovery:
+    def _plan(self) -> RecoveryPlan:
         """Plan the recovery, trying again whenever the chosen checkpoint turns out to be damaged.
 
         Verifying checkpoints on demand avoids reading those that are not needed.
@@ -176,33 +176,33 @@ class Survey:
 
     def _find_log(self) -> None:
         try:
-            self.log = whole_log(self.paths, self.progress)
+            self.log = read_verified_log(self.paths, self.progress)
         except (DataDirMismatch, WalCorruption) as error:
             self.log_error = error
-            self._salvage(self.paths.wal_dir, Source.DAMAGED_LOG)
+            self._salvage(self.paths.wal_dir, RecoverySource.DAMAGED_LOG)
         else:
-            self._add_log(self.log, Source.LOG)
+            self._add_log(self.log, RecoverySource.LOG)
 
     def _find_store(self, running: ActorStates | None) -> None:
         if running is None:
             self.store_problem = why_untrusted(self.paths, self.progress)
             if not self.store_problem:
-                self._add_store(self.paths.store_dir, Source.STORE)
+                self._add_store(self.paths.store_dir, RecoverySource.STORE)
         elif (apply := running.apply) is not None:
-            self._stores.append(StateCopy(apply.applied, apply.applied_term, Source.STORE))
+            self._stores.append(StateCopy(apply.applied, apply.applied_term, RecoverySource.STORE))
 
     def _find_set_aside(self) -> None:
         had_identity = self.identity is not None
         for directory in _set_aside(self.paths.wal_dir):
-            self._salvage(directory, Source.LOG_SET_ASIDE)
+            self._salvage(directory, RecoverySource.LOG_SET_ASIDE)
         for directory in _set_aside(self.paths.data_dir):
             if (directory / TABLES_NAME).exists() and not probe(directory, self.progress):
-                self._add_store(directory, Source.STORE_SET_ASIDE)
-            self._add_checkpoints(directory, Source.CHECKPOINT_SET_ASIDE)
+                self._add_store(directory, RecoverySource.STORE_SET_ASIDE)
+            self._add_checkpoints(directory, RecoverySource.CHECKPOINT_SET_ASIDE)
         if not had_identity:
-            self._add_checkpoints(self.paths.checkpoint_dir, Source.CHECKPOINT)
+            self._add_checkpoints(self.paths.checkpoint_dir, RecoverySource.CHECKPOINT)
 
-    def _salvage(self, directory: Path, source: Source) -> None:
+    def _salvage(self, directory: Path, source: RecoverySource) -> None:
         if directory.is_dir():
             for part in intact_parts(_FILES, str(directory), self.progress):
                 self._add_log(part, source)
@@ -212,13 +212,13 @@ class Survey:
         self.identity = self.identity or Identity(cluster_id, member_id)
         return cluster_id == self.identity.cluster_id
 
-    def _add_log(self, log: LogContent, source: Source) -> None:
+    def _add_log(self, log: LogContent, source: RecoverySource) -> None:
         if self._is_own(log.cluster_id, log.member_id):
             self.term = max(self.term, log.index.hard_state.term, log.index.last_term)
             if (run := run_of(log.index, source)) is not None:
                 self.runs[run] = log
 
-    def _add_store(self, directory: Path, source: Source) -> None:
+    def _add_store(self, directory: Path, source: RecoverySource) -> None:
         with closing(open_store(directory, has_values=False)) as store, store.read() as transaction:
             stored = transaction.table(Table.META).get(IDENTITY_KEY)
             owner = None if stored is None else decoder_of(Identity).decode(stored)
@@ -229,7 +229,7 @@ class Survey:
                     StateCopy(state.consistent_index, state.applied_term, source, str(directory))
                 )
 
-    def _add_checkpoints(self, directory: Path, source: Source) -> None:
+    def _add_checkpoints(self, directory: Path, source: RecoverySource) -> None:
         if self.identity is not None:
             files = CheckpointFiles(_FILES, str(directory), self.identity.cluster_id)
             for name in files.names():

@@ -8,7 +8,7 @@ from typing import Final
 from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.config.tree import MAP_BYTES_MIN
 from zetcd.core.apply import Applier, ApplierOptions, Identity, adopt, initialise
-from zetcd.core.apply.tables import note_encryption_key
+from zetcd.core.apply.tables import record_encryption_key
 from zetcd.core.lease import Lessor, LessorOptions
 from zetcd.core.mvcc.backend import Backend
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -35,7 +35,7 @@ def open_store(
         initialise(backend, identity, ())
     if keys is not None:
         with backend.write() as transaction:
-            note_encryption_key(transaction, keys.current)
+            record_encryption_key(transaction, keys.current)
     return backend
 
 

@@ -121,7 +121,7 @@ class CreateCheck(Action, frozen=True):
     incarnation: str
 
 
-class ForbidFounding(Action, frozen=True):
+class DisableBootstrap(Action, frozen=True):
     """Disable bootstrapping on the first member, so that it rejoins the cluster if its volume is ever empty."""
 
     pod: Pod

@@ -1,4 +1,4 @@
-"""Provides the view of a `World` that the rules work with.
+"""Provides the view of a `ObservedState` that the rules work with.
 
 The view collects each member's claim, pod, node and health data, and includes the quorum calculations.
 """
@@ -18,7 +18,15 @@ from zetcd.messages.cluster import Member
 from zetcd.operator.actions import CreateClaim, MarkClaim, Save, State
 from zetcd.operator.names import Names, number_of
 from zetcd.operator.spec import Restore, Spec, Template, bytes_of, template_of
-from zetcd.operator.world import ARCHIVE_CHECK, Claim, MemberAnswer, Node, Pod, Record, World
+from zetcd.operator.world import (
+    ARCHIVE_CHECK,
+    Claim,
+    MemberReport,
+    Node,
+    ObservedState,
+    Pod,
+    Record,
+)
 
 
 class Replica(NamedTuple):
@@ -30,7 +38,7 @@ class Replica(NamedTuple):
     #: The replica's entry in the cluster's member list.
     listed: Member | None
     health: MemberHealth | None
-    answer: MemberAnswer
+    response: MemberReport
     node: Node
 
     @property
@@ -39,12 +47,12 @@ class Replica(NamedTuple):
         return self.listed is not None and not self.listed.is_learner
 
     @property
-    def answers(self) -> bool:
+    def is_reachable(self) -> bool:
         """Whether the other members can reach this member."""
         return self.health is not None and self.health.answers
 
     @property
-    def counts(self) -> bool:
+    def is_healthy(self) -> bool:
         """Whether both the leader and the kubelet consider the member healthy.
 
         Both the leader and the kubelet are consulted, because each detects certain failures sooner than the other.
@@ -58,9 +66,9 @@ class Replica(NamedTuple):
         return not self.node.exists or bool(self.node.unreachable_since)
 
 
-def verdict_of(answers: Iterable[MemberAnswer]) -> Verdict | None:
+def verdict_of(responses: Iterable[MemberReport]) -> Verdict | None:
     """Return the health verdict from the best-informed member, or None if no member responded."""
-    verdicts = [each.verdict for each in answers if each.verdict is not None]
+    verdicts = [each.verdict for each in responses if each.verdict is not None]
     return most_informed(verdicts) if verdicts else None
 
 
@@ -71,17 +79,17 @@ def leader_of(verdict: Verdict | None) -> str:
     return next((each.name for each in verdict.members if each.is_leader), "")
 
 
-def wanted_template(
-    world: World, spec: Spec, incarnation: str, applied: Template | None
+def desired_template(
+    observed: ObservedState, spec: Spec, incarnation: str, applied: Template | None
 ) -> Template:
     """Return the desired template for a spec, limiting any quota increase to what the volumes can currently hold."""
     keys = spec.encryption.keys.name if spec.encryption else ""
     template = template_of(
-        spec, world.key_digests.get(keys, applied.keys_digest if applied else "")
+        spec, observed.key_digests.get(keys, applied.keys_digest if applied else "")
     )
     sizes = (
         e.size
-        for e in world.claims
+        for e in observed.claims
         if e.incarnation == incarnation and e.has_data and not e.is_copy
     )
     smallest = min(sizes, default=0)
@@ -93,23 +101,23 @@ def wanted_template(
 
 
 class Cluster:
-    """Information that is derived from a `World` and shared by multiple rules."""
+    """Information that is derived from a `ObservedState` and shared by multiple rules."""
 
-    def __init__(self, world: World, record: Record) -> None:
-        """Build the cluster view from the objects in ``world`` that belong to the volume set named in ``record``."""
-        self.world, self.record, self.spec = world, record, record.accepted
-        self.now, self.waits = world.now, world.waits
-        self.names = Names.of(world.name, world.namespace, self.spec.tls)
-        self.template = wanted_template(world, self.spec, record.incarnation, record.applied)
-        self.job = next((e for e in world.pods if e.restore not in ("", ARCHIVE_CHECK)), None)
-        self.check = next((each for each in world.pods if each.restore == ARCHIVE_CHECK), None)
-        self.verdict = verdict_of(world.answers.values())
+    def __init__(self, observed: ObservedState, record: Record) -> None:
+        """Build the cluster view from the objects in ``observed`` that belong to the volume set named in ``record``."""
+        self.world, self.record, self.spec = observed, record, record.accepted
+        self.now, self.waits = observed.now, observed.waits
+        self.names = Names.of(observed.name, observed.namespace, self.spec.tls)
+        self.template = desired_template(observed, self.spec, record.incarnation, record.applied)
+        self.job = next((e for e in observed.pods if e.restore not in ("", ARCHIVE_CHECK)), None)
+        self.check = next((each for each in observed.pods if each.restore == ARCHIVE_CHECK), None)
+        self.verdict = verdict_of(observed.answers.values())
         self.health = {each.id: each for each in self.verdict.members} if self.verdict else {}
         # The member list and the verdict are read separately, so the membership may have changed between the two reads.
-        is_consistent = {f"{each.id:x}" for each in world.members or ()} == set(self.health)
+        is_consistent = {f"{each.id:x}" for each in observed.members or ()} == set(self.health)
         #: The leader's name, or empty if it is not currently safe to change or restart any member.
         self.leader = leader_of(self.verdict) if is_consistent else ""
-        self.members = (world.members or ()) if self.leader else ()
+        self.members = (observed.members or ()) if self.leader else ()
         self.replicas = self._replicas()
         self.voters = [each for each in self.replicas if each.is_voter]
         own = {each.listed.id for each in self.replicas if each.listed}
@@ -118,16 +126,16 @@ class Cluster:
         self.voter_count = sum(not each.is_learner for each in self.members)
 
     def _replicas(self) -> list[Replica]:
-        world, incarnation = self.world, self.record.incarnation
+        observed, incarnation = self.world, self.record.incarnation
         claims = {
             each.member: each
-            for each in world.claims
+            for each in observed.claims
             if each.incarnation == incarnation and not each.retired
             if not self.is_copy(each)
         }
         pods = {
             each.name: each
-            for each in world.pods
+            for each in observed.pods
             if each.incarnation == incarnation and not each.restore
         }
         listed = {name: each for each in self.members if (name := self._name_of(each))}
@@ -136,16 +144,16 @@ class Cluster:
         for name in sorted({*claims, *listed}, key=number_of):
             claim, pod, row = claims.get(name), pods.get(name), listed.get(name)
             health = self.health.get(f"{row.id:x}") if row else by_name.get(name)
-            node = world.nodes.get((pod and pod.node) or (claim and claim.node) or "", Node())
-            answer = world.answers.get(name, MemberAnswer())
-            found.append(Replica(name, claim, pod, row, health, answer, node))
+            node = observed.nodes.get((pod and pod.node) or (claim and claim.node) or "", Node())
+            response = observed.answers.get(name, MemberReport())
+            found.append(Replica(name, claim, pod, row, health, response, node))
         return found
 
     def is_copy(self, claim: Claim) -> bool:
         """Return whether a claim is a copied volume that has not been selected by a restore."""
         return claim.is_copy and claim.uid not in self.record.copies
 
-    def founder_id(self, member: str, incarnation: str) -> str:
+    def bootstrap_member_id(self, member: str, incarnation: str) -> str:
         """Return the id of the member that bootstraps a cluster incarnation."""
         return f"{member_id_of([self.names.peer_url(member)], incarnation):x}"
 
@@ -169,27 +177,27 @@ class Cluster:
         return order if order and order.id not in self.record.restores else None
 
     @property
-    def is_whole(self) -> bool:
+    def is_healthy(self) -> bool:
         """Whether the cluster has a leader and all voters are healthy."""
         return bool(self.leader) and self._counting("", 0) == self.voter_count
 
     @property
     def can_add(self) -> bool:
         """Whether a learner may be added. A cluster allows only one learner at a time."""
-        return self.is_whole and self.voter_count == len(self.members)
+        return self.is_healthy and self.voter_count == len(self.members)
 
     @property
     def activity(self) -> State | None:
         """The high-level operation in progress. It is used only for status reporting."""
         if self.record.activity:
             return State(self.record.activity)
-        if any(map(self.is_leaving, self.voters)):
+        if any(map(self.needs_replacement, self.voters)):
             return State.REPLACING
         if self.leader and len(self.voters) != self.spec.replicas:
             return State.SCALING
         return State.UPDATING if self.template != self.record.applied else None
 
-    def is_leaving(self, replica: Replica) -> bool:
+    def needs_replacement(self, replica: Replica) -> bool:
         """Return whether a member that is still running needs to be replaced."""
         claim, wanted = replica.claim, self.spec.storage.class_name
         # If the only member of a cluster loses its claim, there is no peer to recover the data from. However, the
@@ -202,15 +210,15 @@ class Cluster:
         """Return whether a member is repairing its damaged files. Restarting the member would start the repair over."""
         findings = self.verdict.findings if self.verdict else ()
         ids = (e for each in findings if each.code == REPAIRING for e in each.members)
-        return replica.answer.is_repairing or (
+        return replica.response.is_repairing or (
             replica.health is not None and replica.health.id in ids
         )
 
     def is_steady(self, replica: Replica) -> bool:
         """Return whether a member is healthy and has been ready for at least the settling period."""
-        return replica.counts and self.has_lasted(replica.pod, self.waits.settle)
+        return replica.is_healthy and self.is_stable_for(replica.pod, self.waits.settle)
 
-    def has_lasted(self, pod: Pod | None, seconds: float) -> bool:
+    def is_stable_for(self, pod: Pod | None, seconds: float) -> bool:
         """Return whether a pod's readiness has been unchanged for at least ``seconds``."""
         return pod is not None and self.now - pod.since >= seconds
 
@@ -228,16 +236,16 @@ class Cluster:
         return self._counting(replica.name, self.waits.settle) >= needed
 
     def _counting(self, without: str, seconds: float) -> int:
-        own = (each for each in self.voters if each.name != without and each.counts)
+        own = (each for each in self.voters if each.name != without and each.is_healthy)
         unknown = sum(self.health[f"{each.id:x}"].counts for each in self.unknown)
-        return unknown + sum(self.has_lasted(each.pod, seconds) for each in own)
+        return unknown + sum(self.is_stable_for(each.pod, seconds) for each in own)
 
     def via(self, without: str = "") -> str:
         """Return the voter to send requests to.
 
         The leader is preferred, provided that it is managed by the operator and is not excluded by ``without``.
         """
-        names = [each.name for each in self.voters if each.counts and each.name != without]
+        names = [each.name for each in self.voters if each.is_healthy and each.name != without]
         return self.leader if self.leader in names or not names else names[0]
 
     def template_for(self, claim: Claim) -> Template:

@@ -1,4 +1,4 @@
-"""Determines the next steps for a cluster. The decision is a pure function of the observed `World`."""
+"""Determines the next steps for a cluster. The decision is a pure function of the observed `ObservedState`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from zetcd.operator.rules import (
     volumes,
 )
 from zetcd.operator.spec import Json
-from zetcd.operator.world import World
+from zetcd.operator.world import ObservedState
 
 Rule = Callable[[Cluster], Step | None]
 
@@ -60,7 +60,7 @@ RULES: Final[tuple[Rule, ...]] = (
     upkeep.defragment,
 )
 #: Housekeeping rules that do not modify any member. They all run on every reconcile pass, before `RULES`.
-CHORES: Final[tuple[Rule, ...]] = (
+MAINTENANCE_RULES: Final[tuple[Rule, ...]] = (
     record.drop_annotation,
     certificates.renew,
     certificates.refresh,
@@ -94,25 +94,27 @@ class Decision(NamedTuple):
     wait: float
 
 
-def decide(world: World) -> Decision:
+def decide(observed: ObservedState) -> Decision:
     """Return the steps to run, the status to report, and the delay before the next reconcile pass."""
-    refusal, idle = record.refusal_of(world), world.waits.resync
-    if world.is_deleted:
+    refusal, idle = record.refusal_of(observed), observed.waits.resync
+    if observed.is_deleted:
         return Decision((), bare_status(State.DELETING, "", None), idle)
-    accepted = record.accepted(world, refusal)
+    accepted = record.with_accepted_spec(observed, refusal)
     if accepted is None:
         return Decision((), bare_status(State.STUCK, "", refusal), _STUCK_SECONDS)
-    if accepted != world.record:
+    if accepted != observed.record:
         saving = Step(State.UPDATING, "accept the spec", (Save(accepted),), rule="accept")
         return Decision((saving,), {}, _BUSY_SECONDS)
-    cluster = Cluster(world, accepted)
-    if world.spec.paused:
+    cluster = Cluster(observed, accepted)
+    if observed.spec.paused:
         shown = step(
             State.PAUSED,
             "reconciliation is paused, except for certificate renewal; set spec.paused to false to resume",
         )
-        return Decision(_chores(cluster, _WHILE_PAUSED), status_of(cluster, shown, refusal), idle)
-    shown, chores = _first(cluster), _chores(cluster, CHORES)
+        return Decision(
+            _maintenance_steps(cluster, _WHILE_PAUSED), status_of(cluster, shown, refusal), idle
+        )
+    shown, chores = _first(cluster), _maintenance_steps(cluster, MAINTENANCE_RULES)
     steps = (*chores, shown) if shown.actions else chores
     if shown.state in (State.READY, State.HIBERNATED):
         is_waiting = refusal is not None or certificates.is_changing(cluster)
@@ -139,5 +141,5 @@ def _first(cluster: Cluster) -> Step:
     return said[0] if said else Step(State.READY, "")
 
 
-def _chores(cluster: Cluster, rules: tuple[Rule, ...]) -> tuple[Step, ...]:
+def _maintenance_steps(cluster: Cluster, rules: tuple[Rule, ...]) -> tuple[Step, ...]:
     return tuple(replace(found, rule=rule.__name__) for rule in rules if (found := rule(cluster)))

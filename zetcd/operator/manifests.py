@@ -182,7 +182,7 @@ def member_pod(owner: Owner, order: CreatePod) -> Json:
     pod.mount(
         str(config.parent), {"downwardAPI": {"items": [{"path": config.name, "fieldRef": source}]}}
     )
-    pod.equip_zetcdctl(name)
+    pod.configure_zetcdctl(name)
     command = ["zetcd", "supervise", paths.CONFIG_PATH]
     if template.backup is None:
         command = ["sh", "-c", _FORGET_ARCHIVE, "sh", *command]
@@ -233,14 +233,17 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
             # Allow data loss, because the user chose this member after being shown what would be lost.
             command.append("--min-index=1")
     elif source.snapshot:
-        file = pod.located(source.snapshot, source.claim)
+        file = pod.mounted_path(source.snapshot, source.claim)
         command = [*once, "zetcdutl", "snapshot", "restore", file, *founder]
     else:
         at = order.restore.at
-        options = {"from": pod.located(source.archive, source.claim), "cluster": source.cluster}
+        options = {
+            "from": pod.mounted_path(source.archive, source.claim),
+            "cluster": source.cluster,
+        }
         options |= {"to-time": at.time, "to-revision": str(at.revision or ""), "to-mark": at.mark}
         given = [f"--{key}={value}" for key, value in options.items() if value]
-        pod.equip_backup(source.identity, backup)
+        pod.configure_backup(source.identity, backup)
         command = [*once, "zetcd", "backup", "restore", *given, "--above-archive", *founder]
     job = pod.container(MAIN_CONTAINER, command, source.credentials)
     return pod.job(owner.names.job, order.restore.id, job)
@@ -251,8 +254,8 @@ def check_pod(owner: Owner, order: CreateCheck) -> Json:
     backup = order.template.backup
     assert backup is not None
     pod = _Pod(owner, order.template, Claim(name="", member="", incarnation=order.incarnation))
-    place = pod.located(backup.to, backup.claim)
-    pod.equip_backup(None, backup)
+    place = pod.mounted_path(backup.to, backup.claim)
+    pod.configure_backup(None, backup)
     command = ["python3", "-c", LIST_ARCHIVE, "/dev/termination-log", place]
     job = pod.container(MAIN_CONTAINER, command, backup.credentials)
     return pod.job(owner.names.check, ARCHIVE_CHECK, job)
@@ -287,7 +290,7 @@ class _Pod:
         """Add a volume and mount it in every container created after this call."""
         self._mounts.append(self.volume(path, source))
 
-    def equip_zetcdctl(self, member: str) -> None:
+    def configure_zetcdctl(self, member: str) -> None:
         """Set up the environment so that ``kubectl exec POD -- zetcdctl`` works without any flags."""
         names = self._owner.names
         # Prefer localhost, because DNS records for new pods take time to appear. With a user-provided certificate, use
@@ -307,16 +310,16 @@ class _Pod:
                 f"ETCDCTL_{key}": f"{_CLIENT_PATH}/{file}" for key, file in files.items()
             }
 
-    def located(self, place: str, claim_name: str) -> str:
+    def mounted_path(self, place: str, claim_name: str) -> str:
         """Return the location of ``place`` inside the next container, mounting the claim if there is one.
 
         URLs are returned unchanged.
         """
         if claim_name:
             self.mount(paths.BACKUP_PATH, {"persistentVolumeClaim": {"claimName": claim_name}})
-        return paths.place_in_pod(place, claim_name)
+        return paths.path_in_pod(place, claim_name)
 
-    def equip_backup(self, identity: SecretName | None, backup: Backup | None) -> None:
+    def configure_backup(self, identity: SecretName | None, backup: Backup | None) -> None:
         """Configure the next container so that ``zetcd backup`` can open the archive without any flags.
 
         The configuration also applies to commands that are run with ``kubectl exec``.
@@ -375,7 +378,7 @@ class _Pod:
         marks = marks | {"template": template.digest, "version": template.version}
         annotations = {key_of(key): value for key, value in marks.items() if value}
         annotations["kubectl.kubernetes.io/default-container"] = MAIN_CONTAINER
-        metadata = self._owner.metadata(name, _foreign(settings.labels) | labels)
+        metadata = self._owner.metadata(name, _without_reserved_keys(settings.labels) | labels)
         copied = {k: v for k, v in msgspec.to_builtins(settings).items() if k in _COPIED}
         common = {
             # The first volume claim in this list is assumed to be the member's data volume.
@@ -386,11 +389,11 @@ class _Pod:
             "enableServiceLinks": False,
             "securityContext": settings.security_context or _SECURITY,
         }
-        metadata["annotations"] = _foreign(settings.annotations) | annotations
+        metadata["annotations"] = _without_reserved_keys(settings.annotations) | annotations
         return {"metadata": metadata, "spec": copied | spec | common}
 
 
-def _foreign(marks: dict[str, str]) -> dict[str, str]:
+def _without_reserved_keys(marks: dict[str, str]) -> dict[str, str]:
     """Filter out any label or annotation keys that are reserved for the operator."""
     return {key: value for key, value in marks.items() if not key.startswith(key_of(""))}
 
@@ -424,7 +427,7 @@ def _sidecar(pod: _Pod, backup: Backup) -> Json:
     durations = {"keep": backup.window, "base-every": backup.base_every}
     if backup.can_prove:
         durations["prove-every"] = backup.prove_every
-    place = pod.located(backup.to, backup.claim)
+    place = pod.mounted_path(backup.to, backup.claim)
     command = [
         *("sh", "-c", KEEP_ARCHIVING, "sh", place if backup.claim else paths.VOLUME_PATH),
         *("zetcd", "backup", "run", paths.CONFIG_PATH, f"--to={place}"),
@@ -432,7 +435,7 @@ def _sidecar(pod: _Pod, backup: Backup) -> Json:
         *(f"--{key}={parse_duration(value):.0f}s" for key, value in durations.items()),
         *(f"--recipient={each}" for each in backup.recipients),
     ]
-    pod.equip_backup(backup.identity, backup)
+    pod.configure_backup(backup.identity, backup)
     container = pod.container("backup", command, backup.credentials)
     resources = {"requests": {"cpu": "50m", "memory": "128Mi"}}
     return container | {"restartPolicy": "Always", "resources": backup.resources or resources}

@@ -38,7 +38,7 @@ def key_of(field: str) -> str:
     return f"{GROUP}/{field.replace('_', '-')}"
 
 
-def place_in_pod(place: str, claim: str) -> str:
+def path_in_pod(place: str, claim: str) -> str:
     """Translate a path within ``claim`` to its mounted location in the pod. URLs are returned unchanged."""
     return f"{BACKUP_PATH}/{place}" if claim else place
 
@@ -49,10 +49,10 @@ def number_of(member: str) -> int:
     return int(digits) if digits.isascii() and digits.isdigit() else -1
 
 
-def _as_read_back(host: str) -> str:
+def _normalize_host(host: str) -> str:
     """Normalize a host to the form used in certificates, since an IPv6 address can be written in several ways.
 
-    >>> _as_read_back("fd00:0:0::07"), _as_read_back("example.org")
+    >>> _normalize_host("fd00:0:0::07"), _normalize_host("example.org")
     ('fd00::7', 'example.org')
     """
     try:
@@ -132,7 +132,7 @@ class Names(NamedTuple):
         service = f"{self.cluster}.{self.namespace}"
         hosts = (f"{service}.svc", self.host("*"))
         own = (self.cluster, service, *hosts, *(f"{each}.cluster.local" for each in hosts))
-        return tuple(sorted({*own, "localhost", "127.0.0.1", "::1", *map(_as_read_back, extra)}))
+        return tuple(sorted({*own, "localhost", "127.0.0.1", "::1", *map(_normalize_host, extra)}))
 
     def kubectl(self, arguments: str) -> str:
         """Return a kubectl command line that targets this cluster's namespace."""

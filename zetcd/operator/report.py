@@ -62,7 +62,7 @@ def status_of(
         "state": shown.state.value,
         "next": text.strip(),
         "rule": shown.rule,
-        "ready": f"{sum(each.counts for each in replicas)}/{cluster.spec.replicas}",
+        "ready": f"{sum(each.is_healthy for each in replicas)}/{cluster.spec.replicas}",
         "replicas": len(replicas),
         "selector": f"{CLUSTER_LABEL}={names.cluster},{ROLE_LABEL}=voter",
         "version": ",".join(sorted({each.pod.version for each in replicas if each.pod})),
@@ -101,16 +101,16 @@ def _is_served(cluster: Cluster) -> bool:
     return any(each.pod and each.pod.is_voter and each.pod.is_ready for each in cluster.replicas)
 
 
-def _unreached(cluster: Cluster, chores: tuple[Step, ...]) -> Problem:
+def _spec_mismatch(cluster: Cluster, chores: tuple[Step, ...]) -> Problem:
     """Describe any way in which the cluster does not yet match the spec, ignoring member readiness."""
     if text := next((each.text for each in chores if each.text), ""):
         return State.UPDATING.value, text
-    asked = cluster.spec.storage.size
+    requested = cluster.spec.storage.size
     for each in cluster.replicas:
-        if each.claim is not None and each.claim.size < bytes_of(asked):
+        if each.claim is not None and each.claim.size < bytes_of(requested):
             return _space(cluster) or (
                 "VolumeTooSmall",
-                f"{each.claim.name} is smaller than {asked}",
+                f"{each.claim.name} is smaller than {requested}",
             )
     return None
 
@@ -124,7 +124,7 @@ def _problems(
     yield "Available", None if leader_of(cluster.verdict) and _is_served(cluster) else said
     yield (
         "Settled",
-        refused or (_unreached(cluster, chores) if shown.state is State.READY else said),
+        refused or (_spec_mismatch(cluster, chores) if shown.state is State.READY else said),
     )
     yield "Healthy", _health(cluster) if cluster.verdict else said
     yield "SpaceLeft", _space(cluster)
@@ -179,7 +179,7 @@ def _certificates(cluster: Cluster) -> Problem:
 
 
 def _archives(cluster: Cluster) -> list[Archive]:
-    return [each.answer.archive for each in cluster.replicas if each.answer.archive]
+    return [each.response.archive for each in cluster.replicas if each.response.archive]
 
 
 def _archiver_logs(cluster: Cluster, member: str) -> str:
@@ -206,7 +206,9 @@ def _archive_problem(cluster: Cluster) -> Problem:
     if min(each.lag for each in archives) > parse_duration(backup.every) + _LAG_SECONDS:
         return "Lagging", f"archiving has fallen behind; for details, run: {logs}"
     # Refer the user to a member whose archiver detected the gap, because only that archiver's log contains the details.
-    if finders := [e.name for e in cluster.replicas if e.answer.archive and e.answer.archive.gaps]:
+    if finders := [
+        e.name for e in cluster.replicas if e.response.archive and e.response.archive.gaps
+    ]:
         return (
             "Gap",
             f"there is a gap in the archive; for details, run: {_archiver_logs(cluster, finders[0])}",

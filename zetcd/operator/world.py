@@ -18,7 +18,7 @@ from zetcd.operator.spec import Json, Spec, SpecPart, Template
 ARCHIVE_CHECK: Final = "Check"
 
 
-class Waits(Struct, frozen=True):
+class Timeouts(Struct, frozen=True):
     """The delays and timeouts used by the operator's rules, in seconds."""
 
     #: How long the other members must have been ready before a member is restarted or removed.
@@ -125,7 +125,7 @@ class Claim(Struct, frozen=True, kw_only=True):
         return self.known_uid not in ("", self.uid)
 
     @property
-    def orders(self) -> list[str]:
+    def restore_ids(self) -> list[str]:
         """The restore ids in ``restores``, as a list."""
         return self.restores.split(",") if self.restores else []
 
@@ -194,7 +194,7 @@ class Archive(Struct, frozen=True):
     window_start: float = 0
 
 
-class MemberAnswer(Struct, frozen=True, kw_only=True):
+class MemberReport(Struct, frozen=True, kw_only=True):
     """The state that a running member reports about itself."""
 
     #: The member's health verdict, or None if the member did not respond on its client port. In that case, ``error``
@@ -257,7 +257,7 @@ class SpecRefusal(Struct, frozen=True):
     text: str
 
 
-class World(Struct, frozen=True, kw_only=True):
+class ObservedState(Struct, frozen=True, kw_only=True):
     """The observed state of one EtcdCluster resource, its objects and its members."""
 
     now: float
@@ -265,7 +265,7 @@ class World(Struct, frozen=True, kw_only=True):
     namespace: str
     uid: str
     spec: Spec
-    waits: Waits = Waits()
+    waits: Timeouts = Timeouts()
     is_deleted: bool = False
     #: The reason that zetcd's configuration check or the API server rejected the new spec, if any.
     refusal: SpecRefusal | None = None
@@ -286,7 +286,7 @@ class World(Struct, frozen=True, kw_only=True):
     member_bundle: Bundle | None = None
     client_bundle: Bundle | None = None
     #: Each member's response, keyed by member name.
-    answers: dict[str, MemberAnswer] = field(default_factory=dict)
+    answers: dict[str, MemberReport] = field(default_factory=dict)
     #: The member list from a linearizable read, or None if there is no leader or the leader did not respond.
     members: tuple[Member, ...] | None = None
     alarms: tuple[AlarmMember, ...] = ()

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from zetcd.config.urls import CLIENT_SCHEMES, is_secure, names_file, parse_url, socket_path
+from zetcd.config.urls import CLIENT_SCHEMES, is_secure, is_unix_socket, parse_url, socket_path
 from zetcd.errors import PortInUse
 from zetcd.runtime.listening import listening_socket
 
@@ -49,7 +49,7 @@ def bind_listeners(
 
 
 def _bind(url: str, key: str, *, is_shared: bool) -> socket.socket:
-    if names_file(url):
+    if is_unix_socket(url):
         return _bind_file(Path(socket_path(url)))
     address = parse_url(url, CLIENT_SCHEMES)
     listener, where = listening_socket(address.host, address.port)

@@ -28,7 +28,7 @@ from zetcd.runtime.flood_gate import FloodGate
 from zetcd.runtime.listener_check import descriptor_problem, file_problem
 from zetcd.runtime.listening import UNREAD_FRAMES_MAX, listening_endpoint
 from zetcd.runtime.native_connections import Connections
-from zetcd.runtime.native_keys import Doorkeeper, NativeKeys
+from zetcd.runtime.native_keys import NativeKeys, ZapHandler
 from zetcd.runtime.sockets.binding import bind
 from zetcd.runtime.sockets.calls import receive_routed, send_routed
 from zetcd.runtime.sockets.pyzmq_calls import has_input, origin_of
@@ -150,8 +150,8 @@ class ZmqClientSocket:
         # An IPv6 socket also accepts IPv4 connections.
         socket.setsockopt(zmq.IPV6, 1)
         #: The handler that decides which clients may connect. The actor must poll it in addition to this socket.
-        self.doorkeeper = Doorkeeper(context, keys, socket) if keys is not None else None
-        on_failure = None if self.doorkeeper is None else self.doorkeeper.handshake_failed
+        self.zap_handler = ZapHandler(context, keys, socket) if keys is not None else None
+        on_failure = None if self.zap_handler is None else self.zap_handler.handshake_failed
         #: The connection monitor. The actor must poll it along with this socket.
         self.connections = Connections(context, socket, on_failure)
         self._gate = FloodGate()
@@ -183,30 +183,30 @@ class ZmqClientSocket:
 
     def receive(self, limit: int) -> list[ClientFrame]:
         """Return up to ``limit`` messages without blocking, and authorize any new connections."""
-        if self.doorkeeper is not None:
-            return self._receive_with_owners(self.doorkeeper, limit)
+        if self.zap_handler is not None:
+            return self._receive_with_owners(self.zap_handler, limit)
         messages = receive_routed(self._socket, limit, _HELLO_KIND)
-        self.connections.follow(is_drained=len(messages) < limit)
+        self.connections.read_events(is_drained=len(messages) < limit)
         if len(messages) == limit or self._gate.frames:
-            self._gate.note_read(len(messages), limit)
+            self._gate.record_read(len(messages), limit)
         return [
-            ClientFrame(parts[0], parts[1]) if len(parts) == 2 else self._unusual(parts)
+            ClientFrame(parts[0], parts[1]) if len(parts) == 2 else self._from_multipart(parts)
             for parts in messages
         ]
 
-    def _unusual(self, parts: list[bytes], owner: KeyOwner | None = None) -> ClientFrame:
+    def _from_multipart(self, parts: list[bytes], owner: KeyOwner | None = None) -> ClientFrame:
         """Convert a message that has extra parts to a `ClientFrame`.
 
         Such a message is either malformed or a HELLO with the sender's connection details attached.
         """
         if len(parts) != 4:
             return ClientFrame(parts[0], None)
-        self.connections.greeted(parts[0], int(parts[2]))
+        self.connections.record_hello(parts[0], int(parts[2]))
         return ClientFrame(parts[0], parts[1], owner, plain_address(parts[3].decode()))
 
-    def _receive_with_owners(self, door: Doorkeeper, limit: int) -> list[ClientFrame]:
+    def _receive_with_owners(self, door: ZapHandler, limit: int) -> list[ClientFrame]:
         """Receive messages through pyzmq, which attaches the connection's identity and key to each frame."""
-        door.answer()
+        door.handle_requests()
         messages: list[tuple[bytes, zmq.Frame]] = []
         read = self._socket.recv
         while len(messages) < limit and has_input(self._socket):
@@ -214,19 +214,19 @@ class ZmqClientSocket:
             messages.append((read(_NOBLOCK), read(_NOBLOCK, False)))
             if messages[-1][1].more:
                 self._discard_rest()
-        self.connections.follow(is_drained=len(messages) < limit)
+        self.connections.read_events(is_drained=len(messages) < limit)
         if len(messages) == limit or self._gate.frames:
-            self._gate.note_read(len(messages), limit)
+            self._gate.record_read(len(messages), limit)
         received = [self._with_owner(door, routing_id, part) for routing_id, part in messages]
         return [each for each in received if each is not None]
 
     def _with_owner(
-        self, door: Doorkeeper, routing_id: bytes, part: zmq.Frame
+        self, door: ZapHandler, routing_id: bytes, part: zmq.Frame
     ) -> ClientFrame | None:
         """Convert a message from an encrypted connection to a `ClientFrame`, or return None to ignore it."""
         if part.more:
             return ClientFrame(routing_id, None)
-        frame, mark, marks = part.bytes, door.mark_of(part), self.connections.marks
+        frame, mark, marks = part.bytes, door.connection_tag(part), self.connections.marks
         if marks.get(routing_id, mark) != mark:
             # The routing id of a closed connection has been taken over by another connection.
             self.connections.closing.setdefault(routing_id, False)
@@ -238,7 +238,7 @@ class ZmqClientSocket:
             # Ignore the message. The client will find out why it was rejected when it retries the handshake.
             return None
         marks[routing_id] = mark
-        return self._unusual([routing_id, frame, *origin_of(part)], owner)
+        return self._from_multipart([routing_id, frame, *origin_of(part)], owner)
 
     def take_closed(self) -> list[bytes]:
         return self.connections.take_closed() if self.connections.closing else []
@@ -269,7 +269,7 @@ class ZmqClientSocket:
         return SendResult.SENT if is_sent else SendResult.FULL
 
     def close(self, linger_ms: int = 0) -> None:
-        if self.doorkeeper is not None:
-            self.doorkeeper.close()
+        if self.zap_handler is not None:
+            self.zap_handler.close()
         self.connections.close()
         self._socket.close(linger_ms)

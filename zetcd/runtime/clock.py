@@ -18,11 +18,11 @@ class Clock(Protocol):
         """Return the monotonic time in seconds. Values are not comparable across machines or reboots."""
         ...
 
-    def worked(self) -> float:
+    def cpu_seconds(self) -> float:
         """Return the CPU time used by this thread, in seconds."""
         ...
 
-    def waited(self) -> float:
+    def run_queue_seconds(self) -> float:
         """Return the time that this thread has spent waiting for a CPU, in seconds."""
         ...
 
@@ -34,11 +34,11 @@ class SystemClock:
         """Return CLOCK_MONOTONIC in seconds."""
         return monotonic()
 
-    def worked(self) -> float:
+    def cpu_seconds(self) -> float:
         """Return CLOCK_THREAD_CPUTIME_ID in seconds."""
         return thread_time()
 
-    def waited(self) -> float:
+    def run_queue_seconds(self) -> float:
         """Return this thread's run queue wait time in seconds, or 0 if the kernel does not report it."""
         try:
             return int(Path("/proc/thread-self/schedstat").read_bytes().split()[1]) / 1e9

@@ -47,7 +47,7 @@ class FloodGate:
         #: Whether a warning has already been logged for the current backlog.
         self._has_warned = False
 
-    def note_read(self, count: int, limit: int) -> None:
+    def record_read(self, count: int, limit: int) -> None:
         """Record that ``count`` frames were read. Reading fewer than ``limit`` means that the socket is drained."""
         if count < limit:
             self.frames = self._first_bytes = 0
@@ -66,7 +66,7 @@ class FloodGate:
     def _measure(self) -> None:
         if self.is_closed:
             trim_heap()
-        size = _own_bytes()
+        size = _resident_bytes()
         self._first_bytes = self._first_bytes or size
         is_over = size - self._first_bytes > self._growth_bytes_max
         if is_over != self.is_closed:
@@ -80,7 +80,7 @@ class FloodGate:
         option = _SO_ATTACH_FILTER if is_closed else _SO_DETACH_FILTER
         for descriptor in self._listeners:
             # A sandbox may not support socket filters.
-            with suppress(OSError), _borrowed(descriptor) as listener:
+            with suppress(OSError), _borrow_socket(descriptor) as listener:
                 listener.setsockopt(socket.SOL_SOCKET, option, program)
         self.is_closed = is_closed
         if is_closed and not self._has_warned:
@@ -92,7 +92,7 @@ class FloodGate:
 
 
 @contextmanager
-def _borrowed(descriptor: int) -> Iterator[socket.socket]:
+def _borrow_socket(descriptor: int) -> Iterator[socket.socket]:
     """Wrap a libzmq file descriptor in a socket object without taking ownership of it.
 
     Raise `OSError` if the descriptor is not a socket.
@@ -107,13 +107,13 @@ def _borrowed(descriptor: int) -> Iterator[socket.socket]:
 def _listeners() -> Iterator[int]:
     """Yield the file descriptors of this process's listening TCP sockets."""
     for path in Path("/proc/self/fd").iterdir():
-        with suppress(OSError), _borrowed(int(path.name)) as each:
+        with suppress(OSError), _borrow_socket(int(path.name)) as each:
             is_tcp = each.family in (socket.AF_INET, socket.AF_INET6)
             if is_tcp and each.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
                 yield each.fileno()
 
 
-def _own_bytes() -> int:
+def _resident_bytes() -> int:
     """Return this process's resident memory, excluding file-backed pages."""
     _, resident, shared, *_ = Path("/proc/self/statm").read_text(encoding="ascii").split()
     return (int(resident) - int(shared)) * mmap.PAGESIZE

@@ -24,9 +24,9 @@ from jwt import InsecureKeyLengthWarning, InvalidSignatureError, PyJWS, PyJWTErr
 from jwt.algorithms import HMACAlgorithm
 
 from zetcd.config.auth_token import JwtOptions
-from zetcd.core.auth import Records
+from zetcd.core.auth import AuthRecords
 from zetcd.core.auth.jwt import check_claims, claims_for, user_in
-from zetcd.core.auth.tokens import Proof
+from zetcd.core.auth.tokens import VerifiedToken
 from zetcd.errors import InvalidAuthToken, TokensVerifyOnly
 from zetcd.messages.auth import AuthState
 from zetcd.runtime.tls.contexts import WatchedFiles
@@ -66,7 +66,7 @@ class Keys(NamedTuple):
 
     #: The signing key, or None if this member can only verify tokens.
     signing: PrivateKey | bytes | None
-    checking: tuple[PublicKey | bytes, ...]
+    verifying: tuple[PublicKey | bytes, ...]
 
 
 def read_keys(options: JwtOptions) -> Keys:
@@ -133,7 +133,7 @@ class JwtTokens:
         self._method = options.sign_method
         self._wall_seconds = wall_seconds
         self._files = WatchedFiles(tuple(filter(None, (options.priv_key, options.pub_key))))
-        self._withdrawals = 0
+        self._revocations = 0
         self._keys = read_keys(options)
         if self._method in _HASHES:
             self._signer = PyJWS(algorithms=())
@@ -148,7 +148,7 @@ class JwtTokens:
         Log a warning if a key is too short.
         """
         algorithm = self._signer.get_algorithm_by_name(self._method)
-        for key in keys.checking:
+        for key in keys.verifying:
             try:
                 weakness = algorithm.check_key_length(algorithm.prepare_key(key))
             except PyJWTError as error:
@@ -158,7 +158,7 @@ class JwtTokens:
             if weakness:
                 structlog.get_logger().warning("JWT key is weak", reason=weakness)
 
-    def follow_files(self) -> None:
+    def reload_if_changed(self) -> None:
         """Reload the keys if the files have changed. This is called from a background thread."""
         if not self._files.have_changed():
             return
@@ -172,7 +172,7 @@ class JwtTokens:
             log.warning("failed to reload JWT keys; keeping the previous keys", error=str(error))
         else:
             self._keys = keys
-            self._withdrawals += any(key not in self._keys.checking for key in before.checking)
+            self._revocations += any(key not in self._keys.verifying for key in before.verifying)
             log.info("reloaded JWT keys", files=self._files.paths)
 
     def issue(self, user: str, state: AuthState) -> str:
@@ -181,29 +181,29 @@ class JwtTokens:
         claims = claims_for(user, state.revision, self._options, self._wall_seconds())
         return self._signer.encode(claims, self._keys.signing, self._method)
 
-    def read(self, text: str, records: Records) -> Proof | None:
+    def read(self, text: str, records: AuthRecords) -> VerifiedToken | None:
         """See `Tokens.read`.
 
         A password change made after the token was issued is detected during the permission check.
         """
         now = self._wall_seconds()
-        claims = self._verified(text)
+        claims = self._verified_claims(text)
         if claims is None:
             raise InvalidAuthToken("the token is malformed or was not signed with a known key")
         caller, expires_at = check_claims(claims, self._options, now)
-        return Proof(caller, min(expires_at, now + RECHECK_SECONDS))
+        return VerifiedToken(caller, min(expires_at, now + RECHECK_SECONDS))
 
-    def withdrawals(self) -> int:
-        return self._withdrawals
+    def revocations(self) -> int:
+        return self._revocations
 
     def signed_user(self, text: str) -> str:
-        return user_in(self._verified(text) or b"")
+        return user_in(self._verified_claims(text) or b"")
 
-    def _verified(self, text: str) -> bytes | None:
+    def _verified_claims(self, text: str) -> bytes | None:
         """Return a token's claims if it was signed with a known key, and None otherwise."""
         if len(text) > TOKEN_CHARS_MAX or not text.isascii():
             return None
-        for key in self._keys.checking:
+        for key in self._keys.verifying:
             try:
                 claims: bytes = self._signer.decode(text, key, (self._method,))
             except InvalidSignatureError:

@@ -16,13 +16,13 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from zetcd.common.name_lookup import in_url, socket_address
-from zetcd.config.urls import decoded_host, names_file, socket_path
+from zetcd.config.urls import decoded_host, is_unix_socket, socket_path
 from zetcd.errors import ConfigError, PortInUse, Problem
 from zetcd.runtime.keep_alive import keep_alive
 
 #: How long to wait for a port to become free. After a supervisor is killed, the kernel takes a moment to terminate its
 #: actors.
-PORT_PATIENCE_SECONDS: Final = 1.0
+PORT_TIMEOUT_SECONDS: Final = 1.0
 #: The maximum number of unread frames per connection in a ZeroMQ socket. Beyond this limit, TCP backpressure slows the
 #: sender down. libzmq 4.3.5 aborts if a connection breaks while its queue is full and a ZMTP PING is pending, so the
 #: limit is set far above the number of frames that the protocols allow in flight.
@@ -72,7 +72,7 @@ def listening_endpoint(endpoint: str) -> str:
 def check_listen_urls(
     urls: Iterable[tuple[str, str]],
     *,
-    patience_seconds: float = PORT_PATIENCE_SECONDS,
+    patience_seconds: float = PORT_TIMEOUT_SECONDS,
     pause: Callable[[float], None] = time.sleep,
 ) -> None:
     """Check that each URL is available by briefly binding it.
@@ -99,7 +99,7 @@ def check_listen_urls(
 
 
 def _try_bind(url: str) -> OSError | None:
-    if names_file(url):
+    if is_unix_socket(url):
         return _try_directory(Path(socket_path(url)).absolute().parent)
     parts = urlsplit(url)
     try:
@@ -127,7 +127,7 @@ def _unusable(key: str, url: str, error: OSError) -> ConfigError:
         f"this machine cannot listen on that address: {error.strerror}",
         "use one of this machine's addresses",
     )
-    if names_file(url):
+    if is_unix_socket(url):
         why = f"cannot create a socket in {error.filename}: {error.strerror}"
         advice = f"create the directory and make it writable by user {os.geteuid()}"
     return ConfigError(problems=[Problem(key, f'"{url}"', why, advice)])

@@ -52,7 +52,7 @@ class Address(NamedTuple):
         return f"{self.role.name.lower().replace('_', '-')}-{self.instance}"
 
 
-class Received(NamedTuple):
+class ReceivedMessage(NamedTuple):
     """A received message and its sender."""
 
     sender: Address
@@ -78,7 +78,7 @@ class Mailbox(Protocol):
         """Send an already encoded message."""
         ...
 
-    def receive(self, limit: int) -> list[Received]:
+    def receive(self, limit: int) -> list[ReceivedMessage]:
         """Return up to ``limit`` messages without blocking.
 
         Exactly one `Hello` is returned for each new incarnation of a neighbour.
@@ -211,9 +211,9 @@ class ZmqMailbox:
         known = self._neighbours.get(neighbour)
         return 0 if known is None else known.incarnation
 
-    def receive(self, limit: int) -> list[Received]:
+    def receive(self, limit: int) -> list[ReceivedMessage]:
         """Return up to ``limit`` messages without blocking."""
-        received: list[Received] = []
+        received: list[ReceivedMessage] = []
         frames = self._pipes.receive(limit)
         for frame in frames:
             envelope = frame[:_ENVELOPE_BYTES]
@@ -221,13 +221,13 @@ class ZmqMailbox:
             if sender is not None:
                 message = self._decode(memoryview(frame)[_ENVELOPE_BYTES:])
                 if type(message) is not Hello:
-                    # Bypass the `Received` constructor to avoid running interpreted code for every message.
+                    # Bypass the `ReceivedMessage` constructor to avoid running interpreted code for every message.
                     fields = (sender.address, sender.incarnation, message)
-                    received.append(tuple.__new__(Received, fields))
+                    received.append(tuple.__new__(ReceivedMessage, fields))
         self.has_more = len(frames) == limit
         return received
 
-    def _identify(self, envelope: bytes, received: list[Received]) -> _Neighbour | None:
+    def _identify(self, envelope: bytes, received: list[ReceivedMessage]) -> _Neighbour | None:
         """Return the sender of a message, or None if the message should be dropped.
 
         If the sender has a new incarnation, record it and append a `Hello` to ``received``.
@@ -249,7 +249,7 @@ class ZmqMailbox:
             neighbour.outbox.clear()
             self._pipes.reconnect(neighbour.pipe)
             self._greet(sender)
-            received.append(Received(sender, incarnation, Hello()))
+            received.append(ReceivedMessage(sender, incarnation, Hello()))
         if meant_for != self.incarnation:
             return None
         self._senders[envelope] = neighbour

@@ -48,10 +48,10 @@ class Connections:
         #: Maps the routing id of each closed connection to whether all of its messages have been read.
         self.closing: dict[bytes, bool] = {}
 
-    def follow(self, *, is_drained: bool) -> None:
+    def read_events(self, *, is_drained: bool) -> None:
         """Read the monitor's events.
 
-        Call this method after each socket read, and before passing any of the new messages to `greeted`.
+        Call this method after each socket read, and before passing any of the new messages to `record_hello`.
 
         Args:
             is_drained: Whether the most recent read emptied the socket.
@@ -67,7 +67,7 @@ class Connections:
                 elif self._on_handshake_failure is not None:
                     self._on_handshake_failure(value)
 
-    def greeted(self, routing_id: bytes, descriptor: int) -> None:
+    def record_hello(self, routing_id: bytes, descriptor: int) -> None:
         """Record the connection on which a HELLO arrived."""
         self._by_descriptor.setdefault(descriptor, set()).add(routing_id)
 

@@ -5,7 +5,7 @@ clients while it waits for the response. The gateway handles a few of these requ
 in-memory table.
 
 Invariants
-    - Nothing in this module blocks except `NativeKeys.follow_files`, which runs in a background thread.
+    - Nothing in this module blocks except `NativeKeys.reload_if_changed`, which runs in a background thread.
     - If a key file is unreadable or invalid, the previous keys remain in effect.
     - A key is revoked only if it is missing in two consecutive polls, because the file is briefly empty while it is
       being rewritten.
@@ -26,7 +26,7 @@ from zmq.utils import z85
 from zetcd.common.keys.curve import KeyOwner, UnusableKeys, read_pair, read_public
 from zetcd.common.name_lookup import plain_address
 from zetcd.config import Config
-from zetcd.config.rules import shown
+from zetcd.config.rules import format_value
 from zetcd.errors import ConfigError, Problem
 from zetcd.runtime.sockets.pyzmq_calls import has_input
 from zetcd.runtime.tls.contexts import WatchedFiles
@@ -35,7 +35,7 @@ from zetcd.telemetry.rate_limited_log import RateLimitedLog
 #: The ZAP endpoint, which is shared by all sockets in a context.
 _ENDPOINT: Final = "inproc://zeromq.zap.01"
 #: The maximum number of ZAP requests to handle per event loop iteration.
-_ANSWERS_PER_TURN_MAX: Final = 64
+_RESPONSES_PER_ITERATION_MAX: Final = 64
 _VERSION: Final = b"1.0"
 _REASONS: Final = {
     int(zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH): "the client is not using encryption",
@@ -60,29 +60,29 @@ class NativeKeys:
             ConfigError: a key file is unreadable or invalid.
         """
         self._client_keys_file = client_keys_file
-        with _naming("native-key-file"):
+        with _setting_errors("native-key-file"):
             self.pair = read_pair(key_file)
-        with _naming("native-client-keys-file"):
+        with _setting_errors("native-client-keys-file"):
             self._clients = read_public(client_keys_file) if client_keys_file else None
         #: The client keys that were in the file when it was last polled.
         self._listed = self._clients or {}
         self._key_file = WatchedFiles((key_file,))
         self._client_files = WatchedFiles((client_keys_file,) if client_keys_file else ())
-        #: The keys that were removed or reassigned to another user since the last `take_withdrawn`.
-        self._withdrawn: deque[bytes] = deque()
+        #: The keys that were removed or reassigned to another user since the last `take_revoked`.
+        self._revoked: deque[bytes] = deque()
         #: Whether the key in the key file no longer matches `pair`.
         self.is_outdated = False
 
-    def follow_files(self) -> None:
+    def reload_if_changed(self) -> None:
         """Reload the key files if they have changed."""
         log = structlog.get_logger()
         try:
             if self._client_files.have_changed():
                 previous, self._listed = self._listed, read_public(self._client_keys_file)
-                self._admit(previous | self._listed)
+                self._set_client_keys(previous | self._listed)
                 log.info("reloaded client keys", keys=len(self._listed))
             elif self._clients and self._clients is not self._listed:
-                self._admit(self._listed)
+                self._set_client_keys(self._listed)
             if self._key_file.have_changed():
                 self.is_outdated = read_pair(*self._key_file.paths).public != self.pair.public
         except UnusableKeys as error:
@@ -92,14 +92,14 @@ class NativeKeys:
                 self._listed = self._clients or {}
             log.warning("failed to reload keys; keeping the previous keys", error=str(error))
 
-    def _admit(self, clients: dict[bytes, str]) -> None:
+    def _set_client_keys(self, clients: dict[bytes, str]) -> None:
         """Replace the allowed client keys, revoking any that were removed or reassigned to another user."""
         before, self._clients = self._clients or {}, clients
-        self._withdrawn.extend(key for key, name in before.items() if clients.get(key) != name)
+        self._revoked.extend(key for key, name in before.items() if clients.get(key) != name)
 
-    def take_withdrawn(self) -> set[bytes]:
+    def take_revoked(self) -> set[bytes]:
         """Return the keys revoked since the previous call. The caller must close their connections."""
-        return {self._withdrawn.popleft() for _ in range(len(self._withdrawn))}
+        return {self._revoked.popleft() for _ in range(len(self._revoked))}
 
     def user_of(self, key: bytes) -> str | None:
         """Return the user who owns a public key.
@@ -111,11 +111,11 @@ class NativeKeys:
 
 
 @contextmanager
-def _naming(setting: str) -> Iterator[None]:
+def _setting_errors(setting: str) -> Iterator[None]:
     try:
         yield
     except UnusableKeys as error:
-        problem = Problem(setting, shown(error.path), error.why, error.mend)
+        problem = Problem(setting, format_value(error.path), error.why, error.mend)
         raise ConfigError(problems=[problem]) from None
 
 
@@ -130,7 +130,7 @@ def native_keys(config: Config) -> NativeKeys | None:
     return NativeKeys(config.native_key_file, config.native_client_keys_file)
 
 
-class Doorkeeper:
+class ZapHandler:
     """Handles ZeroMQ's ZAP requests to authenticate new clients. There is one instance per process."""
 
     def __init__(
@@ -153,21 +153,21 @@ class Doorkeeper:
         socket.setsockopt(zmq.ZAP_ENFORCE_DOMAIN, 1)
         self._connections_count = 0
 
-    def answer(self) -> None:
+    def handle_requests(self) -> None:
         """Respond to pending ZAP requests, up to a fixed limit per call."""
         now = time.monotonic()
-        for _ in range(_ANSWERS_PER_TURN_MAX):
+        for _ in range(_RESPONSES_PER_ITERATION_MAX):
             if not has_input(self.inbox):
                 break
-            self._answer(self.inbox.recv_multipart(zmq.NOBLOCK), now)
+            self._respond(self.inbox.recv_multipart(zmq.NOBLOCK), now)
 
     def handshake_failed(self, reason: int) -> None:
         """Log a client handshake that failed before ZeroMQ sent a ZAP request."""
         why = _REASONS.get(reason, "the client violated the handshake protocol")
         self._warnings.warn(_REFUSED, why, time.monotonic())
 
-    def _answer(self, question: list[bytes], now: float) -> None:
-        _, request_id, _, address, _, _, key = question
+    def _respond(self, query: list[bytes], now: float) -> None:
+        _, request_id, _, address, _, _, key = query
         public = z85.encode(key)
         is_welcome = self._keys.user_of(public) is not None
         if not is_welcome:
@@ -185,7 +185,7 @@ class Doorkeeper:
         self.inbox.send_multipart([_VERSION, request_id, *status, mark, b""], zmq.NOBLOCK)
 
     @staticmethod
-    def mark_of(frame: zmq.Frame) -> str:
+    def connection_tag(frame: zmq.Frame) -> str:
         """Return the tag that identifies the connection on which a frame was received."""
         return str(frame.get("User-Id"))
 

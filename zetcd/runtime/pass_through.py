@@ -23,7 +23,7 @@ from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
 _READ_BYTES_MAX: Final = 64 * 1024
 #: The maximum number of connections to accept before yielding to other work.
-_ACCEPTS_AT_ONCE: Final = 64
+_ACCEPTS_PER_BATCH: Final = 64
 #: How long to stop accepting connections after the process runs out of file descriptors.
 _PAUSE_SECONDS: Final = 0.1
 
@@ -74,9 +74,9 @@ class PassThrough:
             self.loop.add_reader(listener.fileno(), self._accept, listener)
 
     def _accept(self, listener: socket.socket) -> None:
-        for _ in range(_ACCEPTS_AT_ONCE):
+        for _ in range(_ACCEPTS_PER_BATCH):
             try:
-                self._pass(listener.accept()[0])
+                self._proxy(listener.accept()[0])
             except (BlockingIOError, ConnectionError):
                 return
             except OSError as error:
@@ -85,7 +85,7 @@ class PassThrough:
                 self.loop.call_later(_PAUSE_SECONDS, self._listen, listener)
                 return
 
-    def _pass(self, client: socket.socket) -> None:
+    def _proxy(self, client: socket.socket) -> None:
         if len(self.connections) >= self._connections_max:
             client.close()
             self.failed("the gateway.connections-max limit has been reached")
@@ -142,7 +142,7 @@ class _Connection:
             data = sender.recv(_READ_BYTES_MAX)
             if not data:
                 self._end(sender, receiver)
-            elif rest := _unsent(receiver, data):
+            elif rest := _send_some(receiver, data):
                 self._loop.remove_reader(sender.fileno())
                 self._loop.add_writer(receiver.fileno(), self._send_rest, sender, receiver, rest)
         except BlockingIOError:
@@ -152,7 +152,7 @@ class _Connection:
 
     def _send_rest(self, sender: socket.socket, receiver: socket.socket, data: bytes) -> None:
         try:
-            rest = _unsent(receiver, data)
+            rest = _send_some(receiver, data)
         except OSError:
             self.close()
             return
@@ -180,7 +180,7 @@ class _Connection:
                 each.close()
 
 
-def _unsent(receiver: socket.socket, data: bytes) -> bytes:
+def _send_some(receiver: socket.socket, data: bytes) -> bytes:
     """Send as much data as the socket will accept, and return the unsent remainder."""
     try:
         return data[receiver.send(data) :]

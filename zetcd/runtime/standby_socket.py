@@ -2,7 +2,7 @@
 
 The socket requires no credentials, because the runtime directory is accessible only to the user that the member runs
 as. The apply actor binds the socket if the cluster is a standby, has taken part in a cutover, or has a replicator. Each
-message is a single frame containing a `LocalRequest` or a `LocalAnswer`.
+message is a single frame containing a `LocalRequest` or a `LocalResponse`.
 """
 
 from __future__ import annotations
@@ -14,26 +14,26 @@ from typing import Final
 import zmq
 
 from zetcd.config import Config
-from zetcd.config.loading import used_spare_runtime_dir
+from zetcd.config.loading import used_fallback_runtime_dir
 from zetcd.errors import NotConnected
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.standby import (
     KeysPage,
     KeysQuery,
-    LocalAnswer,
     LocalRequest,
+    LocalResponse,
     StandbyChange,
     StandbyQuery,
     StandbyStatus,
 )
 
 SOCKET_NAME: Final = "standby"
-_ANSWERS: Final = UnionDecoder(LocalAnswer)
+_RESPONSE_DECODER: Final = UnionDecoder(LocalResponse)
 
 
 def socket_path(config: Config) -> Path:
     """Return the path of the member's socket, which may not exist yet."""
-    spare = used_spare_runtime_dir(config)
+    spare = used_fallback_runtime_dir(config)
     if spare is not None and (spare / SOCKET_NAME).exists():
         return spare / SOCKET_NAME
     return Path(config.runtime_dir) / SOCKET_NAME
@@ -46,21 +46,21 @@ class MemberSocket:
         self._config = config
         self._socket: zmq.Socket[bytes] | None = None
 
-    def ask(self, request: StandbyQuery | StandbyChange, seconds: float = 2.0) -> StandbyStatus:
+    def request(self, request: StandbyQuery | StandbyChange, seconds: float = 2.0) -> StandbyStatus:
         """Send ``request`` and return the member's status after it has handled the request.
 
         Raises:
             NotConnected: no response arrived within ``seconds``. A requested change may still be applied.
         """
-        answer = self._exchange(request, seconds)
-        assert isinstance(answer, StandbyStatus)
-        return answer
+        response = self._exchange(request, seconds)
+        assert isinstance(response, StandbyStatus)
+        return response
 
     def keys(self, query: KeysQuery, seconds: float = 5.0) -> KeysPage:
-        """Return a page of keys. Raise the same errors as `ask`."""
-        answer = self._exchange(query, seconds)
-        assert isinstance(answer, KeysPage)
-        return answer
+        """Return a page of keys. Raise the same errors as `request`."""
+        response = self._exchange(query, seconds)
+        assert isinstance(response, KeysPage)
+        return response
 
     def _exchange(self, request: LocalRequest, seconds: float) -> object:
         deadline = monotonic() + seconds
@@ -68,7 +68,7 @@ class MemberSocket:
         if socket.poll(int(seconds * 1000), zmq.POLLOUT):
             socket.send(encode(request), zmq.NOBLOCK)
             if socket.poll(max(0, int((deadline - monotonic()) * 1000))):
-                return _ANSWERS.decode(socket.recv())
+                return _RESPONSE_DECODER.decode(socket.recv())
         # Disconnect, so that a late response is not mistaken for the response to the next request.
         self.close()
         raise NotConnected(f"no response from {socket_path(self._config)} within {seconds:g} s")

@@ -72,10 +72,10 @@ def _root_client(endpoints: Sequence[str], signer: Generation, trusted: str) -> 
 
 
 @contextmanager
-def connected(secret: ClusterSecret) -> Iterator[Client]:
+def connect_as_root(secret: ClusterSecret) -> Iterator[Client]:
     """Yield a client connected to the cluster's voting members, or raise `SetupError` if that fails."""
     trusted = client_authorities(secret.generations)
-    with _root_client(_voters(secret), secret.presented, trusted) as client:
+    with _root_client(_voters(secret), secret.active_generation, trusted) as client:
         yield client
 
 
@@ -84,10 +84,12 @@ def _voters(secret: ClusterSecret) -> list[str]:
     trusted, causes = client_authorities(secret.generations), []
     advice = "If these members no longer exist, copy join.secret from a running member."
     for endpoint in secret.endpoints:
-        cause = why_unreachable(endpoint, root_context(secret.presented, secret.generations))
+        cause = why_unreachable(
+            endpoint, root_context(secret.active_generation, secret.generations)
+        )
         if not cause:
             try:
-                with _root_client([endpoint], secret.presented, trusted) as client:
+                with _root_client([endpoint], secret.active_generation, trusted) as client:
                     voters = [e for e in client.member_list().members if not e.is_learner]
                     if client.cluster_id == secret.cluster_id:
                         return list(dict.fromkeys([endpoint, *client_urls(voters)]))
@@ -105,9 +107,9 @@ def _voters(secret: ClusterSecret) -> list[str]:
 def with_current_endpoints(secret: ClusterSecret) -> ClusterSecret:
     """Return the secret with the members that this machine's member knows, or unchanged if it does not respond."""
     own, trusted = secret.endpoints[:1], client_authorities(secret.generations)
-    if why_unreachable(own[0], root_context(secret.presented, secret.generations)):
+    if why_unreachable(own[0], root_context(secret.active_generation, secret.generations)):
         return secret
-    with suppress(ZetcdError), _root_client(own, secret.presented, trusted) as client:
+    with suppress(ZetcdError), _root_client(own, secret.active_generation, trusted) as client:
         urls = client_urls(client.member_list().members)
         return replace(secret, endpoints=tuple(dict.fromkeys([*own, *urls])))
     return secret

@@ -28,14 +28,14 @@ def disk_key_file(store: ObjectStore, cluster_id: int, recovery_file: Path) -> s
         NotArchived: the archive does not contain the cluster's keys.
         CorruptArchive: the recovery file cannot decrypt the keys.
     """
-    deposits = recovery.deposits(store, cluster_id)
+    deposits = recovery.list_archived_secrets(store, cluster_id)
     if not deposits:
         raise NotArchived(
             f"the archive's {recovery.FOLDER} folder does not contain the keys of cluster {cluster_id:016x}, so "
             f"{recovery_file} cannot restore it. To store the keys, run this on a member: zetcd rotate archive"
         )
     try:
-        secret = recovery.withdraw(store, deposits[-1], recovery_file)
+        secret = recovery.read_archived_secret(store, deposits[-1], recovery_file)
     except SetupError as error:
         raise CorruptArchive(str(error)) from None
     descriptor = os.memfd_create("zetcd")

@@ -19,13 +19,13 @@ from zetcd.config.installation import (
     URL_VARIABLE,
 )
 from zetcd.core.archive.hold import HOLD_NAME, NOTHING_ARCHIVED
-from zetcd.core.archive.summary import Summary
+from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.offline.owner import as_owner_of
 from zetcd.runtime.files.archive_hold import read_hold, read_summary, update_summary
 from zetcd.setup import admin, units
 from zetcd.setup.credentials import environment_text
-from zetcd.setup.host import Host, Readers
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.host import FileMode, Host
+from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ArchiveAccess, ClusterSecret
 
 #: How long the archiver may keep reporting an error. It retries after 2, 4 and 8 seconds.
@@ -43,14 +43,14 @@ _ASSIGNMENT: Final = re.compile(
 def write_target(host: Host, access: ArchiveAccess) -> None:
     """Write the file from which the archiver learns its URL and public key."""
     target = {URL_VARIABLE: access.url, RECIPIENT_VARIABLE: access.recipient}
-    host.write(host.directory / TARGET_NAME, environment_text(target), Readers.MEMBER)
+    host.write(host.directory / TARGET_NAME, environment_text(target), FileMode.MEMBER)
 
 
 def write_variables(host: Host, access: ArchiveAccess) -> None:
     """Write the files from which the archiver learns its credentials, URL and public key."""
     write_target(host, access)
     credentials = environment_text(access.variables)
-    host.write(host.directory / CREDENTIALS_NAME, credentials, Readers.ADMINISTRATOR)
+    host.write(host.directory / CREDENTIALS_NAME, credentials, FileMode.ADMINISTRATOR)
 
 
 def with_edits(host: Host, secret: ClusterSecret) -> ClusterSecret:
@@ -69,7 +69,7 @@ def write_retention(host: Host, retention: str) -> None:
     """Create the file that contains the archiver's retention flags, unless it exists."""
     path = host.directory / units.RETENTION_NAME
     if not path.exists():
-        host.write(path, environment_text({units.RETENTION_VARIABLE: retention}), Readers.MEMBER)
+        host.write(path, environment_text({units.RETENTION_VARIABLE: retention}), FileMode.MEMBER)
 
 
 def install_unit(host: Host, recipient: str) -> None:
@@ -79,8 +79,8 @@ def install_unit(host: Host, recipient: str) -> None:
     is_outdated = bool(text) and TARGET_NAME not in text
     write_retention(host, units.carried_flags(text, recipient) if is_outdated else units.RETENTION)
     if is_outdated:
-        host.write(path.with_name(f"{path.name}.old"), text, Readers.EVERYBODY)
-        host.write(path, units.archiver_unit(host), Readers.EVERYBODY)
+        host.write(path.with_name(f"{path.name}.old"), text, FileMode.EVERYBODY)
+        host.write(path, units.archiver_unit(host), FileMode.EVERYBODY)
     host.install_units({units.ARCHIVER: units.archiver_unit(host)})
 
 
@@ -111,13 +111,13 @@ def confirm(host: Host, secret: ClusterSecret, config: Config) -> None:
     Raises:
         SetupError: the member does not serve, or the archiver has exited, keeps failing or takes too long.
     """
-    if not host.is_system or not host.will("wait for the archiver's first success"):
+    if not host.is_system or not host.announce_change("wait for the archiver's first success"):
         return
-    with admin.connected(secret) as client:
+    with admin.connect_as_root(secret) as client:
         committed = client.status().raft_index
-    began = said_at = well_at = time.monotonic()
+    began = reported_at = well_at = time.monotonic()
     while True:
-        summary, now = read_summary(Path(config.wal_dir)) or Summary(), time.monotonic()
+        summary, now = read_summary(Path(config.wal_dir)) or ArchiveSummary(), time.monotonic()
         if summary.unrestorable:
             raise SetupError(
                 f"the recovery file cannot restore from the archive at {summary.destination}, because "
@@ -130,13 +130,13 @@ def confirm(host: Host, secret: ClusterSecret, config: Config) -> None:
                 return
         if not is_running or now > min(well_at + _FAILING_SECONDS, began + _SUCCESS_SECONDS):
             raise _failure(host, secret.archive)
-        if now > said_at + _PROGRESS_SECONDS:
-            said_at = now
-            say(f"  the archive has reached entry {archived_index(config)} of {committed}")
+        if now > reported_at + _PROGRESS_SECONDS:
+            reported_at = now
+            print_line(f"  the archive has reached entry {archived_index(config)} of {committed}")
         time.sleep(_POLL_SECONDS)
 
 
-def is_restorable(summary: Summary, url: str) -> bool:
+def is_restorable(summary: ArchiveSummary, url: str) -> bool:
     """Return whether the archiver writes to ``url`` and awaits no base backup, as it does after a change of keys."""
     return summary.destination == url and not summary.checkpoint_wanted
 

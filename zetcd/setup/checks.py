@@ -23,15 +23,15 @@ import psutil
 from zetcd.common.name_lookup import look_up, socket_address
 from zetcd.config import Config
 from zetcd.config.sections import GIB, MIB
-from zetcd.config.urls import HostPort, names_file, parse_url
+from zetcd.config.urls import HostPort, is_unix_socket, parse_url
 from zetcd.errors import ExitCode
-from zetcd.setup.member_config import place_of
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.member_config import member_address_of
+from zetcd.setup.report import SetupError, print_line
 
 #: The minimum memory required by an empty member and its archiver. The same minimum applies to disk space.
 _BYTES_MIN: Final = 400 * MIB
 #: A member's peak disk usage, as a multiple of its storage quota.
-_ROOM_QUOTAS: Final = 7
+_DISK_QUOTAS: Final = 7
 #: The memory required to keep the store in RAM, as a multiple of the store's size. With less memory, the store is kept
 #: on disk.
 _MEMORY_QUOTAS: Final = 3
@@ -62,16 +62,16 @@ class Measurements(NamedTuple):
     #: How far this machine's clock is ahead of the cluster's, in seconds.
     clock_offset: float
     memory_bytes: int
-    room_bytes: int
+    free_bytes: int
     sync_seconds: float
 
 
 def check_machine(config: Config, clock_offset: float = 0.0, port_flag: str = "--port") -> None:
     """Run all checks and print their results. Raise `SetupError` if any check fails."""
-    say("Checking this machine:")
+    print_line("Checking this machine:")
     failed = []
     for topic, grade, text in assess(config, _measure(config, clock_offset), port_flag):
-        say(f"  {grade:8}{topic:7}{text}")
+        print_line(f"  {grade:8}{topic:7}{text}")
         failed += [text] if grade is Grade.FAILED else []
     if failed:
         raise SetupError(f"this machine cannot run a member: {'; '.join(failed)}", ExitCode.CONFIG)
@@ -81,7 +81,7 @@ def assess(
     config: Config, found: Measurements, port_flag: str = "--port"
 ) -> Iterator[tuple[str, Grade, str]]:
     """Yield a topic, grade and message for each check."""
-    place, quota = place_of(config), config.quota_bytes() or 0
+    place, quota = member_address_of(config), config.quota_bytes() or 0
     if HostPort(place.address, 0).is_loopback:
         yield (
             "name",
@@ -103,7 +103,7 @@ def assess(
         yield "ports", Grade.OK, f"{', '.join(str(e.port) for e in _listeners(config))} are free"
     yield "clock", *_assess_clock(found)
     yield "memory", *_assess_size(found.memory_bytes, "of memory", _MEMORY_QUOTAS * quota + GIB)
-    yield "room", *_assess_size(found.room_bytes, "of free disk space", _ROOM_QUOTAS * quota)
+    yield "room", *_assess_size(found.free_bytes, "of free disk space", _DISK_QUOTAS * quota)
     sync = f"sync latency is {found.sync_seconds * 1000:.1f} ms"
     if found.sync_seconds > _SYNC_SECONDS_GOOD:
         yield (
@@ -148,7 +148,7 @@ def _measure(config: Config, clock_offset: float) -> Measurements:
         is_clock_synchronised=0 <= clock_state < _TIME_ERROR,
         clock_offset=clock_offset,
         memory_bytes=psutil.virtual_memory().total,
-        room_bytes=shutil.disk_usage(_nearest(Path(config.data_dir))).free,
+        free_bytes=shutil.disk_usage(_nearest(Path(config.data_dir))).free,
         sync_seconds=_sync_seconds(_nearest(Path(config.wal_dir))),
     )
 
@@ -157,7 +157,7 @@ def _listeners(config: Config) -> list[HostPort]:
     urls = config.listen_client_urls + config.listen_peer_urls
     urls += config.listen_metrics_urls
     urls += config.listen_native_client_urls if config.gateway.native_processes else ()
-    return [parse_url(url, ("http", "https", "tcp")) for url in urls if not names_file(url)]
+    return [parse_url(url, ("http", "https", "tcp")) for url in urls if not is_unix_socket(url)]
 
 
 def why_unusable(host: str, port: int) -> str:

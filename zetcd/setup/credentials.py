@@ -20,7 +20,7 @@ from zetcd.common.keys.authority import Subject, certificate_pem, common_name_of
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.config import Config
 from zetcd.config.installation import URL_VARIABLE
-from zetcd.setup.host import Host, Readers
+from zetcd.setup.host import FileMode, Host
 from zetcd.setup.report import SetupError
 from zetcd.setup.secret import DAY_SECONDS, Authority, ClusterSecret
 from zetcd.standby.variables import FILE_NAME as REPLICATOR_VARIABLES
@@ -38,19 +38,19 @@ def write_credentials(host: Host, secret: ClusterSecret, config: Config, now: fl
         "ca.crt": _trust(directory / "ca.crt", secret, (e.clients for e in trusted)),
         "peer-ca.crt": _trust(directory / "peer-ca.crt", secret, (e.members for e in trusted)),
         "token.pub": b"".join(map(authority.public_key_pem, token_keys)).decode(),
-        "token.key": secret.presented.token_key,
+        "token.key": secret.active_generation.token_key,
         "members.pub": "".join(each.native_public for each in trusted),
-        "members.key": secret.presented.native_secret,
+        "members.key": secret.active_generation.native_secret,
         "disk.keys": _disk_keys(directory / "disk.keys", secret),
     }
     for name, content in files.items():
-        host.write(directory / name, content, Readers.MEMBER)
+        host.write(directory / name, content, FileMode.MEMBER)
     renew_certificates(host, secret, config, now)
 
 
 def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: float) -> None:
     """Issue each certificate that is missing, is due for renewal, or no longer matches the configuration."""
-    clients, members = secret.presented.clients, secret.presented.members
+    clients, members = secret.active_generation.clients, secret.active_generation.members
     served = _hosts(config.advertise_client_urls) | {"localhost", "127.0.0.1", "::1", *_own_names()}
     peer = Subject(config.name, sorted(_hosts(config.initial_advertise_peer_urls)))
     # The server certificate must not be valid for client authentication, because its private key is readable by the
@@ -58,10 +58,10 @@ def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: f
     server = Subject("zetcd member", sorted(served), is_client=False)
     has_replicator = (host.directory / REPLICATOR_VARIABLES).exists()
     for name, issuer, subject, readers in (
-        ("peer", members, peer, Readers.MEMBER),
-        ("server", clients, server, Readers.MEMBER),
-        ("root", clients, Subject("root"), Readers.ADMINISTRATOR),
-        *([("standby", clients, Subject("root"), Readers.MEMBER)] if has_replicator else []),
+        ("peer", members, peer, FileMode.MEMBER),
+        ("server", clients, server, FileMode.MEMBER),
+        ("root", clients, Subject("root"), FileMode.ADMINISTRATOR),
+        *([("standby", clients, Subject("root"), FileMode.MEMBER)] if has_replicator else []),
     ):
         path = host.directory / f"{name}.crt"
         present = next(iter(_certificates(path)), None)
@@ -81,10 +81,10 @@ def write_profile(host: Host, secret: ClusterSecret, config: Config) -> None:
     profile["ZETCD_ENDPOINTS"] = ",".join(dict.fromkeys([*own, *secret.endpoints]))
     profile[URL_VARIABLE] = secret.archive.url
     profile[KEY_FILE_VARIABLE] = config.encryption_key_file
-    host.write(host.directory / "root.env", environment_text(profile), Readers.ADMINISTRATOR)
+    host.write(host.directory / "root.env", environment_text(profile), FileMode.ADMINISTRATOR)
 
 
-def private_key(host: Host, path: Path, readers: Readers) -> authority.PrivateKey:
+def private_key(host: Host, path: Path, readers: FileMode) -> authority.PrivateKey:
     """Load a private key from a file, or generate and save one if the file does not exist."""
     if path.exists():
         try:

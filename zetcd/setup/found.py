@@ -18,25 +18,25 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from zetcd.backup import catalog
-from zetcd.backup.points import RestorePoint, Target, find
+from zetcd.backup.points import RestorePoint, RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay, Progress
-from zetcd.backup.repository import Keys, StoredArchive
+from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.restore import restore
 from zetcd.backup.stores.age_keys import Identities
 from zetcd.config import Config
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.core.apply import Identity
 from zetcd.core.apply.auth_tables import WritableAuthTables
 from zetcd.core.archive.times import time_text
 from zetcd.errors import ExitCode, NotArchived
 from zetcd.messages.auth import AuthState, Role, User
-from zetcd.offline.restore import founders_of, make_member
+from zetcd.offline.restore import initial_members_of, make_member
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.setup import admin, archiving, install, recovery
 from zetcd.setup.checks import check_machine
 from zetcd.setup.host import Host
-from zetcd.setup.member_config import Place
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.member_config import MemberAddress
+from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ArchiveAccess, ClusterSecret, new_secret
 from zetcd.setup.standby.region import Primary
 
@@ -45,7 +45,7 @@ from zetcd.setup.standby.region import Primary
 _REVISION_BUMP: Final = 1_000_000_000
 
 
-class Restore(NamedTuple):
+class RestoreOptions(NamedTuple):
     """The options that select the data to restore with ``--restore``."""
 
     recovery_file: Path
@@ -53,10 +53,10 @@ class Restore(NamedTuple):
     url: str
     #: The cluster to restore from the archive. If empty, the most recent cluster is used.
     cluster: str
-    target: Callable[[StoredArchive], Target]
+    target: Callable[[StoredArchive], RestoreTarget]
 
 
-def init(host: Host, place: Place, url: str, primary: Primary | None = None) -> None:
+def init(host: Host, place: MemberAddress, url: str, primary: Primary | None = None) -> None:
     """Set up the first member of an empty cluster, or of a standby for ``primary``."""
     secret = install.earlier_secret(host)
     planned = install.plan(host, place, shared=primary.settings if primary else None)
@@ -78,11 +78,13 @@ def init(host: Host, place: Place, url: str, primary: Primary | None = None) -> 
     else:
         secret = _with_credentials(host, secret, access)
     make_data = partial(primary.copy_to, host, secret) if primary else _make_empty
-    _found(host, secret, planned, partial(make_data, planned.config))
-    _conclude(host, planned.config, host.recovery_file)
+    _bootstrap(host, secret, planned, partial(make_data, planned.config))
+    _print_summary(host, planned.config, host.recovery_file)
 
 
-def init_restored(host: Host, place: Place, order: Restore, progress: Progress) -> None:
+def init_restored(
+    host: Host, place: MemberAddress, order: RestoreOptions, progress: Progress
+) -> None:
     """Set up the first member of a new cluster, using data, users and keys restored from an archive."""
     secret, planned = install.earlier_secret(host), install.plan(host, place)
     config, url = planned.config, recovery.archive_named_in(order.recovery_file)
@@ -91,23 +93,23 @@ def init_restored(host: Host, place: Place, order: Restore, progress: Progress) 
     if secret is not None and (not secret.restores or secret.archive.recipient != recipient):
         raise _already_set_up(host, secret)
     if secret is not None and secret.cluster_id:
-        say(
+        print_line(
             "This machine has already been restored, so the restore will be skipped and the existing data kept."
         )
-        say(
+        print_line(
             f"To restore to a different point, stop all members, then move {host.directory} and the data "
             "directory aside on each machine."
         )
-        _found(host, _with_credentials(host, secret, access), planned, lambda: None)
+        _bootstrap(host, _with_credentials(host, secret, access), planned, lambda: None)
     else:
         if secret is None:
             install.require_no_data(config)
-        recovery.require_not_moved(recovery.opened(access), order.recovery_file)
+        recovery.require_not_moved(recovery.open_archive(access), order.recovery_file)
         check_machine(config)
         secret, make_data = _plan_restore(config, access, order, progress)
         _prepare(host, access)
-        _found(host, secret, planned, make_data)
-    _conclude(host, config, order.recovery_file)
+        _bootstrap(host, secret, planned, make_data)
+    _print_summary(host, config, order.recovery_file)
 
 
 def _with_credentials(host: Host, secret: ClusterSecret, given: ArchiveAccess) -> ClusterSecret:
@@ -128,8 +130,8 @@ def _already_set_up(host: Host, secret: ClusterSecret) -> SetupError:
 
 
 def _require_unused(access: ArchiveAccess) -> None:
-    store = recovery.opened(access)
-    if recovery.deposits(store) or catalog.archives_in(store):
+    store = recovery.open_archive(access)
+    if recovery.list_archived_secrets(store) or catalog.archives_in(store):
         raise SetupError(
             f"{access.url} already contains another cluster's archive. Specify an empty folder, or restore that "
             "cluster with: zetcd init --restore RECOVERY-FILE",
@@ -138,21 +140,21 @@ def _require_unused(access: ArchiveAccess) -> None:
 
 
 def _prepare(host: Host, access: ArchiveAccess) -> None:
-    say("Setting up:")
+    print_line("Setting up:")
     install.prepare_user(host, access)
     if not host.is_dry_run:
-        recovery.opened(access).check(f"{recovery.FOLDER}write-check")
+        recovery.open_archive(access).check(f"{recovery.FOLDER}write-check")
 
 
-def _found(
-    host: Host, secret: ClusterSecret, planned: install.Plan, make_data: Callable[[], None]
+def _bootstrap(
+    host: Host, secret: ClusterSecret, planned: install.InstallPlan, make_data: Callable[[], None]
 ) -> None:
     """Write the configuration and keys, create the data directory, and start the member.
 
     If a previous run finished creating the data directory, it is reused.
     """
     config = planned.config
-    if secret.cluster_id and not holds_log(config.wal_dir):
+    if secret.cluster_id and not contains_log(config.wal_dir):
         raise SetupError(
             "this member has lost its data. If the other members are running, start this member and it will "
             f"recover its data from them. If all members have been lost, move {host.directory} aside and run: "
@@ -162,15 +164,17 @@ def _found(
     if archiving.archived_index(config):
         recovery.require_mounted(secret.archive)
     install.write_files(host, secret, planned)
-    if not secret.cluster_id and host.will(f"initialize the data directory {config.data_dir}"):
-        with host.filling(Path(config.data_dir)):
+    if not secret.cluster_id and host.announce_change(
+        f"initialize the data directory {config.data_dir}"
+    ):
+        with host.creating_data_dir(Path(config.data_dir)):
             install.discard_unfinished(config)
-            if not holds_log(config.wal_dir):
+            if not contains_log(config.wal_dir):
                 make_data()
         endpoints = config.advertise_client_urls
         secret = replace(secret, cluster_id=config.cluster_id(), endpoints=endpoints)
         secret.save(host)
-    recovery.deposit(host, secret)
+    recovery.archive_secret(host, secret)
     install.start(host, secret)
     archiving.confirm(host, secret, config)
 
@@ -186,23 +190,25 @@ def _make_empty(config: Config) -> None:
             # No password matches the empty hash, but an administrator can set one later.
             users.save_user(User("root", roles=("root",)))
             users.save_state(AuthState(is_enabled=True))
-        store.found(Identity(config.cluster_id(), config.member_id()), founders_of(config), 0)
+        store.bootstrap(
+            Identity(config.cluster_id(), config.member_id()), initial_members_of(config), 0
+        )
         return store.backend
 
     make_member(config, fill)
 
 
 def _plan_restore(
-    config: Config, access: ArchiveAccess, order: Restore, progress: Progress
+    config: Config, access: ArchiveAccess, order: RestoreOptions, progress: Progress
 ) -> tuple[ClusterSecret, Callable[[], None]]:
     """Return the secret for the restored cluster and a function that restores its data."""
-    store, unseal = recovery.opened(access), Identities(order.recovery_file).unseal
+    store, unseal = recovery.open_archive(access), Identities(order.recovery_file).unseal
     there = catalog.archives_in(
-        store, Keys(unseal=unseal, disk_key_file=config.encryption_key_file)
+        store, ArchiveKeys(unseal=unseal, disk_key_file=config.encryption_key_file)
     )
-    deposits = recovery.deposits(store)
-    found = catalog.selected(there, access.url, order.cluster or _latest(there, deposits))
-    archive = catalog.newest_history(found, access.url, say)
+    deposits = recovery.list_archived_secrets(store)
+    found = catalog.select_archives(there, access.url, order.cluster or _latest(there, deposits))
+    archive = catalog.newest_history(found, access.url, print_line)
     own = [each for each in deposits if each.cluster_id == archive.cluster_id]
     if not own:
         text = (
@@ -210,20 +216,22 @@ def _plan_restore(
             "instead"
         )
         raise SetupError(text, ExitCode.DATA_DIR)
-    secret = recovery.withdraw(store, own[-1], order.recovery_file)
+    secret = recovery.read_archived_secret(store, own[-1], order.recovery_file)
     _require_stopped(access, order)
-    point, above = _find_point(archive, order, there), catalog.highest_revision(there, say)
+    point, above = _find_point(archive, order, there), catalog.highest_revision(there, print_line)
 
     def make_data() -> None:
         revision = restore(archive, point, config, _REVISION_BUMP, progress, above=above)
         end = f"The archive ends at {time_text(last)}." if (last := _last_change(archive)) else ""
-        say(f"  restored revision {revision} of cluster {archive.name}. {point.note or end}")
+        print_line(f"  restored revision {revision} of cluster {archive.name}. {point.note or end}")
 
     restores = deposits[-1].restores + 1
     return replace(secret, archive=access, cluster_id=0, restores=restores), make_data
 
 
-def _find_point(archive: StoredArchive, order: Restore, there: list[catalog.Named]) -> RestorePoint:
+def _find_point(
+    archive: StoredArchive, order: RestoreOptions, there: list[catalog.NamedArchive]
+) -> RestorePoint:
     """Find the requested restore point.
 
     If the restore point is not in this cluster's archive, the error lists the other clusters that might contain it.
@@ -245,7 +253,7 @@ def _last_change(archive: StoredArchive) -> int:
     return archive.time_of(contents.newest.last, contents) if contents.newest else 0
 
 
-def _latest(there: list[catalog.Named], deposits: list[recovery.Deposit]) -> str:
+def _latest(there: list[catalog.NamedArchive], deposits: list[recovery.ArchivedSecret]) -> str:
     """Return the id of the cluster to restore by default.
 
     The default is the most recently restored cluster, provided that no other cluster has a newer change. If there is no
@@ -256,26 +264,28 @@ def _latest(there: list[catalog.Named], deposits: list[recovery.Deposit]) -> str
     return f"{known[-1]:x}" if known and changed[known[-1]] == max(changed.values()) else ""
 
 
-def _require_stopped(access: ArchiveAccess, order: Restore) -> None:
+def _require_stopped(access: ArchiveAccess, order: RestoreOptions) -> None:
     """Raise `SetupError` if a member of any cluster in this archive is still running.
 
     This includes a cluster that has just been restored from the archive.
     """
-    store, file = recovery.opened(access), order.recovery_file
+    store, file = recovery.open_archive(access), order.recovery_file
     clusters: list[ClusterSecret] = []
-    for newest in {each.cluster_id: each for each in recovery.deposits(store)}.values():
+    for newest in {
+        each.cluster_id: each for each in recovery.list_archived_secrets(store)
+    }.values():
         # If one cluster's archived keys are damaged, it must still be possible to restore the other clusters.
         with suppress(SetupError):
-            clusters.append(recovery.withdraw(store, newest, file))
+            clusters.append(recovery.read_archived_secret(store, newest, file))
     clusters = [each for each in clusters if not order.url or each.archive.url == access.url]
     trusted = [generation for each in clusters for generation in each.generations]
     signers = {
-        url: each.presented
+        url: each.active_generation
         for each in clusters
         for url in recovery.known_endpoints(store, each, file)
     }
     for endpoint, signer in signers.items():
-        say(f"Checking that no member is running at {endpoint}")
+        print_line(f"Checking that no member is running at {endpoint}")
         if not admin.why_unreachable(endpoint, admin.root_context(signer, trusted)):
             raise SetupError(
                 f"the archived cluster is still running at {endpoint}. Use zetcd join to join it, or stop all of "
@@ -284,19 +294,19 @@ def _require_stopped(access: ArchiveAccess, order: Restore) -> None:
             )
 
 
-def _conclude(host: Host, config: Config, recovery_file: Path) -> None:
+def _print_summary(host: Host, config: Config, recovery_file: Path) -> None:
     if host.is_dry_run:
         return
-    say(
+    print_line(
         f"\n{config.name} {'serves' if host.is_system else 'is set up'} at {config.advertise_client_urls[0]}."
     )
     if recovery_file.exists():
-        say(
+        print_line(
             f"Move {recovery_file} to a safe location outside the cluster. You cannot restore from the archive "
             "without this file."
         )
     join = "zetcd join join.secret" + ("" if host.is_system else " --dir DIRECTORY")
-    say(
+    print_line(
         f"To add a machine to the cluster, copy {host.secret_file} to the new machine, then run this command "
         f"there: {join}"
     )

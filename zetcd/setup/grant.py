@@ -27,9 +27,9 @@ from zetcd.messages.auth import Permission, PermissionType
 from zetcd.messages.cluster import Member
 from zetcd.setup import admin
 from zetcd.setup.credentials import client_variables, environment_text, private_key
-from zetcd.setup.host import Host, Readers
+from zetcd.setup.host import FileMode, Host
 from zetcd.setup.member_config import check_name, native_url
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.rotate import require_begun
 from zetcd.setup.secret import DAY_SECONDS, ClusterSecret, Stage, own_secret
 
@@ -64,7 +64,7 @@ def grant(host: Host, order: Grant) -> None:
             "--prefix must not be empty; specify a key prefix such as /shop/", ExitCode.USAGE
         )
     secret, output = own_secret(host), Host(order.directory, is_system=False)
-    with admin.connected(secret) as client, output.locked():
+    with admin.connect_as_root(secret) as client, output.locked():
         members = client.member_list().members
         if secret.stage is Stage.BEGIN:
             require_begun(secret, members)
@@ -84,7 +84,7 @@ def grant(host: Host, order: Grant) -> None:
         else:
             client.user_grant_role(order.name, ROOT)
         expires = _write_files(output, secret, order, members)
-    _conclude(order, members, expires)
+    _print_summary(order, members, expires)
 
 
 def _check_name_is_free(client: Client, order: Grant, *, has_user: bool, has_role: bool) -> None:
@@ -115,12 +115,12 @@ def _claim(output: Host, owner: str) -> None:
         raise SetupError(
             f"{output.directory} already contains other files; specify a new directory with --out"
         )
-    output.write(file, owner, Readers.ADMINISTRATOR)
+    output.write(file, owner, FileMode.ADMINISTRATOR)
 
 
 def _new_password(output: Host) -> str:
     password = secrets.token_hex(24)
-    output.write(output.directory / "password", password, Readers.ADMINISTRATOR)
+    output.write(output.directory / "password", password, FileMode.ADMINISTRATOR)
     return password
 
 
@@ -132,7 +132,7 @@ def _write_files(
     expires = min(now + order.days * DAY_SECONDS, authority.expiry(issuer.certificate))
 
     def certificate(stem: str, user: str) -> str:
-        key = private_key(output, output.directory / f"{stem}.key", Readers.ADMINISTRATOR)
+        key = private_key(output, output.directory / f"{stem}.key", FileMode.ADMINISTRATOR)
         issued = authority.issue(issuer, authority.Subject(user), key, now, expires)
         return authority.certificate_pem(issued.certificate).decode()
 
@@ -144,11 +144,11 @@ def _write_files(
         "members.pub": "".join(each.native_public for each in secret.generations),
         "client.env": environment_text(variables),
     }.items():
-        output.write(output.directory / name, content, Readers.ADMINISTRATOR)
+        output.write(output.directory / name, content, FileMode.ADMINISTRATOR)
     return expires
 
 
-def _conclude(order: Grant, members: Sequence[Member], expires: float) -> None:
+def _print_summary(order: Grant, members: Sequence[Member], expires: float) -> None:
     verb = "read" if order.is_read_only else "read and write"
     access = (
         "administer the cluster"
@@ -160,7 +160,7 @@ def _conclude(order: Grant, members: Sequence[Member], expires: float) -> None:
         "stored in the file 'password'" if has_password else "issued when access was first granted"
     )
     urls = admin.client_urls(members)
-    say(
+    print_line(
         f"\nUser {order.name} can now {access}. The credentials are in {order.directory}.\n"
         f"  etcd clients: {','.join(urls)}\n"
         "    use ca.crt, client.crt and client.key\n"

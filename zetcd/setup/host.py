@@ -20,7 +20,7 @@ from typing import Final
 
 from zetcd.errors import ExitCode
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.report import SetupError, print_line
 
 #: The system user that runs the member and the archiver.
 USER: Final = "zetcd"
@@ -30,7 +30,7 @@ _COMMAND_SECONDS: Final = 900
 _PROGRESS_SECONDS: Final = 15
 
 
-class Readers(IntEnum):
+class FileMode(IntEnum):
     """The file modes that determine who may read a file."""
 
     ADMINISTRATOR = 0o600
@@ -38,7 +38,7 @@ class Readers(IntEnum):
     EVERYBODY = 0o644
 
 
-class Busy(SetupError):
+class HostBusy(SetupError):
     """Raised when another setup command is already modifying this machine."""
 
 
@@ -97,7 +97,7 @@ class Host:
 
     @contextmanager
     def locked(self) -> Iterator[None]:
-        """Acquire the lock that excludes other setup commands, or raise `Busy` if it is already held.
+        """Acquire the lock that excludes other setup commands, or raise `HostBusy` if it is already held.
 
         If the directory had to be created and nothing is written to it, it is removed afterward.
         """
@@ -111,7 +111,7 @@ class Host:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             os.close(descriptor)
-            raise Busy(
+            raise HostBusy(
                 f"another zetcd command is modifying {self.directory}; wait for it to finish"
             ) from None
         try:
@@ -121,21 +121,23 @@ class Host:
                 self.directory.rmdir()
             os.close(descriptor)
 
-    def will(self, change: str) -> bool:
+    def announce_change(self, change: str) -> bool:
         """Print a planned change, and return whether the caller should apply it (False in a dry run)."""
-        say(f"  would {change}" if self.is_dry_run else f"  {change}")
+        print_line(f"  would {change}" if self.is_dry_run else f"  {change}")
         return not self.is_dry_run
 
-    def write(self, path: Path, content: str | bytes, readers: Readers) -> bool:
+    def write(self, path: Path, content: str | bytes, readers: FileMode) -> bool:
         """Replace a file atomically and durably if its contents differ, and return whether it was changed."""
         data = content.encode() if isinstance(content, str) else content
-        if (path.exists() and path.read_bytes() == data) or not self.will(f"write {path}"):
+        if (path.exists() and path.read_bytes() == data) or not self.announce_change(
+            f"write {path}"
+        ):
             return False
         partial = path.with_name(f".{path.name}.partial")
         partial.unlink(missing_ok=True)
         with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
             if self.is_system:
-                if readers is Readers.MEMBER:
+                if readers is FileMode.MEMBER:
                     os.fchown(file.fileno(), 0, pwd.getpwnam(USER).pw_gid)
                 os.fchmod(file.fileno(), readers)
             file.write(data)
@@ -145,12 +147,12 @@ class Host:
         OSFileSystem().sync_directory(str(path.parent))
         return True
 
-    def create(self, path: Path, content: str, readers: Readers) -> None:
+    def create(self, path: Path, content: str, readers: FileMode) -> None:
         """Create a file that the administrator may edit later. An existing file is never overwritten."""
         if not path.exists():
             self.write(path, content, readers)
         elif path.read_bytes() != content.encode():
-            say(f"  keep the existing {path} (it differs from the default)")
+            print_line(f"  keep the existing {path} (it differs from the default)")
 
     def make_user(self, preferred_id: int = 0) -> None:
         """Create the system user and give it access to the configuration directory.
@@ -169,7 +171,7 @@ class Host:
             os.chown(self.directory, 0, pwd.getpwnam(USER).pw_gid)
             self.directory.chmod(0o750)
 
-    def give_to_member(self, directory: Path) -> None:
+    def chown_to_member(self, directory: Path) -> None:
         """Make the system user the owner of a directory, but not of its contents. A symbolic link is refused."""
         if self.is_system and not self.is_dry_run:
             user = pwd.getpwnam(USER)
@@ -184,10 +186,10 @@ class Host:
         """Let the system user enter /var/lib/zetcd. systemd would do so only after the archiver has started."""
         if self.is_system and not self.is_dry_run:
             self.data_dir.parent.mkdir(mode=0o700, exist_ok=True)
-            self.give_to_member(self.data_dir.parent.resolve())
+            self.chown_to_member(self.data_dir.parent.resolve())
 
     @contextmanager
-    def filling(self, directory: Path) -> Iterator[None]:
+    def creating_data_dir(self, directory: Path) -> Iterator[None]:
         """Let root create a data directory, and then give it to the system user.
 
         Meanwhile, that user is locked out of the parent directory, so that it cannot redirect root with a link.
@@ -208,7 +210,7 @@ class Host:
             self.run("chown", "-R", "-P", f"{USER}:", str(directory.resolve()))
         finally:
             if is_members:
-                self.give_to_member(parent)
+                self.chown_to_member(parent)
 
     def can_member_run(self, *command: str) -> bool:
         """Return whether a command succeeds when run as the system user. Always True with ``--dir`` or a dry run."""
@@ -239,14 +241,14 @@ class Host:
     def install_units(self, units: Mapping[str, str]) -> None:
         """Write any missing unit files, and enable all of the units to start at boot."""
         for name, text in units.items():
-            self.create(self.unit_file(name), text, Readers.EVERYBODY)
+            self.create(self.unit_file(name), text, FileMode.EVERYBODY)
         self.run("systemctl", "daemon-reload")
         self.run("systemctl", "enable", *units)
 
     def run(self, *command: str) -> None:
         """Run a system command. If it fails, raise a `SetupError` that includes its output."""
         shown = shlex.join(command)
-        if not self.will(f"run {shown}"):
+        if not self.announce_change(f"run {shown}"):
             return
         with subprocess.Popen(  # noqa: S603 - no shell reads the arguments
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
@@ -255,7 +257,7 @@ class Host:
                 try:
                     output, _ = process.communicate(timeout=_PROGRESS_SECONDS)
                 except subprocess.TimeoutExpired:
-                    say(f"  still waiting for {shown}")
+                    print_line(f"  still waiting for {shown}")
                     continue
                 if process.returncode:
                     raise SetupError(f"{shown} failed: {output.strip()}")

@@ -19,9 +19,9 @@ from zetcd.errors import ExitCode
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
 from zetcd.setup import archiving, checks, member_config, units
 from zetcd.setup.credentials import write_credentials
-from zetcd.setup.host import USER, Host, Readers, program
-from zetcd.setup.member_config import Place
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.host import USER, FileMode, Host, program
+from zetcd.setup.member_config import MemberAddress
+from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ArchiveAccess, ClusterSecret, read_secret
 
 #: If a directory contains any of these files but no ``join.secret``, the member was installed manually.
@@ -32,7 +32,7 @@ _OWN_FILES: Final = (
 _HIDDEN: Final = ("/root", "/home", "/tmp", "/var/tmp")  # noqa: S108 - nothing is written there
 
 
-class Plan(NamedTuple):
+class InstallPlan(NamedTuple):
     """A member's configuration, both parsed and as the text of ``config.toml``."""
 
     config: Config
@@ -54,31 +54,34 @@ def earlier_secret(host: Host) -> ClusterSecret | None:
 
 
 def plan(
-    host: Host, given: Place, join: Sequence[str] = (), shared: Mapping[str, str] | None = None
-) -> Plan:
+    host: Host,
+    given: MemberAddress,
+    join: Sequence[str] = (),
+    shared: Mapping[str, str] | None = None,
+) -> InstallPlan:
     """Return the machine's existing configuration, or generate a new one if there is none.
 
     ``shared`` contains the settings of an existing member, as `changed_settings` returns them.
     """
     if host.config_file.exists():
         config = load_config(host.config_file)
-        present = member_config.place_of(config)
-        for field, wanted, value in zip(Place._fields, given, present, strict=True):
+        present = member_config.member_address_of(config)
+        for field, wanted, value in zip(MemberAddress._fields, given, present, strict=True):
             if wanted and wanted != value:
                 text = (
                     f"--{field} {wanted!r} conflicts with the value {value!r} in {host.config_file}; the "
                     "existing file will not be overwritten"
                 )
                 raise SetupError(text, ExitCode.CONFIG)
-        return Plan(config, host.config_file.read_bytes().decode())
+        return InstallPlan(config, host.config_file.read_bytes().decode())
     name = given.name or socket.gethostname().partition(".")[0]
     member_config.check_name("--name", name)
     address = given.address or checks.default_address()
-    place = Place(name, address, given.port or member_config.CLIENT_PORT)
+    place = MemberAddress(name, address, given.port or member_config.CLIENT_PORT)
     listen = member_config.listen_address(checks.own_address(address))
     settings = member_config.settings_of(host, place, listen, join)
     settings = member_config.with_shared(settings, shared or {})
-    return Plan(config_from_table(settings), member_config.config_text(settings))
+    return InstallPlan(config_from_table(settings), member_config.config_text(settings))
 
 
 def data_files(config: Config) -> list[Path]:
@@ -131,7 +134,7 @@ def prepare_user(host: Host, access: ArchiveAccess | None = None) -> None:
     if directory is None:
         return
     if all(each.name == "lost+found" for each in directory.iterdir()):
-        host.give_to_member(directory)
+        host.chown_to_member(directory)
     if not host.can_member_run("test", "-w", str(directory)):
         raise SetupError(
             f"user {USER} cannot write to {directory}; make that user the directory's owner, and ensure that the "
@@ -139,10 +142,10 @@ def prepare_user(host: Host, access: ArchiveAccess | None = None) -> None:
         )
 
 
-def write_files(host: Host, secret: ClusterSecret, planned: Plan) -> None:
+def write_files(host: Host, secret: ClusterSecret, planned: InstallPlan) -> None:
     """Write the cluster secret, followed by all of the files derived from it."""
     secret.save(host)
-    host.create(host.config_file, planned.text, Readers.MEMBER)
+    host.create(host.config_file, planned.text, FileMode.MEMBER)
     write_credentials(host, secret, planned.config, time.time())
     archiving.write_variables(host, secret.archive)
 
@@ -162,7 +165,7 @@ def start(host: Host, secret: ClusterSecret) -> None:
         return
     archiving.write_retention(host, units.RETENTION)
     archiver = units.archiver_script(host)
-    say(
+    print_line(
         "\nStart the member and its archiver, and leave them running. The verdict warns until there is a backup:\n"
         f"  zetcd supervise {shlex.quote(str(host.config_file))}\n  {archiver}\n"
         f"Renew the certificates once a day and before starting the member:\n  {host.command('renew')}\n"

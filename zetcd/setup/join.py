@@ -19,29 +19,29 @@ from zetcd.config import Config
 from zetcd.config.shared import changed_settings
 from zetcd.errors import ExitCode
 from zetcd.health import overview
-from zetcd.health.replacement import matching, refusal_to_replace
+from zetcd.health.replacement import matching_members, refusal_to_replace
 from zetcd.health.verdict import Verdict, from_json
 from zetcd.messages.browse import OverviewRequest, OverviewResponse
 from zetcd.messages.cluster import HealthRequest, HealthResponse, Member
 from zetcd.setup import admin, archiving, install, learner, reach, recovery, units
 from zetcd.setup.checks import check_machine
 from zetcd.setup.host import Host
-from zetcd.setup.member_config import Place
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.member_config import MemberAddress
+from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ClusterSecret, read_secret
 from zetcd.supervision.identity import log_identity
 
 #: The settings that only the first member of a cluster needs.
-_OF_FOUNDER: Final = ("initial-cluster", "initial-cluster-token", "raft.founding-until")
+_BOOTSTRAP_SETTINGS: Final = ("initial-cluster", "initial-cluster-token", "raft.founding-until")
 
 
-def join(host: Host, place: Place, secret_file: Path, replaced: str) -> None:
+def join(host: Host, place: MemberAddress, secret_file: Path, replaced: str) -> None:
     """Add this machine to the cluster as a voting member.
 
     If ``replaced`` is set, it identifies the lost member that this machine replaces.
     """
     secret = _secret_to_use(host, secret_file)
-    with admin.connected(secret) as client:
+    with admin.connect_as_root(secret) as client:
         members = client.member_list().members
         seen = overview.from_json(client.call(OverviewRequest(), OverviewResponse).overview)
         # A member of 0.5.0 reports only its quota.
@@ -49,42 +49,46 @@ def join(host: Host, place: Place, secret_file: Path, replaced: str) -> None:
         peers = [url for each in members for url in each.peer_urls]
         planned = install.plan(host, place, peers, shared)
         config = planned.config
-        own = _resumed(host, config, members)
+        own = _existing_member(host, config, members)
         if own is None:
-            own = _enter(host, secret, client, config, replaced)
+            own = _register_learner(host, secret, client, config, replaced)
         endpoints = [*config.advertise_client_urls, *admin.client_urls(members)]
         secret = replace(secret, endpoints=tuple(dict.fromkeys(endpoints)))
         install.write_files(host, secret, planned)
-        _take_over(host, config, seen)
+        _adopt_settings(host, config, seen)
         has_started = bool(install.data_files(config))
         if host.is_system or not has_started:
             install.start(host, secret)
         if not (host.is_system or has_started):
             again = host.command("join", str(host.secret_file))
-            say(
+            print_line(
                 f"{config.name} is not a voting member yet. Once it is running, promote it with:\n  {again}"
             )
-        elif not own.is_learner or host.will(f"promote {config.name} once it has caught up"):
+        elif not own.is_learner or host.announce_change(
+            f"promote {config.name} once it has caught up"
+        ):
             _promote(client, replace(own, name=config.name))
     archiving.confirm(host, secret, config)
     # With --dir, the given secret file may belong to another member on this machine.
     is_in_use = not host.is_system and secret_file.with_name(host.config_file.name).exists()
     if not (host.is_dry_run or is_in_use or secret_file.samefile(host.secret_file)):
-        say(f"Delete {secret_file}. This machine now has its own copy in {host.directory}.")
+        print_line(f"Delete {secret_file}. This machine now has its own copy in {host.directory}.")
 
 
-def _take_over(host: Host, config: Config, seen: overview.Overview) -> None:
+def _adopt_settings(host: Host, config: Config, seen: overview.Overview) -> None:
     """Adopt the archive's retention, and list the cluster's settings that this member does not have."""
     archives = (each.archive for each in seen.details if each.archive is not None)
     retention = next((each.retention for each in archives if each.retention is not None), None)
     if retention is not None:
         archiving.write_retention(host, units.retention_in(retention))
     own = changed_settings(config)
-    lacking = [name for name in seen.settings if name not in own and name not in _OF_FOUNDER]
+    lacking = [
+        name for name in seen.settings if name not in own and name not in _BOOTSTRAP_SETTINGS
+    ]
     lacking += [] if seen.settings else ["all changes to config.toml except the quota"]
     lacking += ["the archive's retention"] if retention is None else []
     if lacking:
-        say(
+        print_line(
             f"Warning: these settings of an existing member were not carried over: {', '.join(lacking)}. "
             f"Compare {host.directory} with that member's, and restart this member after any change."
         )
@@ -105,13 +109,13 @@ def _secret_to_use(host: Host, secret_file: Path) -> ClusterSecret:
             ExitCode.DATA_DIR,
         )
     # Use the newer secret so that an outdated copy can never undo a key rotation.
-    newer = max(earlier, given, key=recovery.Deposit.of)
+    newer = max(earlier, given, key=recovery.ArchivedSecret.of)
     others = [each for each in given.endpoints + earlier.endpoints if each != earlier.endpoints[0]]
     # Put this machine's endpoint last, because a learner cannot serve member list requests.
     return replace(newer, endpoints=(*dict.fromkeys(others), earlier.endpoints[0]))
 
 
-def _resumed(host: Host, config: Config, members: Sequence[Member]) -> Member | None:
+def _existing_member(host: Host, config: Config, members: Sequence[Member]) -> Member | None:
     """Return the member that was previously started on this machine, or None if there is none."""
     if not host.config_file.exists():
         install.require_no_data(config)
@@ -120,7 +124,8 @@ def _resumed(host: Host, config: Config, members: Sequence[Member]) -> Member | 
     identity = log_identity(Path(config.wal_dir))
     if identity is None:
         return next(
-            (each for each in members if each.is_learner and learner.is_here(each, config)), None
+            (each for each in members if each.is_learner and learner.is_local_member(each, config)),
+            None,
         )
     own = next((each for each in members if each.id == identity.member_id), None)
     if own is None:
@@ -129,7 +134,7 @@ def _resumed(host: Host, config: Config, members: Sequence[Member]) -> Member | 
     return own
 
 
-def _enter(
+def _register_learner(
     host: Host, secret: ClusterSecret, client: Client, config: Config, replaced: str
 ) -> Member:
     """Run the preflight checks, remove the member being replaced, and return the learner for this machine."""
@@ -142,20 +147,20 @@ def _enter(
     voting = {each.id for each in verdict.members if each.votes}
     running = [each for each in members if f"{each.id:x}" in voting]
     reach.check_outgoing(secret, running)
-    say("Joining:")
+    print_line("Joining:")
     install.prepare_user(host, secret.archive)
     recovery.record_endpoint(host, secret, config.advertise_client_urls[0])
     # If the old member had the same address, the other members are already trying to connect to it.
-    listed = next((each for each in members if learner.is_here(each, config)), None)
+    listed = next((each for each in members if learner.is_local_member(each, config)), None)
     listed = listed or learner.add(host, client, config)
     try:
-        if host.will("check that the existing members can connect to this machine"):
+        if host.announce_change("check that the existing members can connect to this machine"):
             reach.check_incoming(secret, config, running)
     except BaseException:
-        if listed is not old and host.will("remove the newly added learner"):
+        if listed is not old and host.announce_change("remove the newly added learner"):
             client.member_remove(listed.id)
         raise
-    if old is not None and host.will(f"remove lost member {old.name} ({old.id:x})"):
+    if old is not None and host.announce_change(f"remove lost member {old.name} ({old.id:x})"):
         client.member_remove(old.id)
     return learner.add(host, client, config) if listed is old else listed
 
@@ -172,15 +177,19 @@ def member_to_replace(
     Raise `SetupError` if another member already uses this machine's name or address.
     """
     # A learner added by a previous run does not count as a conflict.
-    others = [e for e in members if e.name or not e.is_learner or not learner.is_here(e, config)]
-    found = matching(replaced, others)
-    if replaced and len(found) != 1 and (found or not matching(replaced, removed)):
+    others = [
+        e for e in members if e.name or not e.is_learner or not learner.is_local_member(e, config)
+    ]
+    found = matching_members(replaced, others)
+    if replaced and len(found) != 1 and (found or not matching_members(replaced, removed)):
         names = ", ".join(f"{each.name} ({each.id:x})" for each in others)
         raise SetupError(
             f"invalid --replace value {replaced!r}: expected one of {names}", ExitCode.USAGE
         )
     for each in others:
-        if each not in found and (each.name == config.name or learner.is_here(each, config)):
+        if each not in found and (
+            each.name == config.name or learner.is_local_member(each, config)
+        ):
             taken = "name" if each.name == config.name else "address"
             raise SetupError(
                 f"the {taken} is already in use by {each.name} at {each.peer_urls[0]}. Choose a different "
@@ -204,15 +213,15 @@ def _refusal(old: Member, verdict: Verdict) -> str:
 
 
 def _check_archive(secret: ClusterSecret) -> None:
-    store = recovery.opened(secret.archive)
-    found = recovery.deposits(store, secret.cluster_id)
+    store = recovery.open_archive(secret.archive)
+    found = recovery.list_archived_secrets(store, secret.cluster_id)
     if not found:
         raise SetupError(
             f"this machine cannot find this cluster's archive at {secret.archive.url}; all members "
             "must share the same archive",
             ExitCode.DATA_DIR,
         )
-    if found[-1] > recovery.Deposit.of(secret) or recovery.has_moved(store):
+    if found[-1] > recovery.ArchivedSecret.of(secret) or recovery.has_moved(store):
         text = (
             "the join secret predates the latest zetcd rotate step; get a new copy of the secret from a member "
             "that has completed that step"
@@ -222,8 +231,8 @@ def _check_archive(secret: ClusterSecret) -> None:
 
 def _promote(client: Client, own: Member) -> None:
     verdict = learner.promote(client, own)
-    say(f"\n{own.name} is now one of {verdict.voters} voting members.")
+    print_line(f"\n{own.name} is now one of {verdict.voters} voting members.")
     if verdict.voters == 2:
-        say(
+        print_line(
             "Add a third machine now. A two-member cluster becomes unavailable if either member fails."
         )

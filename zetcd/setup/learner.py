@@ -18,22 +18,22 @@ from zetcd.errors import (
     TooManyLearners,
     UnknownOutcome,
 )
-from zetcd.health.replacement import Action, successor_move
+from zetcd.health.replacement import Action, successor_step
 from zetcd.health.verdict import Verdict
 from zetcd.messages.cluster import Member
 from zetcd.setup.host import Host
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.report import SetupError, print_line
 
 _POLL_SECONDS: Final = 0.25
 #: How long to wait for another machine to finish joining, or for the new member to start responding.
-_PATIENCE_SECONDS: Final = 60.0
+_TIMEOUT_SECONDS: Final = 60.0
 #: How long the learner may take to catch up. The timeout is generous because a learner reports no progress while it is
 #: receiving a snapshot.
 _CATCH_UP_SECONDS: Final = 3600.0
 _PROGRESS_SECONDS: Final = 5.0
 
 
-def is_here(member: Member, config: Config) -> bool:
+def is_local_member(member: Member, config: Config) -> bool:
     """Return whether a member is registered with this machine's peer URL."""
     return config.initial_advertise_peer_urls[0] in member.peer_urls
 
@@ -41,12 +41,12 @@ def is_here(member: Member, config: Config) -> bool:
 def add(host: Host, client: Client, config: Config) -> Member:
     """Add this machine as a learner, after waiting for any other machine to finish joining."""
     urls = config.initial_advertise_peer_urls
-    if not host.will(f"add a learner at {urls[0]}"):
+    if not host.announce_change(f"add a learner at {urls[0]}"):
         return Member(0, is_learner=True)
-    for _ in range(int(_PATIENCE_SECONDS / _PROGRESS_SECONDS)):
+    for _ in range(int(_TIMEOUT_SECONDS / _PROGRESS_SECONDS)):
         with suppress(TooManyLearners):
             return client.member_add(urls, is_learner=True).member
-        say("  waiting for another learner to be promoted")
+        print_line("  waiting for another learner to be promoted")
         time.sleep(_PROGRESS_SECONDS)
     raise SetupError(
         "the cluster already has a learner (see zetcdctl member list). Finish setting up that learner, or "
@@ -57,12 +57,12 @@ def add(host: Host, client: Client, config: Config) -> Member:
 
 def promote(client: Client, own: Member) -> Verdict:
     """Promote a learner once it has caught up, and return a health verdict that lists it as a voter."""
-    began = said_at = heard_at = time.monotonic()
-    while (move := successor_move(own, verdict := client.health())).action is not Action.DONE:
+    began = reported_at = last_contact = time.monotonic()
+    while (move := successor_step(own, verdict := client.health())).action is not Action.DONE:
         now = time.monotonic()
         if any(each.id == f"{own.id:x}" and each.answers for each in verdict.members):
-            heard_at = now
-        if now - heard_at > _PATIENCE_SECONDS or now - began > _CATCH_UP_SECONDS:
+            last_contact = now
+        if now - last_contact > _TIMEOUT_SECONDS or now - began > _CATCH_UP_SECONDS:
             text = (
                 f"{own.name} is not a voting member yet. {move.text} Check the member's logs, then run this "
                 "command again"
@@ -71,8 +71,8 @@ def promote(client: Client, own: Member) -> Verdict:
         if move.action is Action.PROMOTE:
             with suppress(LearnerNotReady, MemberNotLearner, UnknownOutcome):
                 client.member_promote(own.id)
-        elif now - said_at >= _PROGRESS_SECONDS:
-            said_at = now
-            say(f"  {move.text}")
+        elif now - reported_at >= _PROGRESS_SECONDS:
+            reported_at = now
+            print_line(f"  {move.text}")
         time.sleep(_POLL_SECONDS)
     return verdict

@@ -26,7 +26,7 @@ _HEAD: Final = (
 )
 
 
-class Place(NamedTuple):
+class MemberAddress(NamedTuple):
     """A member's name, address and port. Fields left empty on the command line take their default values."""
 
     name: str = ""
@@ -36,10 +36,10 @@ class Place(NamedTuple):
     port: int = 0
 
 
-def place_of(config: Config) -> Place:
+def member_address_of(config: Config) -> MemberAddress:
     """Return the member's name, address and port from a configuration."""
     peer = parse_url(config.initial_advertise_peer_urls[0], PEER_SCHEMES)
-    return Place(config.name, peer.host, peer.port - 1)
+    return MemberAddress(config.name, peer.host, peer.port - 1)
 
 
 def check_name(field: str, name: str) -> None:
@@ -49,7 +49,9 @@ def check_name(field: str, name: str) -> None:
         raise SetupError(f"invalid {field} {name!r}: expected {limit}", ExitCode.USAGE)
 
 
-def settings_of(host: Host, place: Place, listen: str, join: Sequence[str]) -> dict[str, object]:
+def settings_of(
+    host: Host, place: MemberAddress, listen: str, join: Sequence[str]
+) -> dict[str, object]:
     """Return the settings for a member that listens on ``listen``.
 
     If ``join`` is empty, the member is configured as the first member of a new cluster.

@@ -23,7 +23,7 @@ from zetcd.errors import ExitCode
 from zetcd.messages.cluster import Member
 from zetcd.runtime.peers.routes import Channel
 from zetcd.setup.admin import tls_context, why_unreachable
-from zetcd.setup.member_config import place_of
+from zetcd.setup.member_config import member_address_of
 from zetcd.setup.report import SetupError
 from zetcd.setup.secret import ClusterSecret
 
@@ -49,7 +49,7 @@ def check_incoming(secret: ClusterSecret, config: Config, members: Sequence[Memb
     The peer URL in ``config`` must already be in the cluster's member list.
     """
     missing = {each.name for each in members}
-    context = _context(secret, Subject(config.name, [place_of(config).address]))
+    context = _context(secret, Subject(config.name, [member_address_of(config).address]))
     listen = parse_url(config.listen_peer_urls[0], PEER_SCHEMES)
     family, address = socket_address(*listen)
     deadline = time.monotonic() + _WAIT_SECONDS
@@ -68,7 +68,7 @@ def check_incoming(secret: ClusterSecret, config: Config, members: Sequence[Memb
 
 def _context(secret: ClusterSecret, subject: Subject) -> ssl.SSLContext:
     trusted = "".join(each.members.certificate for each in secret.generations)
-    return tls_context(secret.presented.members, subject, trusted, [Channel.RAFT.protocol])
+    return tls_context(secret.active_generation.members, subject, trusted, [Channel.RAFT.protocol])
 
 
 def _next_caller(listener: socket.socket, context: ssl.SSLContext) -> str:

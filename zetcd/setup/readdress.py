@@ -22,14 +22,14 @@ from zetcd.errors import ExitCode, ZetcdError
 from zetcd.health.verdict import quorum_of
 from zetcd.setup import admin, checks, recovery
 from zetcd.setup.credentials import renew_certificates
-from zetcd.setup.host import Host, Readers
-from zetcd.setup.member_config import listen_address, place_of
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.host import FileMode, Host
+from zetcd.setup.member_config import listen_address, member_address_of
+from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ClusterSecret, own_secret
-from zetcd.supervision.status_query import ask
+from zetcd.supervision.status_query import query_status
 
 #: How long the members may take to start, find each other and elect a leader.
-_PATIENCE_SECONDS: Final = 120.0
+_TIMEOUT_SECONDS: Final = 120.0
 _POLL_SECONDS: Final = 1.0
 #: Matches a TOML string, or an array of strings.
 _VALUE: Final = r"""(?:"[^"\n]*"|'[^'\n]*'|\[(?:"[^"\n]*"|'[^'\n]*'|[^]"'])*\])"""
@@ -40,25 +40,27 @@ def readdress(host: Host, arguments: Sequence[str]) -> None:
     old, text = load_config(host.config_file), host.config_file.read_text()
     urls = peer_urls_of(arguments, old)
     _require_members(urls, old)
-    new_text = rewritten(text, new_settings(tomllib.loads(text), old, urls))
+    new_text = rewrite_config(text, new_settings(tomllib.loads(text), old, urls))
     config = config_from_table(tomllib.loads(new_text))
-    say("Only addresses and certificates change. No data is lost.")
+    print_line("Only addresses and certificates change. No data is lost.")
     if new_text != text:
-        host.write(host.directory / "config.toml.before-readdress", text, Readers.MEMBER)
-        host.write(host.config_file, new_text, Readers.MEMBER)
-    secret = _renewed(host, config, urls) if host.secret_file.exists() else None
+        host.write(host.directory / "config.toml.before-readdress", text, FileMode.MEMBER)
+        host.write(host.config_file, new_text, FileMode.MEMBER)
+    secret = _update_files(host, config, urls) if host.secret_file.exists() else None
     if secret is None and config.peer_transport_security.cert_file:
-        say("Replace this member's certificates with ones that are valid for its new address.")
+        print_line(
+            "Replace this member's certificates with ones that are valid for its new address."
+        )
     if host.is_system and secret is not None:
         # The start does not finish until there is a quorum.
         host.run("systemctl", "stop", "zetcd")
         host.run("systemctl", "start", "--no-block", "zetcd")
         _record(secret, config, urls)
     else:
-        say(
+        print_line(
             "Restart the member. Once there is a leader, zetcd status shows how to update the member list."
         )
-    say(
+    print_line(
         f"Give the applications the new addresses. This member's is {config.advertise_client_urls[0]}."
     )
 
@@ -67,7 +69,7 @@ def peer_urls_of(arguments: Sequence[str], config: Config) -> dict[str, str]:
     """Return each member's new peer URL. A plain address gets this member's scheme and port."""
     scheme, port = (
         config.initial_advertise_peer_urls[0].partition(":")[0],
-        place_of(config).port + 1,
+        member_address_of(config).port + 1,
     )
     urls: dict[str, str] = {}
     for argument in arguments:
@@ -96,7 +98,7 @@ def _is_peer_url(url: str) -> bool:
 
 def _require_members(urls: Mapping[str, str], config: Config) -> None:
     """Check the names against the member list, which is known only if the member is running."""
-    status = ask(config).status
+    status = query_status(config).status
     members = status.verdict.members if status and status.verdict else ()
     names = {each.name for each in members if each.name} or {config.name, *urls}
     if names != set(urls):
@@ -110,7 +112,7 @@ def new_settings(
     table: Mapping[str, object], config: Config, urls: Mapping[str, str]
 ) -> dict[str, object]:
     """Return the settings of ``table`` that change. URLs with other hosts than the old address are kept."""
-    own_url, old = urls[config.name], place_of(config).address
+    own_url, old = urls[config.name], member_address_of(config).address
     new = parse_url(own_url, PEER_SCHEMES).host
     try:
         local = checks.own_address(new)
@@ -142,7 +144,7 @@ def _with_host(url: str, hosts: Mapping[str, str]) -> str:
     return url
 
 
-def rewritten(text: str, settings: Mapping[str, object]) -> str:
+def rewrite_config(text: str, settings: Mapping[str, object]) -> str:
     """Return a configuration file with these top-level settings, and with its other lines unchanged."""
     wanted = tomllib.loads(text) | dict(settings)
     for key, value in settings.items():
@@ -169,7 +171,7 @@ def _client_url(peer_url: str) -> str:
     return f"https://{in_url(address.host)}:{address.port - 1}"
 
 
-def _renewed(host: Host, config: Config, urls: Mapping[str, str]) -> ClusterSecret:
+def _update_files(host: Host, config: Config, urls: Mapping[str, str]) -> ClusterSecret:
     """Update the files of a machine that ``init`` or ``join`` has set up."""
     endpoints = dict.fromkeys([*config.advertise_client_urls, *map(_client_url, urls.values())])
     secret = replace(own_secret(host), endpoints=tuple(endpoints))
@@ -178,7 +180,7 @@ def _renewed(host: Host, config: Config, urls: Mapping[str, str]) -> ClusterSecr
     try:
         recovery.record_endpoint(host, secret, config.advertise_client_urls[0])
     except (ZetcdError, OSError) as error:
-        say(
+        print_line(
             f"Warning: the archive cannot be reached ({error}). Run this command again when it can."
         )
     return secret
@@ -186,35 +188,35 @@ def _renewed(host: Host, config: Config, urls: Mapping[str, str]) -> ClusterSecr
 
 def _record(secret: ClusterSecret, config: Config, urls: Mapping[str, str]) -> None:
     """Update the member list, if a majority of the members present certificates for their new addresses."""
-    context = admin.root_context(secret.presented, secret.generations)
+    context = admin.root_context(secret.active_generation, secret.generations)
     others = {name: url for name, url in urls.items() if name != config.name}
     absent = [
         name for name, url in others.items() if admin.why_unreachable(_client_url(url), context)
     ]
     if len(urls) - len(absent) >= quorum_of(len(urls)):
-        say("Waiting for a leader.")
-        deadline = time.monotonic() + _PATIENCE_SECONDS
+        print_line("Waiting for a leader.")
+        deadline = time.monotonic() + _TIMEOUT_SECONDS
         while obstacle := _try_to_record(secret, urls, absent):
             if time.monotonic() > deadline:
                 text = f"the member list was not updated: {obstacle}\nCheck zetcd status, then run this command again"
                 raise SetupError(text)
             time.sleep(_POLL_SECONDS)
-        say("The cluster is serving.")
+        print_line("The cluster is serving.")
     if absent:
-        say(f"Run the same command on {' and '.join(absent)}.")
+        print_line(f"Run the same command on {' and '.join(absent)}.")
 
 
 def _try_to_record(secret: ClusterSecret, urls: Mapping[str, str], absent: Sequence[str]) -> str:
     """Record the addresses of the members that are present. Return what prevents that, or an empty string."""
     try:
-        with admin.connected(secret) as client:
+        with admin.connect_as_root(secret) as client:
             members = client.member_list().members
             taken = {url for each in members if each.name in absent for url in each.peer_urls}
             for each in members:
                 url = urls.get(each.name, "")
                 if url and each.name not in absent and url not in (*taken, *each.peer_urls):
                     client.member_update(each.id, [url])
-                    say(f"  recorded {url} for {each.name}")
+                    print_line(f"  recorded {url} for {each.name}")
     except (SetupError, ZetcdError) as error:
         return str(error)
     return ""

@@ -19,14 +19,14 @@ import pyrage  # type: ignore[import-untyped]
 from msgspec.structs import replace
 
 from zetcd.backup import catalog
-from zetcd.backup.stores.age_keys import Identities, identity_lines, sealing_for
+from zetcd.backup.stores.age_keys import Identities, encryptor_for, identity_lines
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.backup.stores.opening import destination_of, open_store
 from zetcd.config.installation import KEYS_FOLDER, MOVED_SUFFIX
 from zetcd.errors import ArchiveMismatch, ExitCode, InvalidArgument
 from zetcd.messages.request_text import printable
-from zetcd.setup.host import Host, Readers
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.host import FileMode, Host
+from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import FILE_BYTES_MAX, ArchiveAccess, ClusterSecret, parse_secret
 
 FOLDER: Final = KEYS_FOLDER
@@ -39,10 +39,10 @@ _AGE_HEADER: Final = b"age-encryption.org/"
 _ARCHIVE_LINE: Final = "# archive: "
 _METADATA: Final = "ZETCD_METADATA_CREDENTIALS"
 _PREFIXES: Final = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
-_OF_ALL_STORES: Final = (_METADATA, "ZETCD_BACKUP_CA_FILE", "HTTPS_PROXY", "NO_PROXY")
+_COMMON_VARIABLES: Final = (_METADATA, "ZETCD_BACKUP_CA_FILE", "HTTPS_PROXY", "NO_PROXY")
 
 
-class Deposit(NamedTuple):
+class ArchivedSecret(NamedTuple):
     """Identifies an archived copy of the cluster secret. Instances sort from oldest to newest."""
 
     restores: int
@@ -52,7 +52,7 @@ class Deposit(NamedTuple):
     fingerprint: str
 
     @classmethod
-    def of(cls, secret: ClusterSecret) -> Deposit:
+    def of(cls, secret: ClusterSecret) -> ArchivedSecret:
         """Return the name under which ``secret`` is stored in the archive."""
         new = secret.newest
         return cls(secret.restores, secret.cluster_id, new.number, secret.stage, new.fingerprint)
@@ -67,7 +67,7 @@ def access_from_environment(url: str, recipient: str = "") -> ArchiveAccess:
         text = f"invalid --archive value {url!r}: expected a directory or a URL such as s3://bucket/prod"
         raise SetupError(text, ExitCode.USAGE)
     variables = variables_for(url)
-    opened(ArchiveAccess(url, recipient, variables))
+    open_archive(ArchiveAccess(url, recipient, variables))
     return ArchiveAccess(destination_of(url), recipient, variables)
 
 
@@ -77,11 +77,11 @@ def variables_for(url: str) -> dict[str, str]:
     return {
         name: value
         for name, value in sorted(os.environ.items())
-        if prefix and name.isidentifier() and (name.startswith(prefix) or name in _OF_ALL_STORES)
+        if prefix and name.isidentifier() and (name.startswith(prefix) or name in _COMMON_VARIABLES)
     }
 
 
-def opened(access: ArchiveAccess) -> ObjectStore:
+def open_archive(access: ArchiveAccess) -> ObjectStore:
     """Open the archive the same way as the archiver does.
 
     The stored environment variables are used in place of the administrator's own.
@@ -93,41 +93,45 @@ def opened(access: ArchiveAccess) -> ObjectStore:
     return open_store(access.url, "the archive", may_ask_metadata=may_ask)
 
 
-def deposits(store: ObjectStore, cluster_id: int = 0) -> list[Deposit]:
+def list_archived_secrets(store: ObjectStore, cluster_id: int = 0) -> list[ArchivedSecret]:
     """List the archived secrets for the given cluster (by default, all clusters), from oldest to newest."""
-    matches = filter(None, (_NAME.fullmatch(each.name) for each in store.listed(FOLDER)))
-    found = (Deposit(int(m[1]), int(m[2], 16), int(m[3]), int(m[4]), m[5]) for m in matches)
+    matches = filter(None, (_NAME.fullmatch(each.name) for each in store.list_objects(FOLDER)))
+    found = (ArchivedSecret(int(m[1]), int(m[2], 16), int(m[3]), int(m[4]), m[5]) for m in matches)
     return sorted(each for each in found if cluster_id in (0, each.cluster_id))
 
 
-def deposit(host: Host, secret: ClusterSecret) -> None:
+def archive_secret(host: Host, secret: ClusterSecret) -> None:
     """Store the secret in the archive unless it is already there. The archive's credentials are omitted."""
-    store, name = opened(secret.archive), Deposit.of(secret)
-    if name not in deposits(store) and host.will(f"store encrypted keys in {secret.archive.url}"):
+    store, name = open_archive(secret.archive), ArchivedSecret.of(secret)
+    if name not in list_archived_secrets(store) and host.announce_change(
+        f"store encrypted keys in {secret.archive.url}"
+    ):
         content = replace(secret, archive=replace(secret.archive, variables={})).text()
-        store.put(str(name), [sealing_for([secret.archive.recipient])(content.encode())])
+        store.put(str(name), [encryptor_for([secret.archive.recipient])(content.encode())])
     if directory := secret.archive.directory:
         # The archiver lists the folder to check that the keys are there. Some network file systems have no owners.
         with suppress(OSError):
-            host.give_to_member(directory / FOLDER)
+            host.chown_to_member(directory / FOLDER)
 
 
 def move(host: Host, old: ArchiveAccess, secret: ClusterSecret) -> None:
     """Store the cluster's keys in ``secret.archive``, and leave a note in the old archive if it is reachable."""
-    if not host.will(f"copy {FOLDER} from {old.url}"):
+    if not host.announce_change(f"copy {FOLDER} from {old.url}"):
         return
-    deposit(host, secret)
+    archive_secret(host, secret)
     files = {}
     try:
-        source = opened(old)
-        files = {e.name: source.read(e.name, FILE_BYTES_MAX) for e in source.listed(FOLDER)}
+        source = open_archive(old)
+        files = {e.name: source.read(e.name, FILE_BYTES_MAX) for e in source.list_objects(FOLDER)}
         if files:
-            note = sealing_for([old.recipient])(secret.archive.url.encode())
+            note = encryptor_for([old.recipient])(secret.archive.url.encode())
             source.put(f"{FOLDER}{time.time_ns():020d}{MOVED_SUFFIX}", [note])
     except (OSError, InvalidArgument) as error:
-        say(f"Warning: cannot leave a note in the old archive, so do not restore from it: {error}")
-    store = opened(secret.archive)
-    for each in store.listed(FOLDER):
+        print_line(
+            f"Warning: cannot leave a note in the old archive, so do not restore from it: {error}"
+        )
+    store = open_archive(secret.archive)
+    for each in store.list_objects(FOLDER):
         # The folder may be a copy of the old archive, or the old archive itself under another URL.
         if each.name.endswith(MOVED_SUFFIX):
             store.delete(each.name)
@@ -139,8 +143,8 @@ def move(host: Host, old: ArchiveAccess, secret: ClusterSecret) -> None:
 
 def require_mounted(access: ArchiveAccess) -> None:
     """Raise `SetupError` if an archive that has been used is empty, as a bare mount point is."""
-    store = opened(access)
-    if not (deposits(store) or catalog.archives_in(store)):
+    store = open_archive(access)
+    if not (list_archived_secrets(store) or catalog.archives_in(store)):
         raise SetupError(
             f"the archive at {access.url} is empty. Mount its disk or, if the archive is lost, start a new one "
             "with: zetcd rotate archive --to URL",
@@ -150,12 +154,12 @@ def require_mounted(access: ArchiveAccess) -> None:
 
 def has_moved(store: ObjectStore) -> bool:
     """Return whether a member has moved the cluster from this archive to another one."""
-    return any(each.name.endswith(MOVED_SUFFIX) for each in store.listed(FOLDER))
+    return any(each.name.endswith(MOVED_SUFFIX) for each in store.list_objects(FOLDER))
 
 
 def require_not_moved(store: ObjectStore, recovery_file: Path) -> None:
     """Raise `SetupError` if the cluster has moved to another archive, so that this one lacks its latest changes."""
-    if notes := _decrypted(store, MOVED_SUFFIX, recovery_file):
+    if notes := _decrypt_files(store, MOVED_SUFFIX, recovery_file):
         url = shlex.quote(printable(notes[max(notes)].decode(errors="replace")))
         raise SetupError(
             f"this archive has been moved to {url}; restore with --archive {url}. To restore the state from before "
@@ -164,7 +168,9 @@ def require_not_moved(store: ObjectStore, recovery_file: Path) -> None:
         )
 
 
-def withdraw(store: ObjectStore, name: Deposit, recovery_file: Path) -> ClusterSecret:
+def read_archived_secret(
+    store: ObjectStore, name: ArchivedSecret, recovery_file: Path
+) -> ClusterSecret:
     """Read a secret from the archive.
 
     The result includes the disk keys from abandoned rotations, because they may be required to decrypt archived values.
@@ -176,7 +182,7 @@ def withdraw(store: ObjectStore, name: Deposit, recovery_file: Path) -> ClusterS
         raise SetupError(text, ExitCode.DATA_DIR) from None
     secret = parse_secret(content, str(name))
     keys = list(secret.disk_keys)
-    for source, abandoned in _decrypted(store, ABANDONED, recovery_file).items():
+    for source, abandoned in _decrypt_files(store, ABANDONED, recovery_file).items():
         keys += parse_secret(abandoned, source).disk_keys
     return replace(secret, disk_keys=tuple(dict.fromkeys(keys)))
 
@@ -186,27 +192,27 @@ def record_endpoint(host: Host, secret: ClusterSecret, endpoint: str) -> None:
 
     A later restore uses the URL to check whether the member is still running.
     """
-    if host.will(f"record this member's address in {secret.archive.url}"):
+    if host.announce_change(f"record this member's address in {secret.archive.url}"):
         digest = hashlib.sha256(f"{secret.label} {endpoint}".encode()).hexdigest()[:16]
-        content = sealing_for([secret.archive.recipient])(endpoint.encode())
-        opened(secret.archive).put(
+        content = encryptor_for([secret.archive.recipient])(endpoint.encode())
+        open_archive(secret.archive).put(
             f"{FOLDER}{digest}-{secret.cluster_id:016x}{_ENDPOINT}", [content]
         )
 
 
 def known_endpoints(store: ObjectStore, secret: ClusterSecret, recovery_file: Path) -> list[str]:
     """Return the client URLs of an archived cluster's current and former members."""
-    joined = _decrypted(store, f"{secret.cluster_id:016x}{_ENDPOINT}", recovery_file)
+    joined = _decrypt_files(store, f"{secret.cluster_id:016x}{_ENDPOINT}", recovery_file)
     return [*secret.endpoints, *(each.decode() for each in joined.values())]
 
 
-def _decrypted(store: ObjectStore, suffix: str, recovery_file: Path) -> dict[str, bytes]:
+def _decrypt_files(store: ObjectStore, suffix: str, recovery_file: Path) -> dict[str, bytes]:
     """Return the decrypted contents of all files with the given suffix, keyed by file name.
 
     Damaged files are skipped so that they do not block a restore.
     """
     unseal, found = Identities(recovery_file).unseal, {}
-    for each in store.listed(FOLDER):
+    for each in store.list_objects(FOLDER):
         if each.name.endswith(suffix):
             with suppress(ArchiveMismatch):
                 found[each.name] = unseal(store.read(each.name, FILE_BYTES_MAX))
@@ -232,5 +238,5 @@ def make_recovery_file(host: Host, path: Path, url: str) -> str:
         return Identities(path).recipients[0]
     key = pyrage.x25519.Identity.generate()
     head = "# Store this file outside the cluster. To restore, run: zetcd init --restore THIS-FILE"
-    host.write(path, f"{head}\n{_ARCHIVE_LINE}{url}\n{key}\n", Readers.ADMINISTRATOR)
+    host.write(path, f"{head}\n{_ARCHIVE_LINE}{url}\n{key}\n", FileMode.ADMINISTRATOR)
     return str(key.to_public())

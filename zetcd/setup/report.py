@@ -15,7 +15,7 @@ class SetupError(Exception):
         self.code = code
 
 
-def say(text: str) -> None:
+def print_line(text: str) -> None:
     """Print a line and flush it, so that it appears immediately even if stdout is a pipe."""
     sys.stdout.write(f"{text}\n")
     sys.stdout.flush()

@@ -23,12 +23,12 @@ from zetcd.messages.cluster import Member
 from zetcd.setup import admin, archiving, install, recovery, units
 from zetcd.setup.credentials import renew_certificates, write_credentials, write_profile
 from zetcd.setup.host import Host
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import (
     ArchiveAccess,
     ClusterSecret,
     Stage,
-    advanced,
+    next_stage_secret,
     own_secret,
     read_secret,
 )
@@ -60,7 +60,7 @@ def renew(host: Host) -> None:
     secret = admin.with_current_endpoints(secret)
     secret.save(host)
     write_profile(host, secret, config)
-    say("The certificates are up to date.")
+    print_line("The certificates are up to date.")
 
 
 def change_archive(host: Host, url: str = "", *, only_credentials: bool = False) -> None:
@@ -77,11 +77,11 @@ def change_archive(host: Host, url: str = "", *, only_credentials: bool = False)
     else:
         recovery.require_mounted(access)
     install.prepare_user(host, access)
-    recovery.opened(access).check(f"{recovery.FOLDER}write-check")
+    recovery.open_archive(access).check(f"{recovery.FOLDER}write-check")
     secret = replace(secret, archive=access)
     if access.url != old.url:
         recovery.move(host, old, secret)
-    recovery.deposit(host, secret)
+    recovery.archive_secret(host, secret)
     secret.save(host)
     write_profile(host, secret, config)
     archiving.write_variables(host, access)
@@ -93,17 +93,17 @@ def change_archive(host: Host, url: str = "", *, only_credentials: bool = False)
             archiving.confirm(host, secret, config)
     else:
         archiving.write_retention(host, units.RETENTION)
-        say(f"Restart the archiver now:\n  {units.archiver_script(host)}")
+        print_line(f"Restart the archiver now:\n  {units.archiver_script(host)}")
     if url:
         restore = f"zetcd init --restore recovery.secret --archive {shlex.quote(access.url)}"
-        say(
+        print_line(
             f"Run this command on every member, and keep this line with the recovery file:\n  {restore}"
         )
 
 
 def _require_no_other_cluster(access: ArchiveAccess, secret: ClusterSecret) -> None:
-    store = recovery.opened(access)
-    found = {each.cluster_id for each in recovery.deposits(store)}
+    store = recovery.open_archive(access)
+    found = {each.cluster_id for each in recovery.list_archived_secrets(store)}
     found |= {each.archive.cluster_id for each in catalog.archives_in(store)}
     if found and secret.cluster_id not in found:
         text = f"{access.url} already contains another cluster's archive; specify an empty folder"
@@ -116,15 +116,17 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
     Pass ``secret_file`` to join a rotation that was started on another machine.
     """
     secret, config = own_secret(host), load_config(host.config_file)
-    wanted = _adopted(secret, secret_file) if secret_file else at_stage(secret, stage, time.time())
+    wanted = (
+        _adopt_secret(secret, secret_file) if secret_file else at_stage(secret, stage, time.time())
+    )
     recovery.require_mounted(wanted.archive)
     _require_one_rotation(wanted)
     if host.is_system and secret.stage is stage:
         # An interrupted run may have left the member stopped.
         host.run("systemctl", "start", "zetcd")
-    with admin.connected(secret) as client:
+    with admin.connect_as_root(secret) as client:
         members = client.member_list().members
-        _require_others_well(client, config)
+        _require_others_healthy(client, config)
     if stage is Stage.SWITCH:
         require_begun(wanted, members)
     elif stage is Stage.FINISH:
@@ -132,7 +134,7 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
     endpoints = dict.fromkeys([*config.advertise_client_urls, *admin.client_urls(members)])
     wanted = replace(wanted, endpoints=tuple(endpoints))
     wanted.save(host)
-    recovery.deposit(host, wanted)
+    recovery.archive_secret(host, wanted)
     if host.is_system:
         # Stop the member first. A running gateway restarts when the native key changes, and that would delay the
         # leadership transfer.
@@ -142,25 +144,25 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
     if host.is_system:
         host.run("systemctl", "restart", "zetcd", "zetcd-archive")
     else:
-        say("Restart the member and the archiver now.")
-    say(_NEXT[stage])
+        print_line("Restart the member and the archiver now.")
+    print_line(_NEXT[stage])
 
 
 def at_stage(secret: ClusterSecret, stage: Stage, now: float) -> ClusterSecret:
     """Return the secret for ``stage``. The stage must be this machine's current or next rotation stage."""
-    result = secret if stage is secret.stage else advanced(secret, now)
+    result = secret if stage is secret.stage else next_stage_secret(secret, now)
     if result.stage is not stage or result.newest.number == 1:
-        due = advanced(secret, now).stage.name.lower()
+        due = next_stage_secret(secret, now).stage.name.lower()
         raise SetupError(f"the next step on this machine is: zetcd rotate {due}", ExitCode.USAGE)
     return result
 
 
-def _adopted(secret: ClusterSecret, file: Path) -> ClusterSecret:
+def _adopt_secret(secret: ClusterSecret, file: Path) -> ClusterSecret:
     given = read_secret(file)
     # A primary and its standby have different cluster ids, but share their label and keys.
     if given.label != secret.label:
         raise SetupError(f"{file} belongs to another cluster", ExitCode.CONFIG)
-    if given.stage is not Stage.BEGIN or given.presented != secret.presented:
+    if given.stage is not Stage.BEGIN or given.active_generation != secret.active_generation:
         text = f"{file} contains no new keys for this machine; copy the file from the member that started the rotation"
         raise SetupError(text, ExitCode.CONFIG)
     return replace(
@@ -169,8 +171,10 @@ def _adopted(secret: ClusterSecret, file: Path) -> ClusterSecret:
 
 
 def _require_one_rotation(wanted: ClusterSecret) -> None:
-    own = recovery.Deposit.of(wanted)
-    for each in recovery.deposits(recovery.opened(wanted.archive), wanted.cluster_id):
+    own = recovery.ArchivedSecret.of(wanted)
+    for each in recovery.list_archived_secrets(
+        recovery.open_archive(wanted.archive), wanted.cluster_id
+    ):
         if each.generation == own.generation and each.fingerprint != own.fingerprint:
             raise SetupError(
                 "another member has already started this rotation. Copy its join.secret to this machine and "
@@ -180,7 +184,7 @@ def _require_one_rotation(wanted: ClusterSecret) -> None:
             )
 
 
-def _require_others_well(client: Client, config: Config) -> None:
+def _require_others_healthy(client: Client, config: Config) -> None:
     deadline = time.monotonic() + _SETTLE_SECONDS
     while unwell := [e for e in client.health().members if e.name != config.name and not e.counts]:
         if time.monotonic() > deadline:

@@ -15,8 +15,8 @@ from zetcd.common.keys import authority
 from zetcd.common.keys.curve import KeyPair
 from zetcd.config import load_config
 from zetcd.errors import ExitCode
-from zetcd.setup.host import Host, Readers
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.host import FileMode, Host
+from zetcd.setup.report import SetupError, print_line
 
 DAY_SECONDS: Final = 86_400
 #: CA certificates are long-lived so that expiry does not force a replacement. Replacing a CA requires distributing the
@@ -39,7 +39,7 @@ class Authority(_Confidential, frozen=True):
     def __post_init__(self) -> None:
         self.pair()
 
-    def pair(self) -> authority.Pair:
+    def pair(self) -> authority.CertificatePair:
         """Load the CA's certificate and private key for signing."""
         return authority.load_pair(self.certificate.encode(), self.key.encode())
 
@@ -117,7 +117,7 @@ class ClusterSecret(_Confidential, frozen=True, kw_only=True):
         return self.generations[0]
 
     @property
-    def presented(self) -> Generation:
+    def active_generation(self) -> Generation:
         """The key generation that this machine currently authenticates with."""
         return self.generations[-1] if self.stage is Stage.BEGIN else self.newest
 
@@ -127,7 +127,7 @@ class ClusterSecret(_Confidential, frozen=True, kw_only=True):
 
     def save(self, host: Host) -> None:
         """Write the secret to this machine's ``join.secret``."""
-        host.write(host.secret_file, self.text(), Readers.ADMINISTRATOR)
+        host.write(host.secret_file, self.text(), FileMode.ADMINISTRATOR)
 
 
 def new_secret(archive: ArchiveAccess, now: float) -> ClusterSecret:
@@ -139,7 +139,7 @@ def new_secret(archive: ArchiveAccess, now: float) -> ClusterSecret:
     )
 
 
-def advanced(secret: ClusterSecret, now: float) -> ClusterSecret:
+def next_stage_secret(secret: ClusterSecret, now: float) -> ClusterSecret:
     """Return the secret for the next rotation stage, starting a new rotation if none is in progress."""
     replace = msgspec.structs.replace
     if secret.stage is Stage.BEGIN:
@@ -192,7 +192,7 @@ def own_secret(host: Host) -> ClusterSecret:
     The member's own address is taken from ``config.toml``, because the administrator may have changed it there.
     """
     if host.recovery_file.exists():
-        say(
+        print_line(
             f"Warning: {host.recovery_file} can be used to decrypt the archive. Move it to a location outside "
             "the cluster."
         )

@@ -13,38 +13,38 @@ from msgspec.structs import replace
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.standby import ReplayRequest, StandbyQuery, StandbyStatus
 from zetcd.runtime.standby_socket import MemberSocket
-from zetcd.standby.source import CALL_SECONDS, Source, SourceError
+from zetcd.standby.source import CALL_SECONDS, SourceClient, SourceError
 
 
-def close_like_source(source: Source, member: MemberSocket, status: StandbyStatus) -> None:
+def mirror_auth_enabled(source: SourceClient, member: MemberSocket, status: StandbyStatus) -> None:
     """Enable authentication if the source requires it. May raise `SourceError` or `NotConnected`."""
     record = status.record
-    if status.is_auth_enabled or not record.peer or not _demands_users(source, record.peer):
+    if status.is_auth_enabled or not record.peer or not _requires_auth(source, record.peer):
         return
-    current = member.ask(StandbyQuery(wants_users=True))
+    current = member.request(StandbyQuery(wants_users=True))
     if current.users is not None:
         # Use the auth revision that was read before querying the source, so that any users copied since then take
         # precedence.
         users = replace(current.users, revision=record.users_revision, is_enabled=True)
-        member.ask(ReplayRequest(record.peer, current.revision, users=users))
+        member.request(ReplayRequest(record.peer, current.revision, users=users))
 
 
-def _demands_users(source: Source, cluster_id: int) -> bool:
+def _requires_auth(source: SourceClient, cluster_id: int) -> bool:
     try:
-        answer = source.call("Auth/AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse)
+        response = source.call("Auth/AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse)
     except SourceError as error:
         if error.is_denial:
             return _cluster_id_of(source) == cluster_id
         raise
-    return answer.enabled and answer.header.cluster_id == cluster_id
+    return response.enabled and response.header.cluster_id == cluster_id
 
 
-def _cluster_id_of(source: Source) -> int:
+def _cluster_id_of(source: SourceClient) -> int:
     """Get the source's cluster id by opening a watch.
 
     Unlike other calls, a watch reports the cluster id even when the request is denied.
     """
     request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"\0"))
     with closing(source.stream("Watch/Watch", request, pb.WatchResponse, ends=False)) as stream:
-        answer = stream.next(CALL_SECONDS)
-    return 0 if answer is None else answer.header.cluster_id
+        response = stream.next(CALL_SECONDS)
+    return 0 if response is None else response.header.cluster_id

@@ -11,29 +11,31 @@ from zetcd.messages.standby import Outcome, StandbyQuery, StandbyStatus, SwitchR
 from zetcd.runtime.standby_socket import MemberSocket
 
 #: How long a command waits for the standby to elect a leader, or for a cutover attempt's outcome to become known.
-PATIENCE_SECONDS: Final = 10.0
-AGAIN: Final = "Run this command again."
+TIMEOUT_SECONDS: Final = 10.0
+RETRY_HINT: Final = "Run this command again."
 
-Say = Callable[[str], None]
+PrintLine = Callable[[str], None]
 
 
-class NotDone(Exception):
+class CommandFailed(Exception):
     """Raised when a command cannot complete. The message explains why and what to do next."""
 
 
-def confirmed(member: MemberSocket) -> StandbyStatus:
+def confirmed_status(member: MemberSocket) -> StandbyStatus:
     """Return the standby's state, confirmed through its Raft log."""
-    end = monotonic() + PATIENCE_SECONDS
+    end = monotonic() + TIMEOUT_SECONDS
     try:
-        member.ask(StandbyQuery())
-        while (status := member.ask(SwitchRequest(), PATIENCE_SECONDS)).outcome is not Outcome.DONE:
+        member.request(StandbyQuery())
+        while (
+            status := member.request(SwitchRequest(), TIMEOUT_SECONDS)
+        ).outcome is not Outcome.DONE:
             if monotonic() >= end:
-                raise NotDone(
+                raise CommandFailed(
                     f"The standby does not have a quorum: {status.reason}. Check zetcd status."
                 )
             sleep(0.1)
     except NotConnected as error:
-        raise NotDone(
+        raise CommandFailed(
             f"The standby is not responding: {error.detail}. Check zetcd status."
         ) from None
     return status

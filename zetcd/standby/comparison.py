@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from zetcd.config import Config, format_duration
 from zetcd.config.auth_token import parse_auth_token
 from zetcd.config.standby_checks import pass_target
-from zetcd.config.urls import CLIENT_SCHEMES, is_secure, names_file, parse_url
+from zetcd.config.urls import CLIENT_SCHEMES, is_secure, is_unix_socket, parse_url
 
 
 class Difference(NamedTuple):
@@ -87,7 +87,7 @@ _ADVISED: Final[_Rules] = {
 }
 
 
-def of_settings(config: Config, etcd: Config) -> Iterator[Difference]:
+def setting_differences(config: Config, etcd: Config) -> Iterator[Difference]:
     """Yield each setting mismatch that would cause clients to see different behavior than with etcd."""
     has_tls = any(map(is_secure, etcd.listen_client_urls))
     for key, fits in {**_RULES, **(_TLS_RULES if has_tls else {}), **_ADVISED}.items():
@@ -98,7 +98,7 @@ def of_settings(config: Config, etcd: Config) -> Iterator[Difference]:
         except (OSError, ValueError) as error:
             yield Difference(key, f"Could not compare {key}: {error}.", blocks=False)
             continue
-        text = f"{key} is set to {_shown(theirs)} in etcd but {_shown(own)} on this member"
+        text = f"{key} is set to {_format_value(theirs)} in etcd but {_format_value(own)} on this member"
         if fits is _same_content and own and theirs:
             text += ", and the two files have different contents"
         if key in _ADVISED:
@@ -110,15 +110,15 @@ def of_settings(config: Config, etcd: Config) -> Iterator[Difference]:
             )
 
 
-def _shown(value: object) -> str:
+def _format_value(value: object) -> str:
     return json.dumps(format_duration(value) if isinstance(value, float) else value)
 
 
-def of_listeners(config: Config, etcd: Config) -> Iterator[Difference]:
+def listener_differences(config: Config, etcd: Config) -> Iterator[Difference]:
     """Report each client URL that is served by the proxied etcd but not by this member."""
     port = pass_target(config).port
     for url in (*etcd.listen_client_urls, *etcd.listen_client_http_urls):
-        if names_file(url) or parse_url(url, CLIENT_SCHEMES).port != port:
+        if is_unix_socket(url) or parse_url(url, CLIENT_SCHEMES).port != port:
             yield Difference(
                 "etcd-listener",
                 f"etcd also listens on {url}, so clients can bypass the standby. Switch those clients to one of "
@@ -131,7 +131,7 @@ def of_listeners(config: Config, etcd: Config) -> Iterator[Difference]:
             )
 
 
-def demands_certificates(config: Config) -> bool:
+def requires_certificates(config: Config) -> bool:
     """Return whether the member requires a client certificate on its TLS ports."""
     security = config.client_transport_security
     is_asked = bool(security.trusted_ca_file) or security.client_cert_auth
@@ -140,7 +140,7 @@ def demands_certificates(config: Config) -> bool:
 
 def open_ports(config: Config, *, has_users: bool) -> Iterator[Difference]:
     """Report each of this member's ports that skips client certificate checks and was not exposed by etcd."""
-    if not demands_certificates(config):
+    if not requires_certificates(config):
         return
     listeners = {
         "listen-client-urls": config.listen_client_urls,

@@ -14,7 +14,7 @@ import structlog
 from zetcd.config import Config
 from zetcd.errors import NotConnected
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.health.verdict.standby import Obstacle
+from zetcd.health.verdict.standby import ReplicationObstacle
 from zetcd.messages.standby import (
     ClusterRoleRequest,
     ClusterRoleResponse,
@@ -28,8 +28,8 @@ from zetcd.messages.standby import (
     SwitchResponse,
 )
 from zetcd.runtime.standby_socket import MemberSocket
-from zetcd.standby.source import Source, SourceError
-from zetcd.standby.two_primaries import Side, conflict_between, own_step_down, step_down
+from zetcd.standby.source import SourceClient, SourceError
+from zetcd.standby.two_primaries import ClusterState, conflict_between, own_step_down, step_down
 
 #: How often to reconnect. An expired certificate would go unnoticed on a connection that stayed open.
 _CONNECTION_SECONDS: Final = 5.0
@@ -46,13 +46,13 @@ class CounterpartProbe:
 
     def __init__(self, config: Config) -> None:
         security = config.client_transport_security
-        self._demands_certificates = security.client_cert_auth or bool(security.trusted_ca_file)
+        self._requires_certificates = security.client_cert_auth or bool(security.trusted_ca_file)
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
         self._connected_at = self._next_at = 0.0
         #: The result of the latest poll, or None if the other cluster's state is unknown.
         self.found: Counterpart | None = None
 
-    def poll(self, source: Source, member: MemberSocket) -> None:
+    def poll(self, source: SourceClient, member: MemberSocket) -> None:
         """Compare the roles of the two clusters, and stop any primary that has been replaced.
 
         Call this method twice per second.
@@ -68,7 +68,9 @@ class CounterpartProbe:
         except NotConnected:
             found = None
         except SourceError as error:
-            obstacle = Obstacle.DENIED if error.is_denial else Obstacle.UNREACHABLE
+            obstacle = (
+                ReplicationObstacle.DENIED if error.is_denial else ReplicationObstacle.UNREACHABLE
+            )
             found, reason = Counterpart(obstacle=obstacle.value), str(error)
             self._pause(_SLOW_SECONDS if error.is_denial else 0.0)
         if reason and found != self.found:
@@ -78,18 +80,18 @@ class CounterpartProbe:
     def _pause(self, seconds: float) -> None:
         self._next_at = monotonic() + seconds
 
-    def _compare(self, source: Source, member: MemberSocket) -> Counterpart | None:
-        own = _side_of(member.ask(StandbyQuery()))
+    def _compare(self, source: SourceClient, member: MemberSocket) -> Counterpart | None:
+        own = _side_of(member.request(StandbyQuery()))
         other = _other_side(source, own)
         if other is None or other.cluster_id == own.cluster_id:
-            source.leave()
+            source.fail_over()
             self._pause(_IDLE_SECONDS)
             return None if other is None else Counterpart(other.cluster_id)
         if conflict_between(own, other) is Conflict.NONE:
             return Counterpart(other.cluster_id)
         # Confirm the conflict before acting on it. The local member may be lagging, or the clusters may have swapped
         # roles between the two queries.
-        status = member.ask(SwitchRequest())
+        status = member.request(SwitchRequest())
         if status.outcome is not Outcome.DONE or status.record != own.record:
             return self.found
         conflict = conflict_between(_side_of(status), other)
@@ -100,11 +102,11 @@ class CounterpartProbe:
         return Counterpart(other.cluster_id, conflict=conflict)
 
     def _stop_replaced(
-        self, source: Source, member: MemberSocket, status: StandbyStatus, other: Side
+        self, source: SourceClient, member: MemberSocket, status: StandbyStatus, other: ClusterState
     ) -> bool:
         """Send the next step-down request to the cluster that was replaced, and return whether it succeeded."""
         own = _side_of(status)
-        is_protected = status.is_auth_enabled or self._demands_certificates
+        is_protected = status.is_auth_enabled or self._requires_certificates
         if request := step_down(other, own):
             old, new = other, own
             refusal = source.call_zetcd(request, SwitchResponse)[1].refusal
@@ -112,7 +114,7 @@ class CounterpartProbe:
             own, other, is_verified=source.is_verified, is_protected=is_protected
         ):
             old, new = own, other
-            refusal = member.ask(request).reason
+            refusal = member.request(request).reason
         else:
             return False
         self._log.warning(
@@ -125,16 +127,16 @@ class CounterpartProbe:
         return not refusal
 
 
-def _side_of(status: StandbyStatus) -> Side:
-    return Side(status.cluster_id, status.record, status.revision)
+def _side_of(status: StandbyStatus) -> ClusterState:
+    return ClusterState(status.cluster_id, status.record, status.revision)
 
 
-def _other_side(source: Source, own: Side) -> Side | None:
+def _other_side(source: SourceClient, own: ClusterState) -> ClusterState | None:
     """Return the other cluster's state, or None if its role cannot be determined."""
-    answer = source.call_if_served(ClusterRoleRequest(), ClusterRoleResponse)
-    if answer is None:
+    response = source.call_if_served(ClusterRoleRequest(), ClusterRoleResponse)
+    if response is None:
         return _side_without_role(source, own)
-    cluster_id, role = answer
+    cluster_id, role = response
     record = StandbyRecord(
         role.is_standby,
         role.peer,
@@ -143,20 +145,20 @@ def _other_side(source: Source, own: Side) -> Side | None:
         revision=role.changed_at,
         is_forced=role.is_forced,
     )
-    return Side(cluster_id, record, role.header.revision)
+    return ClusterState(cluster_id, record, role.header.revision)
 
 
-def _side_without_role(source: Source, own: Side) -> Side | None:
+def _side_without_role(source: SourceClient, own: ClusterState) -> ClusterState | None:
     """Infer the state of a cluster that does not report its role (etcd, or zetcd before 0.5.0).
 
     Such a cluster is assumed to be a primary if it serves a linearizable read.
     """
     # A successful read proves nothing after a cutover, because etcd still serves reads while it is fenced.
-    if not own.takes_writes or (own.record.revision and not own.record.is_forced):
+    if not own.accepts_writes or (own.record.revision and not own.record.is_forced):
         return None
     try:
         request = pb.RangeRequest(key=b"\0", count_only=True)
         header = source.call("KV/Range", request, pb.RangeResponse).header
     except SourceError:
         return None
-    return Side(header.cluster_id, StandbyRecord(), header.revision, has_role=False)
+    return ClusterState(header.cluster_id, StandbyRecord(), header.revision, has_role=False)

@@ -41,7 +41,7 @@ PAUSE_SECONDS_MAX: Final = 1.6
 HOLD_SECONDS_MAX: Final = 3.0
 
 
-class Step(Enum):
+class CutoverStep(Enum):
     """A step in a cutover attempt.
 
     Steps that run on the standby produce a `StandbyStatus`, and steps that run on the source produce a `SourceState`.
@@ -89,43 +89,43 @@ class Attempt:
     number: int
     #: The source's cluster id.
     source: int
-    step: Step = Step.HOLD
-    #: The source's final revision. It is set once the attempt reaches `Step.DRAIN`.
+    step: CutoverStep = CutoverStep.HOLD
+    #: The source's final revision. It is set once the attempt reaches `CutoverStep.DRAIN`.
     last: Revision = 0
-    #: A description of what the current step is waiting for. At `Step.END`, it gives the reason for the failure, if
-    #: any.
+    #: A description of what the current step is waiting for. At `CutoverStep.END`, it gives the reason for the failure,
+    #: if any.
     reason: str = ""
     #: Whether clients were paused by another cutover command. If so, this command must not release them.
     is_second: bool = False
 
     def switch(self) -> SwitchRequest:
-        """Return the request to send for `Step.HOLD` or `Step.PROMOTE`."""
-        action = SwitchAction.HOLD if self.step is Step.HOLD else SwitchAction.PROMOTE
+        """Return the request to send for `CutoverStep.HOLD` or `CutoverStep.PROMOTE`."""
+        action = SwitchAction.HOLD if self.step is CutoverStep.HOLD else SwitchAction.PROMOTE
         return SwitchRequest(action, self.number, self.source, self.last)
 
     def failed(self, reason: str) -> Attempt:
         """Return the attempt's new state after the current step fails or times out."""
-        return replace(self, step=Step.END, reason=f"{self.step.value}: {reason}")
+        return replace(self, step=CutoverStep.END, reason=f"{self.step.value}: {reason}")
 
-    def after(self, answer: StandbyStatus | SourceState) -> Attempt:
+    def after(self, response: StandbyStatus | SourceState) -> Attempt:
         """Return the attempt's new state after a response. If the step has not advanced, the caller repeats it."""
-        if isinstance(answer, SourceState):
-            return self._after_source(answer)
-        record = answer.record
-        if answer.outcome is not Outcome.DONE:
-            is_second = self.step is Step.HOLD and answer.outcome is Outcome.REFUSED
-            return replace(self.failed(answer.reason), is_second=is_second)
-        if self.step is Step.PROMOTE:
+        if isinstance(response, SourceState):
+            return self._after_source(response)
+        record = response.record
+        if response.outcome is not Outcome.DONE:
+            is_second = self.step is CutoverStep.HOLD and response.outcome is Outcome.REFUSED
+            return replace(self.failed(response.reason), is_second=is_second)
+        if self.step is CutoverStep.PROMOTE:
             return self._next()
         if (record.attempt, record.phase) != (self.number, Phase.HELD):
             return self.failed("this attempt was aborted by a replicator or another command")
-        if self.step is Step.CONFIRM:
-            missing = unconfirmed(record, [each.id for each in answer.members])
-            names = [each.name or f"{each.id:x}" for each in answer.members if each.id in missing]
+        if self.step is CutoverStep.CONFIRM:
+            missing = unconfirmed(record, [each.id for each in response.members])
+            names = [each.name or f"{each.id:x}" for each in response.members if each.id in missing]
             return self._next(_without(names))
-        if self.step is Step.DRAIN and answer.revision < self.last:
+        if self.step is CutoverStep.DRAIN and response.revision < self.last:
             return self._next(
-                f"the standby is at revision {answer.revision} and needs to reach {self.last}"
+                f"the standby is at revision {response.revision} and needs to reach {self.last}"
             )
         return self._next()
 
@@ -134,7 +134,7 @@ class Attempt:
             return self.failed("; ".join(state.obstacles))
         if self.number not in state.fences:
             return self.failed("this attempt's write fence is not in place on the source")
-        if self.step is Step.FENCE:
+        if self.step is CutoverStep.FENCE:
             return replace(self._next(), last=state.revision)
         if state.revision != self.last:
             return self.failed(
@@ -143,7 +143,7 @@ class Attempt:
         return self._next(_without(list(state.unconfirmed)))
 
     def _next(self, awaited: str = "") -> Attempt:
-        steps = list(Step)
+        steps = list(CutoverStep)
         step = self.step if awaited else steps[steps.index(self.step) + 1]
         return replace(self, step=step, reason=awaited)
 
@@ -166,7 +166,7 @@ def begin(record: StandbyRecord, source: SourceState) -> Attempt | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Lift:
+class LiftFence:
     """An action that removes a cutover attempt's fence from the source."""
 
     attempt: int
@@ -182,7 +182,7 @@ class Demote:
 
 def settle(
     record: StandbyRecord, fences: tuple[int, ...] = (), overdue: int = 0
-) -> tuple[SwitchRequest | Lift | Demote, ...]:
+) -> tuple[SwitchRequest | LiftFence | Demote, ...]:
     """Return the next cleanup actions, if any.
 
     The caller runs the actions in order, stopping at the first failure, and then calls this function again.
@@ -197,19 +197,19 @@ def settle(
         is_decided = attempt in fences and record.phase is Phase.OPEN and not record.is_forced
         return (Demote(attempt, record.revision),) if is_decided else ()
     if record.phase is Phase.ABANDONED:
-        return Lift(attempt), SwitchRequest(SwitchAction.RESUME, attempt, record.peer)
+        return LiftFence(attempt), SwitchRequest(SwitchAction.RESUME, attempt, record.peer)
     if record.phase is Phase.HELD:
         abandon = SwitchRequest(SwitchAction.ABANDON, attempt, record.peer)
         return (abandon,) if overdue == attempt else ()
-    return tuple(Lift(each) for each in fences if each <= attempt)
+    return tuple(LiftFence(each) for each in fences if each <= attempt)
 
 
-def at_zetcd(order: int | Lift | Demote, standby: int) -> SwitchRequest:
+def zetcd_request(order: int | LiftFence | Demote, standby: int) -> SwitchRequest:
     """Return the request that ``standby`` sends to a zetcd source.
 
     If ``order`` is an attempt number, the request fences the source for that attempt.
     """
-    if isinstance(order, Lift):
+    if isinstance(order, LiftFence):
         return SwitchRequest(SwitchAction.RESUME, order.attempt, standby)
     if isinstance(order, Demote):
         return SwitchRequest(SwitchAction.DEMOTE, order.attempt, standby, order.revision)

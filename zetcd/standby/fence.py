@@ -13,8 +13,15 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.cluster import HealthRequest, HealthResponse
 from zetcd.messages.standby import Outcome, Phase, StandbyStatus, SwitchRequest, SwitchResponse
 from zetcd.runtime.standby_socket import MemberSocket
-from zetcd.standby.cutover import HOLD_SECONDS_MAX, Demote, Lift, SourceState, at_zetcd, settle
-from zetcd.standby.source import CALL_SECONDS, Source, SourceError
+from zetcd.standby.cutover import (
+    HOLD_SECONDS_MAX,
+    Demote,
+    LiftFence,
+    SourceState,
+    settle,
+    zetcd_request,
+)
+from zetcd.standby.source import CALL_SECONDS, SourceClient, SourceError
 
 #: The bits that store the attempt number in a fence alarm's member id. The remaining bits come from the standby's
 #: cluster id.
@@ -26,15 +33,15 @@ _SETTLE_SECONDS: Final = 1.0
 _ELSEWHERE_SECONDS: Final = 60.0
 
 
-class Fence:
+class SourceFence:
     """Sets, reads and lifts a standby's fences on its source cluster. Any method may raise `SourceError`."""
 
-    def __init__(self, source: Source, standby: StandbyStatus) -> None:
+    def __init__(self, source: SourceClient, standby: StandbyStatus) -> None:
         self._source = source
         self._own, self.peer = standby.cluster_id, standby.record.peer
         self._is_zetcd: bool | None = None
         #: Timeout for each call that `settle_once` makes.
-        self.patience = _SETTLE_SECONDS
+        self.timeout = _SETTLE_SECONDS
 
     def is_zetcd(self, seconds: float = CALL_SECONDS) -> bool:
         """Return whether the source is running a version of zetcd that can pause its clients for a cutover."""
@@ -92,18 +99,18 @@ class Fence:
         )
         return bool(status.errors)
 
-    def send(self, order: int | Lift | Demote, seconds: float) -> str:
+    def send(self, order: int | LiftFence | Demote, seconds: float) -> str:
         """Ask the source to fence itself, lift a fence or become a standby.
 
         Return the reason if a zetcd source rejects the request, or an empty string otherwise.
         """
         if self.is_zetcd(seconds):
-            return self._switch(at_zetcd(order, self._own), seconds).refusal
+            return self._switch(zetcd_request(order, self._own), seconds).refusal
         assert not isinstance(order, Demote)
         request = pb.AlarmRequest(
-            action="DEACTIVATE" if isinstance(order, Lift) else "ACTIVATE",
+            action="DEACTIVATE" if isinstance(order, LiftFence) else "ACTIVATE",
             memberID=self._own & ~_ATTEMPT_BITS
-            | (order.attempt if isinstance(order, Lift) else order),
+            | (order.attempt if isinstance(order, LiftFence) else order),
             alarm="CORRUPT",
         )
         self._alarm(request, seconds)
@@ -117,39 +124,39 @@ class Fence:
         if cluster_id != self.peer:
             text = f"the response came from cluster {cluster_id:x}, but the source is cluster {self.peer:x}"
             error = SourceError(self._source.endpoint, Code.FAILED_PRECONDITION, text)
-            self._source.leave()
+            self._source.fail_over()
             raise error
 
     def _is_fence(self, alarm: pb.AlarmMember) -> bool:
         return alarm.alarm == pb.CORRUPT and alarm.memberID ^ self._own <= _ATTEMPT_BITS
 
-    def _held(self, answer: SwitchResponse, obstacles: tuple[str, ...]) -> SourceState:
-        is_held = answer.phase is not Phase.OPEN and not answer.is_standby
-        if answer.is_standby:
-            obstacles += (f"the source is itself a standby of cluster {answer.peer:x}",)
-        elif is_held and answer.peer != self._own:
+    def _held(self, response: SwitchResponse, obstacles: tuple[str, ...]) -> SourceState:
+        is_held = response.phase is not Phase.OPEN and not response.is_standby
+        if response.is_standby:
+            obstacles += (f"the source is itself a standby of cluster {response.peer:x}",)
+        elif is_held and response.peer != self._own:
             obstacles += (
-                f"the source has paused its clients for a cutover to cluster {answer.peer:x}",
+                f"the source has paused its clients for a cutover to cluster {response.peer:x}",
             )
-        fences = (answer.attempt,) if is_held and answer.peer == self._own else ()
-        revision = answer.header.revision
+        fences = (response.attempt,) if is_held and response.peer == self._own else ()
+        revision = response.header.revision
         return SourceState(
-            revision, fences, obstacles, answer.attempt, answer.unconfirmed, answer.is_standby
+            revision, fences, obstacles, response.attempt, response.unconfirmed, response.is_standby
         )
 
     def _alarm(self, request: pb.AlarmRequest, seconds: float) -> pb.AlarmResponse:
-        answer = self._source.call("Maintenance/Alarm", request, pb.AlarmResponse, seconds)
-        self.check_cluster(answer.header.cluster_id)
-        return answer
+        response = self._source.call("Maintenance/Alarm", request, pb.AlarmResponse, seconds)
+        self.check_cluster(response.header.cluster_id)
+        return response
 
     def _switch(self, request: SwitchRequest, seconds: float) -> SwitchResponse:
-        cluster_id, answer = self._source.call_zetcd(request, SwitchResponse, seconds)
+        cluster_id, response = self._source.call_zetcd(request, SwitchResponse, seconds)
         self.check_cluster(cluster_id)
-        return answer
+        return response
 
 
 def settle_once(
-    fence: Fence, member: MemberSocket, status: StandbyStatus, overdue: int = 0
+    fence: SourceFence, member: MemberSocket, status: StandbyStatus, overdue: int = 0
 ) -> list[str]:
     """Run the next cleanup actions for a cutover attempt, and return a description of each.
 
@@ -165,12 +172,14 @@ def settle_once(
         if error.code is Code.DEADLINE_EXCEEDED:
             # Increase the timeout. The next call requires a new handshake and possibly a login, so it might never
             # complete within the current timeout.
-            fence.patience = min(2 * fence.patience, CALL_SECONDS)
+            fence.timeout = min(2 * fence.timeout, CALL_SECONDS)
         raise
 
 
-def _settle(fence: Fence, member: MemberSocket, status: StandbyStatus, overdue: int) -> list[str]:
-    record, seconds = status.record, fence.patience
+def _settle(
+    fence: SourceFence, member: MemberSocket, status: StandbyStatus, overdue: int
+) -> list[str]:
+    record, seconds = status.record, fence.timeout
     fences: tuple[int, ...] = ()
     if record.phase is Phase.OPEN:
         is_zetcd = fence.is_zetcd(seconds)
@@ -180,27 +189,29 @@ def _settle(fence: Fence, member: MemberSocket, status: StandbyStatus, overdue: 
     done = []
     for action in settle(record, fences, overdue):
         if isinstance(action, SwitchRequest):
-            answer = member.ask(action, seconds)
-            refusal = "" if answer.outcome is Outcome.DONE else answer.reason
+            response = member.request(action, seconds)
+            refusal = "" if response.outcome is Outcome.DONE else response.reason
             what = action.action.name.lower()
         else:
             refusal = fence.send(action, seconds)
-            what = "lift the fence" if isinstance(action, Lift) else "make the source a standby"
+            what = (
+                "lift the fence" if isinstance(action, LiftFence) else "make the source a standby"
+            )
         done.append(f"attempt {action.attempt}: {what}: {refusal or 'done'}")
     return done
 
 
-class Caretaker:
+class CutoverCleaner:
     """Runs inside a replicator and cleans up if a cutover command dies before finishing."""
 
     def __init__(self) -> None:
-        self._fence: Fence | None = None
+        self._fence: SourceFence | None = None
         #: The last observed connection, role, attempt and phase, and the time at which they last changed.
-        self._seen: tuple[Source, bool, int, Phase] | None = None
+        self._seen: tuple[SourceClient, bool, int, Phase] | None = None
         self._since = 0.0
         self._next_at = 0.0
 
-    def poll(self, source: Source, member: MemberSocket, status: StandbyStatus) -> list[str]:
+    def poll(self, source: SourceClient, member: MemberSocket, status: StandbyStatus) -> list[str]:
         """Run any cleanup actions that are due, and return a description of each.
 
         Call this method twice per second. Failed actions are retried on the next call.
@@ -209,7 +220,7 @@ class Caretaker:
         seen = (source, record.is_standby, record.attempt, record.phase)
         if seen != self._seen or self._fence is None:
             self._seen, self._since, self._next_at = seen, monotonic(), 0.0
-            self._fence = Fence(source, status)
+            self._fence = SourceFence(source, status)
         if monotonic() < self._next_at or not record.attempt or record.is_forced:
             return []
         is_old = monotonic() - self._since >= HOLD_SECONDS_MAX

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from zetcd.common.scalars import LeaseID, NodeID, Revision
-from zetcd.health.verdict.standby import Obstacle
+from zetcd.health.verdict.standby import ReplicationObstacle
 from zetcd.messages.codec import encode
 from zetcd.messages.health import ReplicatorReport
 from zetcd.messages.kv import Event
@@ -31,13 +31,17 @@ from zetcd.messages.standby import (
 BUFFER_BYTES_MAX: Final = 1024 * 1024 * 1024
 BATCH_BYTES_MAX: Final = 512 * 1024
 #: If replication makes no progress for this long, a replicator starts proposing even if its member is not the leader.
-STEP_IN_SECONDS: Final = 2.0
+FALLBACK_SECONDS: Final = 2.0
 #: Failures that clear within this time are considered transient. This is long enough to cover an election in either
 #: cluster.
-_PASSING_SECONDS: Final = 5.0
-_PASSING: Final = (Obstacle.UNREACHABLE, Obstacle.REFUSED)
+_TRANSIENT_SECONDS: Final = 5.0
+_TRANSIENT_OBSTACLES: Final = (ReplicationObstacle.UNREACHABLE, ReplicationObstacle.REFUSED)
 #: Failures that persist until the member's state changes, so there is no point in retrying.
-_FINAL: Final = (Obstacle.COMPACTED, Obstacle.DIVERGED, Obstacle.TOO_LARGE)
+_PERMANENT_OBSTACLES: Final = (
+    ReplicationObstacle.COMPACTED,
+    ReplicationObstacle.DIVERGED,
+    ReplicationObstacle.TOO_LARGE,
+)
 #: The source's state is considered unknown after this long without a response. The source is polled twice per second.
 _SILENCE_SECONDS: Final = 2.0
 #: The memory overhead of an event, in addition to its encoded size.
@@ -46,10 +50,10 @@ _EVENT_BYTES: Final = 400
 _MARKS_MAX: Final = 10_000
 
 
-class Obstructed(Exception):
+class ReplicationBlocked(Exception):
     """Raised when the replicator is unable to replicate from the source."""
 
-    def __init__(self, obstacle: Obstacle, detail: str = "", private: str = "") -> None:
+    def __init__(self, obstacle: ReplicationObstacle, detail: str = "", private: str = "") -> None:
         """Record the cause of the failure.
 
         ``detail`` is reported publicly. ``private`` may contain keys and addresses, so it is only logged.
@@ -58,14 +62,14 @@ class Obstructed(Exception):
         self.obstacle, self.detail, self.private = obstacle, detail, private
 
 
-class Origin(NamedTuple):
+class SourceIdentity(NamedTuple):
     """Identifies the cluster that a watch is connected to."""
 
     cluster_id: int
     member_ids: frozenset[NodeID]
 
 
-class Buffered(NamedTuple):
+class BufferedRevision(NamedTuple):
     """A revision received from the source and buffered for replay."""
 
     revision: Revision
@@ -82,22 +86,23 @@ class Buffered(NamedTuple):
         return self.size + _EVENT_BYTES * len(self.events)
 
 
-def check_origin(origin: Origin, status: StandbyStatus) -> None:
-    """Raise `Obstructed` unless ``origin`` is the standby's source.
+def check_origin(origin: SourceIdentity, status: StandbyStatus) -> None:
+    """Raise `ReplicationBlocked` unless ``origin`` is the standby's source.
 
     A newly seeded standby recognizes its source by member ids, because a snapshot does not identify the cluster in any
     other way.
     """
     record, found = status.record, f"cluster {origin.cluster_id:x}"
     if origin.cluster_id == status.cluster_id:
-        raise Obstructed(Obstacle.WRONG_SOURCE, f"{found} is the standby itself")
+        raise ReplicationBlocked(ReplicationObstacle.WRONG_SOURCE, f"{found} is the standby itself")
     if record.peer and record.peer != origin.cluster_id:
-        raise Obstructed(
-            Obstacle.WRONG_SOURCE, f"connected to {found}, but expected {record.peer:x}"
+        raise ReplicationBlocked(
+            ReplicationObstacle.WRONG_SOURCE, f"connected to {found}, but expected {record.peer:x}"
         )
     if not record.peer and origin.member_ids.isdisjoint(record.source_members):
-        raise Obstructed(
-            Obstacle.WRONG_SOURCE, f"{found} contains none of the members listed in the snapshot"
+        raise ReplicationBlocked(
+            ReplicationObstacle.WRONG_SOURCE,
+            f"{found} contains none of the members listed in the snapshot",
         )
 
 
@@ -109,7 +114,7 @@ def are_users_newer(record: StandbyRecord, revision: int, *, is_enabled: bool) -
     return (revision, is_enabled) > (record.users_revision, record.users_enabled)
 
 
-class Joiner:
+class RevisionAssembler:
     """Reassembles watch responses into complete revisions."""
 
     def __init__(self, start: Revision, bytes_max: int) -> None:
@@ -137,7 +142,7 @@ class Joiner:
                 self._events.append(event)
             elif self._revision > self._start:
                 detail = f"revision {self._revision} is larger than {self._bytes_max:,} bytes"
-                raise Obstructed(Obstacle.TOO_LARGE, detail)
+                raise ReplicationBlocked(ReplicationObstacle.TOO_LARGE, detail)
         if not is_fragment:
             whole.append(self._take())
         return [each for each in whole if each]
@@ -160,55 +165,55 @@ class Follower:
         self.status: StandbyStatus | None = None
         #: Whether the local cluster was a primary when it was last checked. A primary has nothing to replicate.
         self.is_primary = False
-        self.origin: Origin | None = None
+        self.origin: SourceIdentity | None = None
         #: A counter that is incremented each time the buffer is discarded, signaling the current watch to stop.
         self.generation = 0
         #: The buffer contains the revisions from `_base` (exclusive) to `end` (inclusive). Both are 0 until the first
         #: watch starts.
         self.end = self._base = 0
-        self._buffer: deque[Buffered] = deque()
+        self._buffer: deque[BufferedRevision] = deque()
         self._bytes, self._bytes_max = 0, buffer_bytes_max
         #: Events from a revision that the member has already applied. They are retained until they have been checked
         #: against the member's store.
         self._sample: tuple[Event, ...] = ()
         self._wants_sample = True
-        self._stands_in = False
+        self._is_fallback = False
         #: The revisions that the member has not applied yet. Each is paired with the time at which it was first seen on
         #: the source.
         self._marks: deque[tuple[Revision, float]] = deque()
-        self._heard_at = self._watched_at = now
-        self._obstacles: dict[str, tuple[Obstructed, float]] = {}
+        self._last_contact_at = self._watched_at = now
+        self._obstacles: dict[str, tuple[ReplicationBlocked, float]] = {}
 
     # --- the member -------------------------------------------------------------------------------
 
-    def member_answered(self, status: StandbyStatus, now: float) -> None:
+    def record_member_status(self, status: StandbyStatus, now: float) -> None:
         """Record the state that the member reported."""
         before, self.status = self.status, status
         if before is None or before.revision != status.revision:
             self._obstacles.pop("final", None)
-        self.role_is(is_primary=not status.record.is_standby, now=now)
+        self.set_role(is_primary=not status.record.is_standby, now=now)
         self._trim()
 
-    def member_is_silent(self) -> None:
+    def record_member_unreachable(self) -> None:
         """Record that the member is unreachable. The watch keeps running in case the member is being seeded."""
         if self.status is not None and self.is_stopped:
             self._obstacles.clear()
         self.status = None
 
-    def role_is(self, *, is_primary: bool, now: float) -> None:
+    def set_role(self, *, is_primary: bool, now: float) -> None:
         """Record the role of the member's cluster."""
         if is_primary != self.is_primary:
-            self.is_primary, self._heard_at = is_primary, now
+            self.is_primary, self._last_contact_at = is_primary, now
             self._obstacles.clear()
             self._marks.clear()
-            self.start_over()
+            self.reset()
 
     @property
     def is_member_before_buffer(self) -> bool:
         """Whether the member is too far behind to catch up from the buffered revisions."""
         return self.status is not None and self.status.revision < self._base
 
-    def start_over(self) -> None:
+    def reset(self) -> None:
         """Discard the buffer and cancel the watch that is filling it."""
         self.generation += 1
         self._buffer.clear()
@@ -234,7 +239,7 @@ class Follower:
 
     # --- the source ---------------------------------------------------------------------------------
 
-    def watch_from(self, origin: Origin, current: Revision, now: float) -> Revision:
+    def watch_from(self, origin: SourceIdentity, current: Revision, now: float) -> Revision:
         """Return the start revision for a new watch.
 
         ``current`` is the current revision of the source member that will serve the watch.
@@ -242,7 +247,7 @@ class Follower:
         if self.status is not None:
             check_origin(origin, self.status)
         if self.origin is not None and self.origin.cluster_id != origin.cluster_id:
-            self.start_over()
+            self.reset()
         if not self._buffer and self.status is not None:
             self.end = self._base = self.status.revision
         elif not self.end:
@@ -265,12 +270,14 @@ class Follower:
                 self._repeated(events)
                 continue
             if revision != self.end + 1:
-                raise Obstructed(
-                    Obstacle.DIVERGED,
+                raise ReplicationBlocked(
+                    ReplicationObstacle.DIVERGED,
                     f"received revision {revision} directly after revision {self.end}",
                 )
             leases = tuple(ReplayedLease(each, ttls[each]) for each in leases_of([events]))
-            self._buffer.append(Buffered(revision, events, leases, len(encode(events)), now))
+            self._buffer.append(
+                BufferedRevision(revision, events, leases, len(encode(events)), now)
+            )
             self.end, self._bytes = revision, self._bytes + self._buffer[-1].memory
         self._mark(self.end, now)
         self._trim()
@@ -279,11 +286,12 @@ class Follower:
         if not self._buffer:
             self._sample = events
         elif not frozenset(events) <= frozenset(self._buffer[-1].events):
-            raise Obstructed(
-                Obstacle.DIVERGED, f"the contents of revision {self.end} have changed on the source"
+            raise ReplicationBlocked(
+                ReplicationObstacle.DIVERGED,
+                f"the contents of revision {self.end} have changed on the source",
             )
 
-    def probed(self, revision: Revision, applied: Revision, now: float) -> None:
+    def record_source_revision(self, revision: Revision, applied: Revision, now: float) -> None:
         """Record the source's revision, as returned by a linearizable read.
 
         ``applied`` is the revision that the member had reached before the read.
@@ -295,8 +303,8 @@ class Follower:
             detail = (
                 f"the source is at revision {revision}, but the standby is already at {applied}"
             )
-            raise Obstructed(Obstacle.DIVERGED, detail)
-        self._heard_at = now
+            raise ReplicationBlocked(ReplicationObstacle.DIVERGED, detail)
+        self._last_contact_at = now
         self._mark(revision, now)
         self._trim()
 
@@ -325,12 +333,12 @@ class Follower:
             return ()
         return self._sample
 
-    def sample_agrees(self, sample: tuple[Event, ...]) -> None:
+    def mark_sample_verified(self, sample: tuple[Event, ...]) -> None:
         """Record that the member's store matches `sample`."""
         if sample is self._sample:
             self._sample, self._wants_sample = (), False
 
-    def is_in_charge(self, now: float) -> bool:
+    def should_propose(self, now: float) -> bool:
         """Return whether this replicator should propose revisions.
 
         It is safe for several replicators to propose at once, because duplicate proposals have no effect.
@@ -338,10 +346,10 @@ class Follower:
         status = self.status
         if status is None or self.is_primary:
             return False
-        if self._buffer and now - self._buffer[0].arrived_at >= STEP_IN_SECONDS:
-            self._stands_in = True
+        if self._buffer and now - self._buffer[0].arrived_at >= FALLBACK_SECONDS:
+            self._is_fallback = True
         is_awaited = status.record.phase is Phase.HELD
-        return status.leader == status.member_id or is_awaited or self._stands_in
+        return status.leader == status.member_id or is_awaited or self._is_fallback
 
     def proposal(self, now: float) -> ReplayRequest | None:
         """Return the next proposal, if any. The first one also records the source's cluster id on the standby.
@@ -355,14 +363,14 @@ class Follower:
         check_origin(origin, status)
         if self._sample or status.revision != self._base:
             return None
-        if status.record.peer and not (self._buffer and self.is_in_charge(now)):
+        if status.record.peer and not (self._buffer and self.should_propose(now)):
             return None
         batch = list(self._batch())
         leases = {lease.id: lease for each in batch for lease in each.leases}
         revisions = tuple(each.events for each in batch)
         return ReplayRequest(origin.cluster_id, self._base, revisions, tuple(leases.values()))
 
-    def _batch(self) -> Iterator[Buffered]:
+    def _batch(self) -> Iterator[BufferedRevision]:
         size = 0
         for each in self._buffer:
             if size and size + each.size > BATCH_BYTES_MAX:
@@ -370,41 +378,41 @@ class Follower:
             size += each.size
             yield each
 
-    def proposed(self, request: ReplayRequest, status: StandbyStatus, now: float) -> None:
+    def on_proposal_result(self, request: ReplayRequest, status: StandbyStatus, now: float) -> None:
         """Process the response to a `proposal`.
 
         Raises:
             Obstructed: the standby did not apply the proposal.
         """
-        self.member_answered(status, now)
+        self.record_member_status(status, now)
         if status.outcome is Outcome.DIFFERS:
             detail = f"revision {status.revision + 1} is inconsistent with the standby's data"
-            raise Obstructed(Obstacle.DIVERGED, detail, status.reason)
+            raise ReplicationBlocked(ReplicationObstacle.DIVERGED, detail, status.reason)
         if status.outcome is Outcome.REFUSED and status.revision != request.after:
             # Another replicator proposed these revisions first.
-            self._stands_in = False
+            self._is_fallback = False
         elif status.outcome is not Outcome.DONE and not self.is_primary:
-            raise Obstructed(Obstacle.REFUSED, private=status.reason)
+            raise ReplicationBlocked(ReplicationObstacle.REFUSED, private=status.reason)
 
     # --- obstacles and lag --------------------------------------------------------------------------
 
-    def obstructed(self, task: str, error: Obstructed, now: float) -> bool:
+    def record_failure(self, task: str, error: ReplicationBlocked, now: float) -> bool:
         """Record that a task has failed, and return whether this is a new failure."""
-        if error.obstacle in _FINAL:
+        if error.obstacle in _PERMANENT_OBSTACLES:
             # A watch failure affects the member only if the watch was at the member's current revision.
             is_about_member = self.status is not None and (
                 task != "watch"
                 or self.end == self.status.revision
-                or error.obstacle is Obstacle.TOO_LARGE
+                or error.obstacle is ReplicationObstacle.TOO_LARGE
             )
             task = "final" if is_about_member else task
-            self.start_over()
+            self.reset()
         before, since = self._obstacles.get(task, (None, now))
         is_new = before is None or before.obstacle is not error.obstacle
         self._obstacles[task] = (error, now if is_new else since)
         return is_new
 
-    def succeeded(self, task: str) -> bool:
+    def record_success(self, task: str) -> bool:
         """Record that a task has succeeded, and return whether it was previously failing."""
         return self._obstacles.pop(task, None) is not None
 
@@ -413,7 +421,7 @@ class Follower:
         """Whether replication is unable to proceed from the member's current revision."""
         return "final" in self._obstacles
 
-    def is_sound(self, now: float) -> bool:
+    def is_source_verified(self, now: float) -> bool:
         """Return whether the source has been verified, making it safe to copy leases, users and compactions."""
         is_known = self.status is not None and bool(self.status.record.peer)
         is_watched = self.origin is not None and not self._sample and "watch" not in self._obstacles
@@ -425,24 +433,32 @@ class Follower:
     def report(self, now: float) -> ReplicatorReport:
         """Return the current replication lag and any problem that is blocking replication."""
         since = self._marks[0][1] if self._marks else now
-        if now - self._heard_at > _SILENCE_SECONDS:
-            since = min(since, self._heard_at)
+        if now - self._last_contact_at > _SILENCE_SECONDS:
+            since = min(since, self._last_contact_at)
         lag_ms = int(1000 * (now - since))
         lasting = [
             error
             for error, at in self._obstacles.values()
-            if error.obstacle not in _PASSING or now - at >= _PASSING_SECONDS
+            if error.obstacle not in _TRANSIENT_OBSTACLES or now - at >= _TRANSIENT_SECONDS
         ]
         is_lost = self._is_source_lost(now)
         if not lasting:
             return ReplicatorReport(lag_ms, is_source_lost=is_lost)
-        worst = max(lasting, key=lambda e: (e.obstacle in _FINAL, e.obstacle not in _PASSING))
+        worst = max(
+            lasting,
+            key=lambda e: (
+                e.obstacle in _PERMANENT_OBSTACLES,
+                e.obstacle not in _TRANSIENT_OBSTACLES,
+            ),
+        )
         return ReplicatorReport(lag_ms, worst.obstacle.value, worst.detail, is_lost)
 
     def _is_source_lost(self, now: float) -> bool:
         failed = self._obstacles.get("poll")
-        is_unreachable = failed is not None and failed[0].obstacle is Obstacle.UNREACHABLE
-        return is_unreachable and now - self._heard_at > _PASSING_SECONDS
+        is_unreachable = (
+            failed is not None and failed[0].obstacle is ReplicationObstacle.UNREACHABLE
+        )
+        return is_unreachable and now - self._last_contact_at > _TRANSIENT_SECONDS
 
 
 def leases_of(revisions: Iterable[Sequence[Event]]) -> list[LeaseID]:

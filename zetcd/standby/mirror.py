@@ -1,7 +1,7 @@
 """Copies leases, users and the compact revision, none of which are reported by a watch.
 
-All functions in this module are idempotent. They may raise `SourceError`, `Obstructed` or, if the member does not
-respond, `NotConnected`.
+All functions in this module are idempotent. They may raise `SourceError`, `ReplicationBlocked` or, if the member does
+not respond, `NotConnected`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from zetcd.core.etcd_snapshot.buckets import DIGEST_BYTES
 from zetcd.core.etcd_snapshot.users import users_of
 from zetcd.errors import Code, Compacted, CorruptSnapshot, InvalidArgument
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.health.verdict.standby import Obstacle
+from zetcd.health.verdict.standby import ReplicationObstacle
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of
 from zetcd.messages.standby import (
     GrantedTTLsRequest,
@@ -37,8 +37,13 @@ from zetcd.messages.standby import (
     UsersResponse,
 )
 from zetcd.runtime.standby_socket import MemberSocket
-from zetcd.standby.following import Obstructed, Origin, are_users_newer, check_origin
-from zetcd.standby.source import CALL_SECONDS, Source, SourceError
+from zetcd.standby.following import (
+    ReplicationBlocked,
+    SourceIdentity,
+    are_users_newer,
+    check_origin,
+)
+from zetcd.standby.source import CALL_SECONDS, SourceClient, SourceError
 
 #: The placeholder TTL for a lease that no longer exists on the source. The watch will soon deliver delete events for
 #: the lease's keys.
@@ -52,7 +57,9 @@ _USERS_DECODER: Final = decoder_of(ReplayedUsers)
 _AES_BLOCK_BYTES: Final = 16
 
 
-def revision_of(source: Source, status: StandbyStatus, seconds: float = CALL_SECONDS) -> Revision:
+def revision_of(
+    source: SourceClient, status: StandbyStatus, seconds: float = CALL_SECONDS
+) -> Revision:
     """Return the source's current revision, using a linearizable read."""
     request = pb.RangeRequest(key=b"\0", count_only=True)
     header = source.call("KV/Range", request, pb.RangeResponse, seconds).header
@@ -61,17 +68,17 @@ def revision_of(source: Source, status: StandbyStatus, seconds: float = CALL_SEC
 
 
 def _check(header: pb.ResponseHeader, status: StandbyStatus) -> None:
-    check_origin(Origin(header.cluster_id, frozenset(status.record.source_members)), status)
+    check_origin(SourceIdentity(header.cluster_id, frozenset(status.record.source_members)), status)
 
 
 def _propose(member: MemberSocket, request: ReplayRequest, seconds: float = CALL_SECONDS) -> None:
-    answer = member.ask(request, seconds)
-    if answer.outcome is not Outcome.DONE:
-        raise Obstructed(Obstacle.REFUSED, private=answer.reason)
+    response = member.request(request, seconds)
+    if response.outcome is not Outcome.DONE:
+        raise ReplicationBlocked(ReplicationObstacle.REFUSED, private=response.reason)
 
 
 def granted_ttls(
-    source: Source, leases: Sequence[LeaseID], seconds: float = CALL_SECONDS
+    source: SourceClient, leases: Sequence[LeaseID], seconds: float = CALL_SECONDS
 ) -> dict[LeaseID, int]:
     """Return each lease's granted TTL, or `GONE_TTL` for a lease that no longer exists."""
     ttls: list[int] = []
@@ -80,7 +87,7 @@ def granted_ttls(
     return {lease: max(ttl, GONE_TTL) for lease, ttl in zip(leases, ttls, strict=True)}
 
 
-def _ttls_of(source: Source, leases: Sequence[LeaseID], seconds: float) -> Sequence[int]:
+def _ttls_of(source: SourceClient, leases: Sequence[LeaseID], seconds: float) -> Sequence[int]:
     """Fetch the granted TTLs, using a single call for a zetcd source or one call per lease for etcd."""
     layout = struct.Struct(f">{len(leases)}q")
     if found := source.call_if_served(
@@ -88,12 +95,12 @@ def _ttls_of(source: Source, leases: Sequence[LeaseID], seconds: float) -> Seque
     ):
         return layout.unpack(found[1].ttls)
     requests = [pb.LeaseTimeToLiveRequest(ID=each) for each in leases]
-    answers = source.calls("Lease/LeaseTimeToLive", requests, pb.LeaseTimeToLiveResponse, seconds)
-    return [each.grantedTTL for each in answers]
+    responses = source.calls("Lease/LeaseTimeToLive", requests, pb.LeaseTimeToLiveResponse, seconds)
+    return [each.grantedTTL for each in responses]
 
 
 def copy_leases(
-    source: Source,
+    source: SourceClient,
     member: MemberSocket,
     *,
     all_ttls: bool = False,
@@ -113,23 +120,23 @@ def copy_leases(
     """
     # Read the standby's leases first. Any of them that the source then fails to list must have been revoked. Note that
     # the source's lease list reflects the state of only one member.
-    status = member.ask(StandbyQuery(wants_leases=True), seconds)
+    status = member.request(StandbyQuery(wants_leases=True), seconds)
     if not is_fenced:
         revision_of(source, status, seconds)
-    answer = source.call(
+    response = source.call(
         "Lease/LeaseLeases", pb.LeaseLeasesRequest(), pb.LeaseLeasesResponse, seconds
     )
-    _check(answer.header, status)
-    listed = {each.ID for each in answer.leases}
+    _check(response.header, status)
+    listed = {each.ID for each in response.leases}
     own = {each.id: each.granted_ttl for each in status.leases}
-    asked = sorted(each for each in listed if all_ttls or own.get(each, GONE_TTL) == GONE_TTL)
-    ttls = granted_ttls(source, asked, seconds)
+    requested = sorted(each for each in listed if all_ttls or own.get(each, GONE_TTL) == GONE_TTL)
+    ttls = granted_ttls(source, requested, seconds)
     granted = [ReplayedLease(each, ttl) for each, ttl in ttls.items() if own.get(each) != ttl]
     dropped = sorted(own.keys() - listed)
     for start in range(0, max(len(granted), len(dropped)), _LEASES_MAX):
         part = slice(start, start + _LEASES_MAX)
         request = ReplayRequest(
-            answer.header.cluster_id,
+            response.header.cluster_id,
             status.revision,
             leases=tuple(granted[part]),
             dropped=tuple(dropped[part]),
@@ -138,9 +145,9 @@ def copy_leases(
         _propose(member, request, seconds)
 
 
-def copy_compaction(source: Source, member: MemberSocket) -> None:
+def copy_compaction(source: SourceClient, member: MemberSocket) -> None:
     """Compact the standby to the source's compact revision."""
-    status = member.ask(StandbyQuery())
+    status = member.request(StandbyQuery())
     old = pb.RangeRequest(key=b"\0", revision=max(status.compact_revision, 1), serializable=True)
     try:
         source.call("KV/Range", old, pb.RangeResponse)
@@ -151,61 +158,68 @@ def copy_compaction(source: Source, member: MemberSocket) -> None:
             _compact(source, member, status)
 
 
-def _compact(source: Source, member: MemberSocket, status: StandbyStatus) -> None:
+def _compact(source: SourceClient, member: MemberSocket, status: StandbyStatus) -> None:
     """Find the source's compact revision and compact the standby to match.
 
     The source reports its compact revision only when it rejects a watch.
     """
     request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"\0", start_revision=1))
     with closing(source.stream("Watch/Watch", request, pb.WatchResponse, ends=False)) as stream:
-        answer = next((each for each in stream.all(CALL_SECONDS) if each.canceled), None)
-    if answer is not None and status.compact_revision < answer.compact_revision <= status.revision:
-        _check(answer.header, status)
-        cluster_id, revision = answer.header.cluster_id, answer.compact_revision
+        response = next((each for each in stream.all(CALL_SECONDS) if each.canceled), None)
+    if (
+        response is not None
+        and status.compact_revision < response.compact_revision <= status.revision
+    ):
+        _check(response.header, status)
+        cluster_id, revision = response.header.cluster_id, response.compact_revision
         _propose(member, ReplayRequest(cluster_id, status.revision, compact_revision=revision))
 
 
-def has_other_users(source: Source, status: StandbyStatus, seconds: float = CALL_SECONDS) -> bool:
+def have_users_changed(
+    source: SourceClient, status: StandbyStatus, seconds: float = CALL_SECONDS
+) -> bool:
     """Return whether users or roles have changed on the source since the standby last copied them."""
-    answer = source.call("Auth/AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse, seconds)
-    _check(answer.header, status)
-    return are_users_newer(status.record, answer.authRevision, is_enabled=answer.enabled)
+    response = source.call(
+        "Auth/AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse, seconds
+    )
+    _check(response.header, status)
+    return are_users_newer(status.record, response.authRevision, is_enabled=response.enabled)
 
 
-def copy_users(source: Source, member: MemberSocket, scratch: str) -> None:
+def copy_users(source: SourceClient, member: MemberSocket, scratch: str) -> None:
     """Copy users, roles and limits if they have changed.
 
     etcd exposes password hashes only through snapshots. The snapshot is downloaded to an encrypted, unnamed temporary
     file in ``scratch``.
     """
-    status = member.ask(StandbyQuery())
-    if not has_other_users(source, status):
+    status = member.request(StandbyQuery())
+    if not have_users_changed(source, status):
         return
     try:
         users = _users_of_zetcd(source, status) or _users_in_snapshot(source, scratch)
     except (OSError, CorruptSnapshot, InvalidArgument, *DECODE_ERRORS) as error:
-        raise Obstructed(
-            Obstacle.REFUSED, "cannot copy users from the source", str(error)
+        raise ReplicationBlocked(
+            ReplicationObstacle.REFUSED, "cannot copy users from the source", str(error)
         ) from None
     _propose(member, ReplayRequest(status.record.peer, status.revision, users=users))
 
 
-def _users_of_zetcd(source: Source, status: StandbyStatus) -> ReplayedUsers | None:
+def _users_of_zetcd(source: SourceClient, status: StandbyStatus) -> ReplayedUsers | None:
     found = source.call_if_served(UsersRequest(), UsersResponse, _USERS_SECONDS)
     if found is None:
         return None
-    cluster_id, answer = found
+    cluster_id, response = found
     _check(pb.ResponseHeader(cluster_id=cluster_id), status)
-    return _USERS_DECODER.decode(answer.user_records)
+    return _USERS_DECODER.decode(response.user_records)
 
 
-def _users_in_snapshot(source: Source, scratch: str) -> ReplayedUsers:
+def _users_in_snapshot(source: SourceClient, scratch: str) -> ReplayedUsers:
     with tempfile.TemporaryFile(dir=scratch) as file:
-        return users_of(downloaded(source, file, SNAPSHOT_SECONDS, lambda _: None))
+        return users_of(download_snapshot(source, file, SNAPSHOT_SECONDS, lambda _: None))
 
 
-def downloaded(
-    source: Source, file: IO[bytes], seconds: float, progress: Callable[[int], None]
+def download_snapshot(
+    source: SourceClient, file: IO[bytes], seconds: float, progress: Callable[[int], None]
 ) -> BoltReader:
     """Download a snapshot to ``file``, encrypted with a key that exists only in memory.
 

@@ -17,7 +17,7 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.health.verdict import MemberState, from_json
 from zetcd.messages.cluster import HealthRequest, HealthResponse
 from zetcd.standby.comparison import Difference
-from zetcd.standby.source import CALL_SECONDS, Source, SourceError, SourceOptions
+from zetcd.standby.source import CALL_SECONDS, SourceClient, SourceError, SourceOptions
 
 _PAGE_BYTES_MAX: Final = 16 * 1024**2
 #: The allowance for gRPC overhead. A read request may exceed ``max-request-bytes`` by this amount.
@@ -73,7 +73,7 @@ def higher_limits(config: Config, options: SourceOptions) -> Iterator[Difference
         ("max-request-bytes", config.max_request_bytes, large),
     ):
         try:
-            with Source(options) as source:
+            with SourceClient(options) as source:
                 source.call("KV/Txn", request, pb.TxnResponse)
         except SourceError as error:
             if error.code not in (Code.INVALID_ARGUMENT, Code.RESOURCE_EXHAUSTED):
@@ -86,20 +86,20 @@ def higher_limits(config: Config, options: SourceOptions) -> Iterator[Difference
             )
 
 
-def refuses_strangers(options: SourceOptions) -> bool:
+def requires_client_certificate(options: SourceOptions) -> bool:
     """Return whether the source requires a client certificate. ``options`` must contain valid credentials."""
     tls = replace(options.tls, cert_file="", key_file="")
     if tls == options.tls:
         return False
     try:
-        with Source(SourceOptions(options.endpoints, tls)) as stranger:
+        with SourceClient(SourceOptions(options.endpoints, tls)) as stranger:
             stranger.call("Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
     except SourceError as error:
         return error.code is Code.UNAVAILABLE
     return False
 
 
-def absent_members(source: Source) -> Iterator[Difference]:
+def absent_members(source: SourceClient) -> Iterator[Difference]:
     """For a zetcd source, report each member that would be unable to confirm that its clients are paused.
 
     Raise `SourceError` if the source cannot be queried.

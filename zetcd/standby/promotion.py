@@ -26,9 +26,15 @@ from zetcd.messages.standby import (
     SwitchRequest,
 )
 from zetcd.runtime.standby_socket import MemberSocket
-from zetcd.standby.command import AGAIN, PATIENCE_SECONDS, NotDone, Say, confirmed
+from zetcd.standby.command import (
+    RETRY_HINT,
+    TIMEOUT_SECONDS,
+    CommandFailed,
+    PrintLine,
+    confirmed_status,
+)
 from zetcd.standby.two_primaries import claim
-from zetcd.supervision.status_query import ask
+from zetcd.supervision.status_query import query_status
 
 #: The longest it can take for a source failure to show up in the health verdict.
 _NOTICE_SECONDS: Final = 8.0
@@ -38,56 +44,60 @@ _DOES_NOT_STOP: Final = (
 )
 
 
-def promote(config: Config, say: Say, *, loses_writes: bool, is_rehearsal: bool = False) -> None:
+def promote(
+    config: Config, report: PrintLine, *, loses_writes: bool, is_rehearsal: bool = False
+) -> None:
     """Report what data a promotion would lose, then promote the cluster if ``loses_writes`` is set.
 
-    Raise `NotDone` if the promotion does not complete.
+    Raise `CommandFailed` if the promotion does not complete.
     """
     with closing(MemberSocket(config)) as member:
-        record = confirmed(member).record
+        record = confirmed_status(member).record
         if not record.is_standby and record.phase is Phase.OPEN:
-            say("This cluster is already the primary.")
+            report("This cluster is already the primary.")
             return
         waits = loses_writes and not is_rehearsal
-        standby = _standby(config, say, waits=waits) if record.is_standby else None
-        status = member.ask(StandbyQuery(wants_leases=True), PATIENCE_SECONDS)
-        say(_losses(status, standby))
+        standby = _standby(config, report, waits=waits) if record.is_standby else None
+        status = member.request(StandbyQuery(wants_leases=True), TIMEOUT_SECONDS)
+        report(_losses(status, standby))
         if not loses_writes:
-            raise NotDone(
+            raise CommandFailed(
                 "No changes were made. If the other cluster is reachable, use zetcd standby cutover to switch "
                 "without losing data. Otherwise, rerun this command with --lose-writes. Add --rehearsal as well "
                 "if the other cluster must keep serving clients."
             )
-        _ensure_administrator(config, member, say)
+        _ensure_administrator(config, member, report)
         status = _force(member, status)
-        say(f"Promoted after revision {status.record.revision}. This cluster is now the primary.")
+        report(
+            f"Promoted after revision {status.record.revision}. This cluster is now the primary."
+        )
         is_lost = not record.is_standby or (standby is not None and standby.is_source_lost)
         if is_rehearsal:
-            say(f"This is a rehearsal. {_DOES_NOT_STOP}")
+            report(f"This is a rehearsal. {_DOES_NOT_STOP}")
         elif not is_lost:
-            say(
+            report(
                 "Either the source is still responding, or no replicator has reported it as unreachable. "
                 f"{_DOES_NOT_STOP}"
             )
         else:
             _commit_claim(member, claim(status.record))
-            say(
+            report(
                 "If the old primary comes back, it will be stopped by the first replicator that "
                 "can reach both clusters. However, replicators cannot stop an etcd cluster, or a zetcd "
                 "cluster older than 0.5.0. Do not let clients use the old primary until you have reseeded it."
             )
 
 
-def _standby(config: Config, say: Say, *, waits: bool) -> Standby | None:
+def _standby(config: Config, report: PrintLine, *, waits: bool) -> Standby | None:
     """Return the standby's health. If ``waits`` is set, first give the standby time to detect a source failure."""
 
     def current() -> Standby | None:
-        status = ask(config).status
+        status = query_status(config).status
         return status.verdict.standby if status and status.verdict else None
 
     end, standby = monotonic() + _NOTICE_SECONDS, current()
     if waits and not (standby and standby.is_source_lost):
-        say(
+        report(
             f"Checking whether the source is still responding. This may take up to {_NOTICE_SECONDS:.0f} s."
         )
         while monotonic() < end and not (standby and standby.is_source_lost):
@@ -123,9 +133,9 @@ def _losses(status: StandbyStatus, standby: Standby | None) -> str:
     )
 
 
-def _ensure_administrator(config: Config, member: MemberSocket, say: Say) -> None:
+def _ensure_administrator(config: Config, member: MemberSocket, report: PrintLine) -> None:
     """Create the ``root`` user if `admission` enabled authentication before any administrator was copied."""
-    status = member.ask(StandbyQuery(wants_users=True), PATIENCE_SECONDS)
+    status = member.request(StandbyQuery(wants_users=True), TIMEOUT_SECONDS)
     record, stored = status.record, status.users
     if not record.is_standby or stored is None or not stored.is_enabled:
         return
@@ -137,13 +147,17 @@ def _ensure_administrator(config: Config, member: MemberSocket, say: Say) -> Non
     users = replace(stored, revision=record.users_revision + 1, users=(*others, root))
     # Print the password before creating the user. If the response were lost, a rerun would find that the user exists
     # and never print the password.
-    say(
+    report(
         "Authentication was enabled on the source, but the source's users had not yet been copied to this "
         f"cluster. Log in with --user {ROOT}:{password}, change that password, and recreate the other users."
     )
-    status = member.ask(ReplayRequest(record.peer, status.revision, users=users), PATIENCE_SECONDS)
+    status = member.request(
+        ReplayRequest(record.peer, status.revision, users=users), TIMEOUT_SECONDS
+    )
     if status.outcome is not Outcome.DONE:
-        raise NotDone(f"Could not confirm that user {ROOT} was created: {status.reason}. {AGAIN}")
+        raise CommandFailed(
+            f"Could not confirm that user {ROOT} was created: {status.reason}. {RETRY_HINT}"
+        )
 
 
 def _force(member: MemberSocket, status: StandbyStatus) -> StandbyStatus:
@@ -152,20 +166,20 @@ def _force(member: MemberSocket, status: StandbyStatus) -> StandbyStatus:
     # already have served clients.
     for action in [SwitchAction.DEMOTE] * (not record.is_standby) + [SwitchAction.FORCE]:
         request = SwitchRequest(action, record.attempt, record.peer, status.revision)
-        status = member.ask(request, PATIENCE_SECONDS)
+        status = member.request(request, TIMEOUT_SECONDS)
         if status.outcome is not Outcome.DONE:
-            raise NotDone(f"Could not confirm the promotion: {status.reason}. {AGAIN}")
+            raise CommandFailed(f"Could not confirm the promotion: {status.reason}. {RETRY_HINT}")
     return status
 
 
 def _commit_claim(member: MemberSocket, request: SwitchRequest) -> None:
-    end = monotonic() + PATIENCE_SECONDS
+    end = monotonic() + TIMEOUT_SECONDS
     while monotonic() < end:
         with suppress(NotConnected):
-            if member.ask(request).record.attempt >= request.attempt:
+            if member.request(request).record.attempt >= request.attempt:
                 return
         sleep(0.1)
-    raise NotDone(
+    raise CommandFailed(
         "This cluster is now the primary, but it could not record that it has replaced the other cluster. Make "
         "sure that the other cluster remains stopped."
     )

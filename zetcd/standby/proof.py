@@ -14,8 +14,8 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.kv import KeyValue
 from zetcd.messages.standby import KeysQuery
 from zetcd.runtime.standby_socket import MemberSocket
-from zetcd.standby.fence import Fence
-from zetcd.standby.source import Source
+from zetcd.standby.fence import SourceFence
+from zetcd.standby.source import SourceClient
 
 #: The target page size when reading keys from the source. Larger pages are more efficient, because etcd counts all
 #: remaining keys on every request.
@@ -34,7 +34,9 @@ class Comparison(NamedTuple):
     difference: str = ""
 
 
-def compare(source: Source, fence: Fence, member: MemberSocket, revision: int) -> Comparison:
+def compare(
+    source: SourceClient, fence: SourceFence, member: MemberSocket, revision: int
+) -> Comparison:
     """Compare keys, values, revisions, versions and lease ids. Both stores must have reached ``revision``.
 
     Raises:
@@ -42,7 +44,9 @@ def compare(source: Source, fence: Fence, member: MemberSocket, revision: int) -
         NotConnected: the member did not respond or has compacted the revision.
     """
     count = 0
-    for theirs, ours in zip_longest(_of_source(source, fence, revision), _own(member, revision)):
+    for theirs, ours in zip_longest(
+        _read_source(source, fence, revision), _read_standby(member, revision)
+    ):
         if theirs != ours:
             return Comparison(count, _difference(theirs, ours))
         count += 1
@@ -51,19 +55,19 @@ def compare(source: Source, fence: Fence, member: MemberSocket, revision: int) -
 
 def _difference(theirs: KeyValue | None, ours: KeyValue | None) -> str:
     if theirs is not None and (ours is None or theirs.key < ours.key):
-        return f"key {_shown(theirs)} is missing from the standby"
+        return f"key {_format_value(theirs)} is missing from the standby"
     assert ours is not None
     if theirs is None or ours.key < theirs.key:
-        return f"key {_shown(ours)} is missing from the source"
+        return f"key {_format_value(ours)} is missing from the source"
     fields = [each for each in _FIELDS if getattr(theirs, each) != getattr(ours, each)]
-    return f"key {_shown(ours)} has mismatched fields: {', '.join(fields)}"
+    return f"key {_format_value(ours)} has mismatched fields: {', '.join(fields)}"
 
 
-def _shown(kv: KeyValue) -> str:
+def _format_value(kv: KeyValue) -> str:
     return repr(kv.key.decode(errors="backslashreplace"))
 
 
-def _of_source(source: Source, fence: Fence, revision: int) -> Iterator[KeyValue]:
+def _read_source(source: SourceClient, fence: SourceFence, revision: int) -> Iterator[KeyValue]:
     # Use a serializable read, because a zetcd source has already become a standby by the time of the final comparison.
     request = pb.RangeRequest(
         key=b"\0", range_end=b"\0", limit=_PAGE_KEYS_FIRST, revision=revision, serializable=True
@@ -82,7 +86,7 @@ def _of_source(source: Source, fence: Fence, revision: int) -> Iterator[KeyValue
         request.limit = max(1, min(fitting, 2 * request.limit, _PAGE_KEYS_MAX))
 
 
-def _own(member: MemberSocket, revision: int) -> Iterator[KeyValue]:
+def _read_standby(member: MemberSocket, revision: int) -> Iterator[KeyValue]:
     query = KeysQuery(revision)
     while True:
         page = member.keys(query, _PAGE_SECONDS)

@@ -19,21 +19,21 @@ from zetcd.core.standby import passes_through
 from zetcd.errors import Code, InvalidArgument
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.health.verdict import MemberState, Severity
-from zetcd.health.verdict.standby import Obstacle, explained
+from zetcd.health.verdict.standby import ReplicationObstacle, explain_obstacle
 from zetcd.messages.standby import StandbyQuery, StandbyStatus
 from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.runtime.tls.contexts import server_side
 from zetcd.standby import comparison, probes
 from zetcd.standby.bypass import bypasses
 from zetcd.standby.comparison import Difference
-from zetcd.standby.fence import Fence
+from zetcd.standby.fence import SourceFence
 from zetcd.standby.local_etcd import LocalEtcd
-from zetcd.standby.source import Source, SourceError, SourceOptions, Stream
-from zetcd.supervision.status_query import ask
+from zetcd.standby.source import SourceClient, SourceError, SourceOptions, Stream
+from zetcd.supervision.status_query import query_status
 
 _LAG_SECONDS_MAX: Final = 0.2
 #: How long to wait for the replication lag to drop to an acceptable level.
-_LAG_PATIENCE_SECONDS: Final = 3.0
+_LAG_TIMEOUT_SECONDS: Final = 3.0
 #: In these etcd versions, a NOSPACE alarm overrides the fence.
 _WEAK_FENCE: Final = ("3.4.", "3.5.")
 _NEAR_QUOTA: Final = 0.9
@@ -58,12 +58,12 @@ _UNSEEN: Final = {
 }
 
 
-def of_standby(config: Config, status: StandbyStatus) -> Iterator[str]:
+def standby_problems(config: Config, status: StandbyStatus) -> Iterator[str]:
     """Yield the standby health problems that block a cutover.
 
     Every member must have a replicator and be able to confirm that its clients are paused.
     """
-    reply = ask(config)
+    reply = query_status(config)
     verdict = reply.status.verdict if reply.status else None
     if verdict is None:
         yield f"The member did not report a health verdict: {reply.reason}. Check zetcd status."
@@ -75,13 +75,15 @@ def of_standby(config: Config, status: StandbyStatus) -> Iterator[str]:
         if member.quota_bytes and (member.store_bytes or 0) >= _NEAR_QUOTA * member.quota_bytes:
             yield f"Standby member {name} is close to its storage quota. Increase quota-backend-bytes."
     for finding in verdict.findings:
-        if finding.severity is Severity.CRITICAL or finding.code in list(Obstacle):
+        if finding.severity is Severity.CRITICAL or finding.code in list(ReplicationObstacle):
             yield " ".join([finding.text, *(each.text for each in finding.steps[-1:])])
     if not status.record.peer:
         yield "The standby has not connected to its source yet. Check the logs of the replicator (zetcd standby run)."
 
 
-def of_source(fence: Fence, member: MemberSocket, status: StandbyStatus) -> Iterator[str]:
+def source_problems(
+    fence: SourceFence, member: MemberSocket, status: StandbyStatus
+) -> Iterator[str]:
     """Yield any problems caused by alarms on the source or by replication lag. May raise `SourceError`."""
     state = fence.state()
     for each in state.obstacles:
@@ -94,12 +96,12 @@ def of_source(fence: Fence, member: MemberSocket, status: StandbyStatus) -> Iter
         )
     elif state.revision < status.revision:
         detail = f"the source is at revision {state.revision}, but the standby is already at {status.revision}"
-        yield _sentences(Obstacle.DIVERGED, detail)
+        yield _sentences(ReplicationObstacle.DIVERGED, detail)
     elif not state.obstacles and (behind := lag(fence, member)):
         yield behind
 
 
-def of_clients(
+def client_differences(
     config: Config,
     options: SourceOptions,
     status: StandbyStatus,
@@ -113,14 +115,14 @@ def of_clients(
         yield _unseen("unseen-settings")
     if len(status.members) > 1:
         yield _unseen("unseen-machines")
-    if not comparison.demands_certificates(config) and probes.refuses_strangers(options):
+    if not comparison.requires_certificates(config) and probes.requires_client_certificate(options):
         yield Difference(
             "client-transport-security",
             "The source requires a client certificate, but this member would accept clients without one. Set "
             "trusted-ca-file and client-cert-auth in [client-transport-security] to match the source.",
         )
     if not is_zetcd:
-        yield from of_machine(config, status, etcd)
+        yield from machine_problems(config, status, etcd)
         urls = tuple(url for each in status.members for url in each.client_urls)
         for address in _addresses(urls if config.standby.pass_to else options.endpoints):
             yield from probes.v2_api(address, options.tls)
@@ -129,12 +131,14 @@ def of_clients(
         yield _unseen("unseen-scripts")
 
 
-def of_edit(config: Config, edited_at: float, *, is_zetcd: bool) -> Iterator[Difference]:
+def config_edit_problems(
+    config: Config, edited_at: float, *, is_zetcd: bool
+) -> Iterator[Difference]:
     """Report a problem if the configuration file has been edited since the member started.
 
     An edited file blocks the cutover only when migrating from etcd, because that migration cannot be undone.
     """
-    status = ask(config).status
+    status = query_status(config).status
     if status is not None and status.uptime_seconds > time() - edited_at >= 0:
         text = "The configuration file has changed since this member started. Restart the member."
         yield Difference("not-restarted", text, blocks=not is_zetcd)
@@ -144,31 +148,33 @@ def _unseen(code: str) -> Difference:
     return Difference(code, _UNSEEN[code], blocks=False)
 
 
-def of_machine(
+def machine_problems(
     config: Config, status: StandbyStatus, etcd: LocalEtcd | None
 ) -> Iterator[Difference]:
     """Run the checks that require local access to the zetcd and etcd members, and yield any problems."""
     yield from comparison.open_ports(config, has_users=status.is_auth_enabled)
     if etcd is not None:
-        yield from comparison.of_settings(config, etcd.config)
+        yield from comparison.setting_differences(config, etcd.config)
     if not config.standby.pass_to or not passes_through(status.record):
         return
     if etcd is not None:
-        yield from comparison.of_listeners(config, etcd.config)
+        yield from comparison.listener_differences(config, etcd.config)
     ports = {each.port for each in _addresses(config.advertise_client_urls)}
     for text in bypasses(pass_target(config).port, Path(config.data_dir).stat().st_uid, ports):
         yield Difference("bypass", text)
 
 
-def lag(fence: Fence, member: MemberSocket) -> str:
+def lag(fence: SourceFence, member: MemberSocket) -> str:
     """Wait briefly for the standby to catch up.
 
     Return an empty string as soon as the lag is acceptable. If the wait times out, return a message describing the lag.
     """
-    end = monotonic() + _LAG_PATIENCE_SECONDS
+    end = monotonic() + _LAG_TIMEOUT_SECONDS
     while True:
         revision, due = fence.revision(), monotonic() + _LAG_SECONDS_MAX
-        while (behind := revision - member.ask(StandbyQuery()).revision) > 0 and monotonic() < due:
+        while (
+            behind := revision - member.request(StandbyQuery()).revision
+        ) > 0 and monotonic() < due:
             sleep(0.01)
         if behind <= 0:
             return ""
@@ -182,32 +188,34 @@ def lag(fence: Fence, member: MemberSocket) -> str:
 def refusal_of(error: SourceError) -> str:
     """Return a message explaining why a call to the source failed and how to fix the problem."""
     obstacles = {
-        Code.FAILED_PRECONDITION: Obstacle.WRONG_SOURCE,
-        Code.PERMISSION_DENIED: Obstacle.DENIED,
-        Code.UNAUTHENTICATED: Obstacle.DENIED,
-        Code.INVALID_ARGUMENT: Obstacle.DENIED,
+        Code.FAILED_PRECONDITION: ReplicationObstacle.WRONG_SOURCE,
+        Code.PERMISSION_DENIED: ReplicationObstacle.DENIED,
+        Code.UNAUTHENTICATED: ReplicationObstacle.DENIED,
+        Code.INVALID_ARGUMENT: ReplicationObstacle.DENIED,
     }
-    return _sentences(obstacles.get(error.code, Obstacle.UNREACHABLE), str(error))
+    return _sentences(obstacles.get(error.code, ReplicationObstacle.UNREACHABLE), str(error))
 
 
-def _sentences(obstacle: Obstacle, detail: str) -> str:
-    cause, step = explained(obstacle, detail)
+def _sentences(obstacle: ReplicationObstacle, detail: str) -> str:
+    cause, step = explain_obstacle(obstacle, detail)
     return f"{cause[0].upper()}{cause[1:]}. {step}"
 
 
-class Entrances:
+class EtcdEndpoints:
     """Connects to each of etcd's advertised URLs in the same way that a client would."""
 
     def __init__(self, config: Config, options: SourceOptions) -> None:
         self._config, self._options = config, options
-        self._sources: dict[WebAddress, Source] = {}
+        self._sources: dict[WebAddress, SourceClient] = {}
         self._streams: dict[WebAddress, Stream[pb.WatchResponse]] = {}
         self._stack = ExitStack()
 
     def close(self) -> None:
         self._stack.close()
 
-    def check(self, source: Source, fence: Fence, status: StandbyStatus) -> Iterator[str]:
+    def check(
+        self, source: SourceClient, fence: SourceFence, status: StandbyStatus
+    ) -> Iterator[str]:
         """Report each route to etcd that would remain open during a cutover. May raise `SourceError`."""
         listed = source.call("Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse)
         if not self._config.standby.pass_to or not passes_through(status.record):
@@ -232,8 +240,8 @@ class Entrances:
                 if ours[address] == status.member_id and address.scheme == "https":
                     yield from self.check_certificates(address)
 
-    def _check_url(self, address: WebAddress, fence: Fence) -> Iterator[str]:
-        source = Source(replace(self._options, endpoints=(str(address),)))
+    def _check_url(self, address: WebAddress, fence: SourceFence) -> Iterator[str]:
+        source = SourceClient(replace(self._options, endpoints=(str(address),)))
         self._sources[address] = self._stack.enter_context(source)
         try:
             status = source.call("Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
@@ -292,7 +300,7 @@ class Entrances:
         for side in [client, server] * 3:
             with suppress(ssl.SSLWantReadError):
                 side.do_handshake()
-        return listener.admission.refusal_of(server)
+        return listener.policy.refusal_of(server)
 
     def open_streams(self) -> None:
         """Open a stream to each URL that `check` found, so that `still_open` can monitor the streams.

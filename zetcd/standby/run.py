@@ -23,18 +23,24 @@ from zetcd.core.standby import passes_through
 from zetcd.errors import Code, ConfigError, NotConnected
 from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.health.verdict.standby import Obstacle, explained
+from zetcd.health.verdict.standby import ReplicationObstacle, explain_obstacle
 from zetcd.messages.kv import Event, EventType, KeyValue
 from zetcd.messages.standby import KeysQuery, Outcome, StandbyQuery, StandbyStatus, SwitchRequest
 from zetcd.runtime.processes.service_notify import notify
-from zetcd.runtime.processes.stop_signals import arrived, stop_signals
+from zetcd.runtime.processes.stop_signals import received_signals, stop_signals
 from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.standby import admission, mirror
 from zetcd.standby.counterpart import CounterpartProbe
-from zetcd.standby.fence import Caretaker
-from zetcd.standby.following import Follower, Joiner, Obstructed, Origin, leases_of
-from zetcd.standby.source import Source, SourceError, SourceOptions, Stream
-from zetcd.supervision.status_query import ask
+from zetcd.standby.fence import CutoverCleaner
+from zetcd.standby.following import (
+    Follower,
+    ReplicationBlocked,
+    RevisionAssembler,
+    SourceIdentity,
+    leases_of,
+)
+from zetcd.standby.source import SourceClient, SourceError, SourceOptions, Stream
+from zetcd.supervision.status_query import query_status
 
 #: How often to poll the member's status when there is nothing to propose.
 _TICK_SECONDS: Final = 0.1
@@ -57,7 +63,7 @@ _BACKLOG_BYTES_MAX: Final = 1024 * 1024
 #: The number of bytes reserved in each log entry for the message that wraps a revision.
 _ENVELOPE_BYTES: Final = 4_096
 
-Task = Callable[[Source, MemberSocket], None]
+Task = Callable[[SourceClient, MemberSocket], None]
 
 
 class Replicator:
@@ -72,7 +78,7 @@ class Replicator:
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
         self._leases_at = self._users_equal_at = monotonic()
         self._is_root = False
-        self._caretaker = Caretaker()
+        self._cleaner = CutoverCleaner()
         self._counterpart = CounterpartProbe(config)
 
     def run(self, notify_socket: str = "") -> bool:
@@ -97,7 +103,7 @@ class Replicator:
             notify(notify_socket, "READY=1")
             while all(each.is_alive() for each in threads):
                 self._report()
-                if select.select([signals], [], [], _POLL_SECONDS)[0] and arrived(signals):
+                if select.select([signals], [], [], _POLL_SECONDS)[0] and received_signals(signals):
                     return True
         return False
 
@@ -105,7 +111,7 @@ class Replicator:
         """Send a status report to the member's supervisor, and pick up any change to ``pass-to``."""
         with self._changed:
             report = replace(self._core.report(monotonic()), counterpart=self._counterpart.found)
-        status = ask(self._config, replicator=report).status
+        status = query_status(self._config, replicator=report).status
         apply = status.states.apply if status is not None and status.state == "ready" else None
         with self._changed:
             if self._core.status is None and (status is None or apply is not None):
@@ -113,7 +119,7 @@ class Replicator:
                 # socket only after the replicator's first report. In version 0.4.0, a primary opens it only during a
                 # cutover.
                 is_primary = apply is not None and apply.standby_phase is None
-                self._core.role_is(is_primary=is_primary, now=monotonic())
+                self._core.set_role(is_primary=is_primary, now=monotonic())
         with suppress(OSError, ConfigError):
             changed_at = self._config_file.stat().st_mtime_ns
             if changed_at != self._config_time:
@@ -129,37 +135,37 @@ class Replicator:
         while True:
             pass_to = self._pass_to()
             host = self._options.host_of(self._config.advertise_client_urls)
-            with Source(self._options, pass_to, host) as source:
+            with SourceClient(self._options, pass_to, host) as source:
                 while pass_to == self._pass_to():
                     failures = 0 if self._attempt(name, task, source, member) else failures + 1
                     sleep(max(pause, min(failures * _TICK_SECONDS / 2, 2.0)))
 
-    def _attempt(self, name: str, task: Task, source: Source, member: MemberSocket) -> bool:
+    def _attempt(self, name: str, task: Task, source: SourceClient, member: MemberSocket) -> bool:
         try:
             task(source, member)
         except NotConnected:
             return False
-        except (SourceError, Obstructed) as error:
-            found = error if isinstance(error, Obstructed) else _obstacle_of(error)
-            if found.obstacle is Obstacle.WRONG_SOURCE:
-                source.leave()
+        except (SourceError, ReplicationBlocked) as error:
+            found = error if isinstance(error, ReplicationBlocked) else _obstacle_of(error)
+            if found.obstacle is ReplicationObstacle.WRONG_SOURCE:
+                source.fail_over()
             with self._changed:
-                is_new = self._core.obstructed(name, found, monotonic())
+                is_new = self._core.record_failure(name, found, monotonic())
             if is_new:
-                cause, step = explained(found.obstacle, found.detail)
+                cause, step = explain_obstacle(found.obstacle, found.detail)
                 self._log.warning(cause, task=name, reason=found.private, next=step)
             return False
-        self._succeeded(name)
+        self._record_success(name)
         return True
 
-    def _succeeded(self, name: str) -> None:
+    def _record_success(self, name: str) -> None:
         with self._changed:
-            if self._core.succeeded(name):
+            if self._core.record_success(name):
                 self._log.info("replication task recovered", task=name)
 
     # --- events -------------------------------------------------------------------------------------
 
-    def _watch(self, source: Source, _: MemberSocket) -> None:
+    def _watch(self, source: SourceClient, _: MemberSocket) -> None:
         """Watch the source and add its events to the buffer until the buffer is discarded.
 
         None of the calls require a quorum, so this also works while the source is on hold.
@@ -171,7 +177,7 @@ class Replicator:
         members = source.call("Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse)
         any_key = pb.RangeRequest(key=b"\0", count_only=True, serializable=True)
         header = source.call("KV/Range", any_key, pb.RangeResponse).header
-        origin = Origin(header.cluster_id, frozenset(each.ID for each in members.members))
+        origin = SourceIdentity(header.cluster_id, frozenset(each.ID for each in members.members))
         with self._changed:
             start = core.watch_from(origin, header.revision, monotonic())
             generation = core.generation
@@ -183,36 +189,42 @@ class Replicator:
             self._read(source, stream, start, generation)
 
     def _read(
-        self, source: Source, stream: Stream[pb.WatchResponse], start: Revision, generation: int
+        self,
+        source: SourceClient,
+        stream: Stream[pb.WatchResponse],
+        start: Revision,
+        generation: int,
     ) -> None:
         core, raft, pass_to = self._core, self._config.raft, self._pass_to()
-        joiner = Joiner(start, raft.peer_frame_bytes_max - raft.append_bytes_max - _ENVELOPE_BYTES)
-        ttls, heard_at = _GrantedTtls(source), monotonic()
+        joiner = RevisionAssembler(
+            start, raft.peer_frame_bytes_max - raft.append_bytes_max - _ENVELOPE_BYTES
+        )
+        ttls, last_contact = _GrantedTtls(source), monotonic()
         while generation == core.generation and pass_to == self._pass_to():
             with self._changed:
                 if core.is_full or not core.is_watch_behind:
-                    heard_at = monotonic()
+                    last_contact = monotonic()
                 if core.is_full:
                     self._changed.wait(_TICK_SECONDS)
                     continue
-            answer = stream.next(_TICK_SECONDS)
-            if answer is None:
-                if stream.is_complete or monotonic() - heard_at > _STALL_SECONDS:
+            response = stream.next(_TICK_SECONDS)
+            if response is None:
+                if stream.is_complete or monotonic() - last_contact > _STALL_SECONDS:
                     raise source.failure(Code.UNAVAILABLE, "the watch stopped delivering events")
                 continue
-            heard_at = monotonic()
-            if answer.created and not answer.canceled:
-                self._succeeded("watch")
+            last_contact = monotonic()
+            if response.created and not response.canceled:
+                self._record_success("watch")
                 self._log.info("watching", source=source.endpoint, revision=start)
             revisions: list[tuple[Event, ...]] = []
             try:
-                for each in _with_backlog(answer, stream):
+                for each in _with_backlog(response, stream):
                     _check_watch(source, each, start)
                     revisions += joiner.join(_events_of(each.events), is_fragment=each.fragment)
             finally:
                 # Buffer the revisions received so far even after a failure, because they may be the last ones that the
                 # source ever sends.
-                self._buffer(revisions, ttls.of(leases_of(revisions)), generation, heard_at)
+                self._buffer(revisions, ttls.of(leases_of(revisions)), generation, last_contact)
 
     def _buffer(
         self,
@@ -224,10 +236,10 @@ class Replicator:
         with self._changed:
             if generation == self._core.generation:
                 self._core.received(revisions, ttls, now)
-                if self._core.is_in_charge(now):
+                if self._core.should_propose(now):
                     self._changed.notify_all()
 
-    def _replay(self, _: Source, member: MemberSocket) -> None:
+    def _replay(self, _: SourceClient, member: MemberSocket) -> None:
         """Propose the next buffered revisions. If there are none, wait for more or refresh the member's state."""
         core, began = self._core, monotonic()
         try:
@@ -235,45 +247,45 @@ class Replicator:
                 request = core.proposal(began)
                 if request is None and not core.sample and self._changed.wait(_TICK_SECONDS):
                     request = core.proposal(monotonic())
-        except Obstructed:
+        except ReplicationBlocked:
             with self._changed:
-                core.start_over()
+                core.reset()
             raise
         try:
             if request is None:
                 self._refresh(member)
                 return
-            status = member.ask(request, _PROPOSAL_SECONDS)
+            status = member.request(request, _PROPOSAL_SECONDS)
         except NotConnected:
             with self._changed:
-                core.member_is_silent()
+                core.record_member_unreachable()
             raise
         with self._changed:
-            core.proposed(request, status, monotonic())
+            core.on_proposal_result(request, status, monotonic())
             self._changed.notify_all()
         sleep(max(0.0, began + _BATCH_SECONDS - monotonic()))
 
     def _refresh(self, member: MemberSocket) -> None:
-        core, status = self._core, member.ask(StandbyQuery())
+        core, status = self._core, member.request(StandbyQuery())
         with self._changed:
-            core.member_answered(status, monotonic())
+            core.record_member_status(status, monotonic())
             sample, is_before = core.sample, core.is_member_before_buffer
         if is_before:
             # The member may just be lagging behind the rest of its cluster. Rule that out before discarding the buffer,
             # because the source may no longer have the buffered revisions.
-            status = member.ask(SwitchRequest(), _PROPOSAL_SECONDS)
+            status = member.request(SwitchRequest(), _PROPOSAL_SECONDS)
             with self._changed:
-                core.member_answered(status, monotonic())
+                core.record_member_status(status, monotonic())
                 if status.outcome is Outcome.DONE and core.is_member_before_buffer:
-                    core.start_over()
+                    core.reset()
         elif sample:
             _compare(member, sample)
             with self._changed:
-                core.sample_agrees(sample)
+                core.mark_sample_verified(sample)
 
     # --- state not covered by watches ---------------------------------------------------------------
 
-    def _standby(self, source: Source) -> StandbyStatus | None:
+    def _standby(self, source: SourceClient) -> StandbyStatus | None:
         """Return the member's status if its cluster is a standby, or None otherwise."""
         status = self._core.status
         if status is None or not status.record.is_standby:
@@ -281,42 +293,46 @@ class Replicator:
             return None
         return status
 
-    def _poll(self, source: Source, member: MemberSocket) -> None:
+    def _poll(self, source: SourceClient, member: MemberSocket) -> None:
         status = self._standby(source)
         if status is None or not status.record.peer:
             return
         revision = mirror.revision_of(source, status)
         with self._changed:
-            self._core.probed(revision, status.revision, monotonic())
-            is_due = self._core.is_sound(monotonic())
+            self._core.record_source_revision(revision, status.revision, monotonic())
+            is_due = self._core.is_source_verified(monotonic())
         if is_due:
             mirror.copy_compaction(source, member)
 
-    def _settle(self, source: Source, member: MemberSocket) -> None:
+    def _settle(self, source: SourceClient, member: MemberSocket) -> None:
         if (status := self._core.status) is not None:
-            for each in self._caretaker.poll(source, member, status):
+            for each in self._cleaner.poll(source, member, status):
                 self._log.info("resolved an unfinished cutover", what=each)
 
     def _is_due(self, since: float, spare_seconds: float) -> bool:
         now = monotonic()
         with self._changed:
-            is_called = self._core.is_in_charge(now) or now - since >= spare_seconds
-            return is_called and self._core.is_sound(now)
+            is_called = self._core.should_propose(now) or now - since >= spare_seconds
+            return is_called and self._core.is_source_verified(now)
 
-    def _copy_leases(self, source: Source, member: MemberSocket) -> None:
+    def _copy_leases(self, source: SourceClient, member: MemberSocket) -> None:
         if self._standby(source) and self._is_due(self._leases_at, _SPARE_LEASES_SECONDS):
             mirror.copy_leases(source, member)
             self._leases_at = monotonic()
 
-    def _copy_users(self, source: Source, member: MemberSocket) -> None:
+    def _copy_users(self, source: SourceClient, member: MemberSocket) -> None:
         status = self._standby(source)
         if status is not None:
-            admission.close_like_source(source, member, status)
+            admission.mirror_auth_enabled(source, member, status)
         if not self._is_root and not self._core.is_primary:
             # Check for missing permissions up front, instead of discovering them when a password changes.
             source.call("Auth/UserList", pb.AuthUserListRequest(), pb.AuthUserListResponse)
             self._is_root = True
-        if status is None or not status.record.peer or not mirror.has_other_users(source, status):
+        if (
+            status is None
+            or not status.record.peer
+            or not mirror.have_users_changed(source, status)
+        ):
             self._users_equal_at = monotonic()
         elif self._is_due(self._users_equal_at, _SPARE_USERS_SECONDS):
             mirror.copy_users(source, member, self._config.data_dir)
@@ -326,7 +342,7 @@ class Replicator:
 class _GrantedTtls:
     """Caches lease TTLs, which have to be fetched separately because watch events do not include them."""
 
-    def __init__(self, source: Source) -> None:
+    def __init__(self, source: SourceClient) -> None:
         self._source = source
         self._known: dict[LeaseID, int] = {}
         self._since = monotonic()
@@ -349,28 +365,28 @@ def _with_backlog(
     """
     yield first
     size = first.ByteSize()
-    while size < _BACKLOG_BYTES_MAX and (answer := stream.next(0.0)) is not None:
-        size += answer.ByteSize()
-        yield answer
+    while size < _BACKLOG_BYTES_MAX and (response := stream.next(0.0)) is not None:
+        size += response.ByteSize()
+        yield response
 
 
-def _obstacle_of(error: SourceError) -> Obstructed:
+def _obstacle_of(error: SourceError) -> ReplicationBlocked:
     if error.is_denial:
-        return Obstructed(Obstacle.DENIED, private=str(error))
-    return Obstructed(Obstacle.UNREACHABLE, private=str(error))
+        return ReplicationBlocked(ReplicationObstacle.DENIED, private=str(error))
+    return ReplicationBlocked(ReplicationObstacle.UNREACHABLE, private=str(error))
 
 
-def _check_watch(source: Source, answer: pb.WatchResponse, start: Revision) -> None:
-    if answer.compact_revision:
+def _check_watch(source: SourceClient, response: pb.WatchResponse, start: Revision) -> None:
+    if response.compact_revision:
         detail = (
             f"the watch started at revision {start}, but the oldest available revision is "
-            f"{answer.compact_revision}"
+            f"{response.compact_revision}"
         )
-        raise Obstructed(Obstacle.COMPACTED, detail)
-    if answer.canceled:
-        is_denied = "permission denied" in answer.cancel_reason
+        raise ReplicationBlocked(ReplicationObstacle.COMPACTED, detail)
+    if response.canceled:
+        is_denied = "permission denied" in response.cancel_reason
         code = Code.PERMISSION_DENIED if is_denied else Code.UNAVAILABLE
-        raise source.failure(code, f"the source canceled the watch: {answer.cancel_reason}")
+        raise source.failure(code, f"the source canceled the watch: {response.cancel_reason}")
 
 
 def _events_of(events: Iterable[kv_pb2.Event]) -> Iterable[Event]:
@@ -383,11 +399,13 @@ def _events_of(events: Iterable[kv_pb2.Event]) -> Iterable[Event]:
 
 
 def _compare(member: MemberSocket, events: tuple[Event, ...]) -> None:
-    """Raise `Obstructed` unless the member's store matches ``events`` at their revision."""
+    """Raise `ReplicationBlocked` unless the member's store matches ``events`` at their revision."""
     revision = events[0].kv.mod_revision
     # A key can change more than once within a revision, so check only the last event for each key.
     for key, event in list({each.kv.key: each for each in events}.items())[:_SAMPLE_KEYS]:
         page = member.keys(KeysQuery(revision, key))
         found = page.kvs[0] if page.kvs and page.kvs[0].key == key else None
         if not page.refusal and found != (event.kv if event.type is EventType.PUT else None):
-            raise Obstructed(Obstacle.DIVERGED, f"the two stores differ at revision {revision}")
+            raise ReplicationBlocked(
+                ReplicationObstacle.DIVERGED, f"the two stores differ at revision {revision}"
+            )

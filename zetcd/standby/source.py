@@ -1,6 +1,6 @@
 """Provides an etcd API client for a standby's source cluster, which can be etcd or zetcd.
 
-All calls are blocking, and `Source` is not thread-safe.
+All calls are blocking, and `SourceClient` is not thread-safe.
 
 This module does not use `zetcd.client`, because that client hides details that a standby needs: watch fragments,
 cluster ids, and which member responded.
@@ -26,8 +26,8 @@ from zetcd import __version__
 from zetcd.api.calls import CALLS
 from zetcd.api.http2.codes import ConnectionFault
 from zetcd.api.protobuf import decode, encode
-from zetcd.client.grpc.carrier import Carrier
-from zetcd.client.grpc.connection import Connection, Ended, Leaving, Received
+from zetcd.client.grpc.carrier import Relay
+from zetcd.client.grpc.connection import CallEnded, Connection, GoAwayReceived, MessageReceived
 from zetcd.client.grpc.transport import tls_context
 from zetcd.client.web import TlsOptions, WebAddress, parse_web_address
 from zetcd.errors import (
@@ -49,7 +49,7 @@ S = TypeVar("S", bound=Struct)
 #: The default timeout for calls to the source.
 CALL_SECONDS: Final = 5.0
 _CONNECT_SECONDS: Final = 2.0
-#: The maximum number of concurrent requests in `Source.calls`. With an 80 ms round trip time, this allows 6,400
+#: The maximum number of concurrent requests in `SourceClient.calls`. With an 80 ms round trip time, this allows 6,400
 #: requests per second.
 _WINDOW: Final = 512
 _READ_BYTES: Final = 1024 * 1024
@@ -116,7 +116,7 @@ class _Certificates:
         return self._context
 
 
-class Source:
+class SourceClient:
     """A connection to the source cluster, opened on first use.
 
     If the connection is lost, the next call fails over to the next member.
@@ -139,17 +139,17 @@ class Source:
         has_tls = any(each.scheme == "https" for each in addresses)
         self._tls = _Certificates(options.tls) if has_tls else None
         #: The addresses to try, in order, each paired with the host name expected in its certificate.
-        self._ways: deque[tuple[WebAddress, str]] = deque()
+        self._addresses: deque[tuple[WebAddress, str]] = deque()
         for each in addresses:
             if pass_to:
                 direct = parse_web_address(f"{addresses[0].scheme}://{pass_to}")
-                self._ways.append((direct, host or addresses[0].host))
-            self._ways.append((each, each.host))
-        self._link: tuple[Carrier, Connection] | None = None
-        self._arrived: dict[int, deque[Received | Ended]] = {}
+                self._addresses.append((direct, host or addresses[0].host))
+            self._addresses.append((each, each.host))
+        self._link: tuple[Relay, Connection] | None = None
+        self._arrived: dict[int, deque[MessageReceived | CallEnded]] = {}
         self._token: str | None = None
         #: The request types that the connected member has rejected as unimplemented.
-        self._lacking: set[type[Struct]] = set()
+        self._unimplemented: set[type[Struct]] = set()
 
     def __enter__(self) -> Self:
         return self
@@ -160,12 +160,12 @@ class Source:
     @property
     def endpoint(self) -> str:
         """The endpoint of the source member that is currently in use."""
-        return str(self._ways[0][0])
+        return str(self._addresses[0][0])
 
     @property
     def is_verified(self) -> bool:
         """Whether the current source member's identity is verified with a certificate."""
-        return self._ways[0][0].scheme == "https" and not self._options.tls.skips_verification
+        return self._addresses[0][0].scheme == "https" and not self._options.tls.skips_verification
 
     def close(self) -> None:
         """Close the connection and its streams. The next call reconnects automatically."""
@@ -173,12 +173,12 @@ class Source:
             self._link[0].close()
         self._link = None
         self._arrived.clear()
-        self._lacking.clear()
+        self._unimplemented.clear()
 
-    def leave(self) -> None:
+    def fail_over(self) -> None:
         """Close the connection and switch to another member for the next call."""
         self.close()
-        self._ways.rotate(-1)
+        self._addresses.rotate(-1)
 
     # --- calls ------------------------------------------------------------------------------------
 
@@ -235,13 +235,13 @@ class Source:
 
         This happens when the source is etcd or an older zetcd release.
         """
-        if type(request) not in self._lacking:
+        if type(request) not in self._unimplemented:
             try:
                 return self.call_zetcd(request, kind, seconds)
             except SourceError as error:
                 if error.code is not Code.UNIMPLEMENTED:
                     raise
-            self._lacking.add(type(request))
+            self._unimplemented.add(type(request))
         return None
 
     def calls(
@@ -249,7 +249,7 @@ class Source:
     ) -> list[R]:
         """Send idempotent requests, each with a timeout of ``seconds``, and return the responses in order."""
         try:
-            return list(self._answers(method, requests, kind, seconds))
+            return list(self._responses(method, requests, kind, seconds))
         except SourceError as error:
             # Also log in if a request without a token was denied. The source may have just enabled authentication and
             # taken the user name from the client certificate.
@@ -257,9 +257,9 @@ class Source:
             if not needs_login or not self._options.user:
                 raise
         self.login(seconds)
-        return list(self._answers(method, requests, kind, seconds))
+        return list(self._responses(method, requests, kind, seconds))
 
-    def _answers(
+    def _responses(
         self, method: str, requests: Sequence[Message], kind: type[R], seconds: float
     ) -> Iterator[R]:
         if self._token is None:
@@ -297,11 +297,11 @@ class Source:
         ends: bool = True,
     ) -> Stream[R]:
         if self._link is None:
-            address, name = self._ways[0]
+            address, name = self._addresses[0]
             tls = self._tls.context() if self._tls and address.scheme == "https" else None
             agent = f"zetcd-standby/{__version__}"
             self._link = (
-                Carrier(address, tls, _CONNECT_SECONDS, self._options.tls.server_name or name),
+                Relay(address, tls, _CONNECT_SECONDS, self._options.tls.server_name or name),
                 Connection(authority=address.authority, scheme=address.scheme, agent=agent),
             )
         path = method if method.startswith("/") else f"/etcdserverpb.{method}"
@@ -314,7 +314,9 @@ class Source:
 
     # --- used by Stream -----------------------------------------------------------------------------
 
-    def take(self, connection: Connection, number: int, seconds: float) -> Received | Ended | None:
+    def take(
+        self, connection: Connection, number: int, seconds: float
+    ) -> MessageReceived | CallEnded | None:
         """Return the next event for a call, or None if nothing arrives within ``seconds``."""
         deadline = time.monotonic() + seconds
         if self._link is None or self._link[1] is not connection:
@@ -324,7 +326,7 @@ class Source:
             if not self._receive(max(deadline - time.monotonic(), 0.0)):
                 return None
         event = arrived.popleft()
-        if isinstance(event, Received):
+        if isinstance(event, MessageReceived):
             connection.consumed(number, len(event.message))
             self._flush()
         return event
@@ -340,7 +342,7 @@ class Source:
         """Build a `SourceError` for the current endpoint, and fail over to another member if that might help."""
         error = SourceError(self.endpoint, code, text)
         if code in (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED):
-            self.leave()
+            self.fail_over()
         return error
 
     def _flush(self) -> None:
@@ -371,9 +373,9 @@ class Source:
         if not data:
             raise self.failure(Code.UNAVAILABLE, carrier.reason)
         for event in events:
-            if isinstance(event, Leaving):
+            if isinstance(event, GoAwayReceived):
                 raise self.failure(Code.UNAVAILABLE, event.reason)
-            if isinstance(event, Received | Ended) and event.stream_id in self._arrived:
+            if isinstance(event, MessageReceived | CallEnded) and event.stream_id in self._arrived:
                 self._arrived[event.stream_id].append(event)
         self._flush()
         return True
@@ -382,7 +384,9 @@ class Source:
 class Stream(Generic[R]):
     """The stream of responses to a single call."""
 
-    def __init__(self, source: Source, connection: Connection, number: int, kind: type[R]) -> None:
+    def __init__(
+        self, source: SourceClient, connection: Connection, number: int, kind: type[R]
+    ) -> None:
         self._source, self._connection, self._number, self._kind = source, connection, number, kind
         #: Whether the source has finished sending responses.
         self.is_complete = False
@@ -396,7 +400,7 @@ class Stream(Generic[R]):
         if self.is_complete:
             return None
         event = self._source.take(self._connection, self._number, seconds)
-        if isinstance(event, Received):
+        if isinstance(event, MessageReceived):
             try:
                 return self._kind.FromString(event.message)
             except DecodeError:
@@ -411,8 +415,8 @@ class Stream(Generic[R]):
     def all(self, seconds: float) -> Iterator[R]:
         """Yield responses until the call completes, waiting up to ``seconds`` for each one."""
         try:
-            while (answer := self.next(seconds)) is not None:
-                yield answer
+            while (response := self.next(seconds)) is not None:
+                yield response
         finally:
             self.close()
         if not self.is_complete:
@@ -422,12 +426,12 @@ class Stream(Generic[R]):
 
     def only(self, seconds: float) -> R:
         """Return the single response of a unary call."""
-        answers = list(self.all(seconds))
-        if len(answers) != 1:
+        responses = list(self.all(seconds))
+        if len(responses) != 1:
             raise self._source.failure(
-                Code.UNAVAILABLE, f"expected one response, but received {len(answers)}"
+                Code.UNAVAILABLE, f"expected one response, but received {len(responses)}"
             )
-        return answers[0]
+        return responses[0]
 
     def close(self) -> None:
         """Cancel the call if it is still in progress."""

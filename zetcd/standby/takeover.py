@@ -15,29 +15,35 @@ from zetcd.errors import Code, NotConnected
 from zetcd.messages.standby import Outcome, Phase, StandbyQuery, StandbyStatus, SwitchRequest
 from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.standby import mirror, probes, proof, readiness, way_back
-from zetcd.standby.command import AGAIN, PATIENCE_SECONDS, NotDone, Say, confirmed
+from zetcd.standby.command import (
+    RETRY_HINT,
+    TIMEOUT_SECONDS,
+    CommandFailed,
+    PrintLine,
+    confirmed_status,
+)
 from zetcd.standby.cutover import (
     HOLD_SECONDS_MAX,
     PAUSE_SECONDS_MAX,
     Attempt,
+    CutoverStep,
     SourceState,
-    Step,
     begin,
 )
-from zetcd.standby.fence import Fence, settle_once
-from zetcd.standby.following import Obstructed
+from zetcd.standby.fence import SourceFence, settle_once
+from zetcd.standby.following import ReplicationBlocked
 from zetcd.standby.local_etcd import LocalEtcd
 from zetcd.standby.promotion import promote
-from zetcd.standby.source import Source, SourceError, SourceOptions
+from zetcd.standby.source import SourceClient, SourceError, SourceOptions
 
-__all__ = ["Cutover", "NotDone", "Say", "promote"]
+__all__ = ["CommandFailed", "Cutover", "PrintLine", "promote"]
 
 _POLL_SECONDS: Final = 0.005
 #: The maximum time it takes to detect that a connection has been closed.
 _CLOSING_SECONDS: Final = 0.5
 #: How many times the final comparison is retried if the connection is lost.
 _PROOF_RETRIES: Final = 2
-_FAILURES: Final = (SourceError, NotConnected, Obstructed)
+_FAILURES: Final = (SourceError, NotConnected, ReplicationBlocked)
 _SECOND: Final = (
     "Another cutover is in progress or has just finished, so this command made no changes. Wait for the other "
     "cutover to finish, then run this command again to see the result."
@@ -50,19 +56,19 @@ _OUTDATED: Final = (
 
 
 def _text(error: Exception) -> str:
-    if isinstance(error, Obstructed):
+    if isinstance(error, ReplicationBlocked):
         return error.private or error.detail
     return error.detail if isinstance(error, NotConnected) else str(error)
 
 
 class Cutover:
-    """A single run of ``zetcd standby cutover``. Methods raise `NotDone` on failure."""
+    """A single run of ``zetcd standby cutover``. Methods raise `CommandFailed` on failure."""
 
     def __init__(
         self,
         config: Config,
         options: SourceOptions,
-        say: Say,
+        print_line: PrintLine,
         etcd: LocalEtcd | None = None,
         edited_at: float = 0.0,
     ) -> None:
@@ -72,14 +78,16 @@ class Cutover:
         the configuration file's modification time.
         """
         self._edited_at = edited_at
-        self._config, self._say = config, say
+        self._config, self._print_line = config, print_line
         self._stack = ExitStack()
         self._member = self._stack.enter_context(closing(MemberSocket(config)))
-        self._status = confirmed(self._member)
+        self._status = confirmed_status(self._member)
         self._etcd, self._direct_options = etcd, self._direct(options)
-        self._source = self._stack.enter_context(Source(self._direct_options))
-        self._entrances = self._stack.enter_context(closing(readiness.Entrances(config, options)))
-        self._fence = Fence(self._source, self._status)
+        self._source = self._stack.enter_context(SourceClient(self._direct_options))
+        self._etcd_endpoints = self._stack.enter_context(
+            closing(readiness.EtcdEndpoints(config, options))
+        )
+        self._fence = SourceFence(self._source, self._status)
 
     def close(self) -> None:
         self._stack.close()
@@ -101,12 +109,12 @@ class Cutover:
         record = self._status.record
         if not record.is_standby:
             self._refuse_primary()
-            self._say(
+            self._print_line(
                 f"The cutover was already committed at revision {record.revision}, so there is nothing to check."
             )
             return
         self._check()
-        self._say("Ready for a cutover. No changes were made.")
+        self._print_line("Ready for a cutover. No changes were made.")
 
     def run(self) -> None:
         """Run the seven cutover steps, skipping any that are already complete."""
@@ -116,26 +124,26 @@ class Cutover:
             self._attempt(self._prepare())
         else:
             self._refuse_primary()
-            self._say(
+            self._print_line(
                 f"The cutover was already committed at revision {self._status.record.revision}."
             )
         self._finish()
 
     def _step(self, number: int, name: str, text: str) -> None:
-        self._say(f"{number}/7 {name:<8}{text}")
+        self._print_line(f"{number}/7 {name:<8}{text}")
 
     def _refuse_primary(self) -> None:
         record = self._status.record
         if record.phase is not Phase.OPEN or record.is_forced or not record.revision:
-            raise NotDone(
+            raise CommandFailed(
                 "This cluster is a primary. Run the cutover on one of the standby cluster's hosts."
             )
 
-    def _refuse_second(self) -> None:
-        """Raise `NotDone` if another cutover command has started an attempt in the meantime."""
+    def _refuse_concurrent(self) -> None:
+        """Raise `CommandFailed` if another cutover command has started an attempt in the meantime."""
         with suppress(NotConnected):
-            if self._member.ask(StandbyQuery()).record.attempt > self._status.record.attempt:
-                raise NotDone(_SECOND) from None
+            if self._member.request(StandbyQuery()).record.attempt > self._status.record.attempt:
+                raise CommandFailed(_SECOND) from None
 
     def _await_earlier_attempt(self) -> None:
         """Wait for any earlier cutover attempt to finish, or abandon it if the process running it has died."""
@@ -143,19 +151,19 @@ class Cutover:
         if not record.is_standby or not record.attempt:
             return
         if record.phase is Phase.HELD:
-            self._say(
+            self._print_line(
                 f"Clients are paused by another cutover command (attempt {record.attempt}). Waiting for it to finish."
             )
             with suppress(NotConnected):
                 while (
                     monotonic() < end
-                    and self._member.ask(StandbyQuery()).record.phase is Phase.HELD
+                    and self._member.request(StandbyQuery()).record.phase is Phase.HELD
                 ):
                     sleep(0.05)
         # A failed cleanup will be reported by the readiness checks.
         self._settle(record.attempt, HOLD_SECONDS_MAX)
 
-    def _settle(self, overdue: int, seconds: float = PATIENCE_SECONDS) -> str:
+    def _settle(self, overdue: int, seconds: float = TIMEOUT_SECONDS) -> str:
         """Clean up after an attempt, abandoning it unless the standby has been promoted.
 
         Return an error message if the cleanup failed, or an empty string on success.
@@ -163,7 +171,7 @@ class Cutover:
         end = monotonic() + seconds
         while True:
             try:
-                status = self._member.ask(SwitchRequest())
+                status = self._member.request(SwitchRequest())
                 if status.outcome is not Outcome.DONE:
                     raise NotConnected(status.reason)
                 self._status = status
@@ -182,9 +190,9 @@ class Cutover:
     def _check(self) -> None:
         problems = list(dict.fromkeys(self._problems()))
         if problems:
-            self._refuse_second()
+            self._refuse_concurrent()
             lines = "".join(f"\n  * {each}" for each in problems)
-            raise NotDone(f"Not ready for a cutover. No changes were made.{lines}")
+            raise CommandFailed(f"Not ready for a cutover. No changes were made.{lines}")
         kind = "zetcd" if self._fence.is_zetcd() else "etcd"
         self._step(
             1, "Check", f"the standby is replicating from {kind} {self._fence.peer:x} and is ready"
@@ -197,19 +205,19 @@ class Cutover:
                 f"Another cutover (attempt {status.record.attempt}) is in the {status.record.phase.name.lower()} "
                 "phase. Wait for it to finish."
             )
-        yield from readiness.of_standby(self._config, status)
+        yield from readiness.standby_problems(self._config, status)
         if not status.record.peer:
             return
         try:
             if self._fence.is_outdated():
                 yield _OUTDATED
                 return
-            yield from readiness.of_source(self._fence, self._member, status)
+            yield from readiness.source_problems(self._fence, self._member, status)
             yield from self._differences()
             if not self._fence.is_zetcd():
-                yield from self._entrances.check(self._source, self._fence, status)
+                yield from self._etcd_endpoints.check(self._source, self._fence, status)
             else:
-                yield from self._check_way_back()
+                yield from self._check_failback()
         except SourceError as error:
             yield readiness.refusal_of(error)
         except NotConnected as error:
@@ -220,31 +228,31 @@ class Cutover:
         options = replace(self._direct_options, endpoints=(self._source.endpoint,))
         is_zetcd = self._fence.is_zetcd()
         found = list(probes.absent_members(self._source)) if is_zetcd else []
-        found += readiness.of_edit(self._config, self._edited_at, is_zetcd=is_zetcd)
-        found += readiness.of_clients(
+        found += readiness.config_edit_problems(self._config, self._edited_at, is_zetcd=is_zetcd)
+        found += readiness.client_differences(
             self._config, options, self._status, self._etcd, is_zetcd=is_zetcd
         )
         for each in found:
             if each.blocks:
                 yield each.text
             else:
-                self._say(f"Note: {each.text}")
+                self._print_line(f"Note: {each.text}")
 
-    def _check_way_back(self) -> Iterator[str]:
+    def _check_failback(self) -> Iterator[str]:
         replicators = way_back.replicators_at(self._source, self._status.cluster_id)
         if not replicators:
-            self._say(f"Note: {way_back.UNSEEN}")
+            self._print_line(f"Note: {way_back.UNSEEN}")
         elif problem := way_back.problem_of(replicators, self._status.cluster_id):
             yield problem
 
     def _prepare(self) -> Attempt:
         """Before clients are paused, do all of the work that scales with the size of the store."""
         try:
-            revision = self._member.ask(StandbyQuery()).revision
+            revision = self._member.request(StandbyQuery()).revision
             self._fence.revision()
             found = proof.compare(self._source, self._fence, self._member, revision)
             if found.difference:
-                raise NotDone(
+                raise CommandFailed(
                     f"The stores differ at revision {revision}: {found.difference}. No changes were made. Reseed "
                     "the standby."
                 )
@@ -252,19 +260,19 @@ class Cutover:
             mirror.copy_leases(self._source, self._member, all_ttls=True)
             self._step(2, "Prove", f"{found.equal_keys:,} keys match at revision {revision}")
             self._source.login()
-            self._entrances.open_streams()
+            self._etcd_endpoints.open_streams()
             # Wait for the standby to catch up first, so that the backlog from the comparison does not prolong the pause
             # for clients.
             if behind := readiness.lag(self._fence, self._member):
-                raise NotDone(f"{behind} No changes were made.")
+                raise CommandFailed(f"{behind} No changes were made.")
             attempt = begin(self._status.record, self._fence.state())
         except _FAILURES as error:
-            self._refuse_second()
-            raise NotDone(
-                f"Failed to compare the stores: {_text(error)}. No changes were made. {AGAIN}"
+            self._refuse_concurrent()
+            raise CommandFailed(
+                f"Failed to compare the stores: {_text(error)}. No changes were made. {RETRY_HINT}"
             ) from None
         if attempt is None:
-            raise NotDone(_SECOND)
+            raise CommandFailed(_SECOND)
         return attempt
 
     # --- while clients are paused ---------------------------------------------------------------------
@@ -272,18 +280,18 @@ class Cutover:
     def _attempt(self, attempt: Attempt) -> None:
         began = monotonic()
         try:
-            while attempt.step is not Step.END:
+            while attempt.step is not CutoverStep.END:
                 attempt = self._advance(attempt, began)
         finally:
             # This cleanup also runs if the command is interrupted by SIGINT or SIGTERM.
-            is_promoted = attempt.step is Step.END and not attempt.reason
+            is_promoted = attempt.step is CutoverStep.END and not attempt.reason
             unsettled = "" if is_promoted or attempt.is_second else self._settle(attempt.number)
         seconds = monotonic() - began
         if is_promoted:
-            self._status = confirmed(self._member)
+            self._status = confirmed_status(self._member)
         record = self._status.record
         if attempt.is_second:
-            raise NotDone(f"{_SECOND} (This attempt failed while {attempt.reason}.)")
+            raise CommandFailed(f"{_SECOND} (This attempt failed while {attempt.reason}.)")
         if not record.is_standby:
             self._step(
                 6,
@@ -291,15 +299,15 @@ class Cutover:
                 f"this cluster is now serving; clients were paused for {seconds:.2f} s",
             )
         elif unsettled:
-            raise NotDone(
+            raise CommandFailed(
                 f"Attempt {attempt.number} failed while {attempt.reason}. The outcome is unknown: {unsettled}. "
                 "Clients may still be paused. The replicators will release them as soon as both clusters "
-                f"respond. {AGAIN}"
+                f"respond. {RETRY_HINT}"
             )
         else:
-            raise NotDone(
+            raise CommandFailed(
                 f"Attempt {attempt.number} was abandoned after {seconds:.2f} s while {attempt.reason}. The "
-                f"source continues to serve clients. {AGAIN}"
+                f"source continues to serve clients. {RETRY_HINT}"
             )
 
     def _advance(self, attempt: Attempt, began: float) -> Attempt:
@@ -307,8 +315,8 @@ class Cutover:
         if left <= 0:
             return attempt.failed(attempt.reason or f"timed out after {PAUSE_SECONDS_MAX} s")
         try:
-            after = attempt.after(self._answer(attempt, left))
-        except (*_FAILURES, NotDone) as error:
+            after = attempt.after(self._execute_step(attempt, left))
+        except (*_FAILURES, CommandFailed) as error:
             return attempt.failed(_text(error))
         if after.step is attempt.step:
             sleep(_POLL_SECONDS)
@@ -317,27 +325,27 @@ class Cutover:
             self._step(number, name, f"{text.format(after)} ({monotonic() - began:.2f} s)")
         return after
 
-    def _answer(self, attempt: Attempt, seconds: float) -> StandbyStatus | SourceState:
+    def _execute_step(self, attempt: Attempt, seconds: float) -> StandbyStatus | SourceState:
         step = attempt.step
-        if step in (Step.HOLD, Step.PROMOTE):
-            return self._member.ask(attempt.switch(), seconds)
-        if step is Step.FENCE:
-            if urls := self._entrances.still_open(min(seconds, _CLOSING_SECONDS)):
-                raise NotDone(
+        if step in (CutoverStep.HOLD, CutoverStep.PROMOTE):
+            return self._member.request(attempt.switch(), seconds)
+        if step is CutoverStep.FENCE:
+            if urls := self._etcd_endpoints.still_open(min(seconds, _CLOSING_SECONDS)):
+                raise CommandFailed(
                     f"clients connecting to {', '.join(urls)} bypass the standby; put the standby in front of "
                     "etcd at those addresses"
                 )
             if refusal := self._fence.send(attempt.number, seconds):
-                raise NotDone(f"the source rejected the request: {refusal}")
-        if step in (Step.FENCE, Step.VERIFY):
+                raise CommandFailed(f"the source rejected the request: {refusal}")
+        if step in (CutoverStep.FENCE, CutoverStep.VERIFY):
             return self._fence.state(seconds)
-        if step is Step.RECONCILE:
+        if step is CutoverStep.RECONCILE:
             mirror.copy_leases(self._source, self._member, is_fenced=True, seconds=seconds)
-            if mirror.has_other_users(
-                self._source, self._member.ask(StandbyQuery(), seconds), seconds
+            if mirror.have_users_changed(
+                self._source, self._member.request(StandbyQuery(), seconds), seconds
             ):
-                raise NotDone("users or roles were modified during the cutover")
-        return self._member.ask(StandbyQuery(), seconds)
+                raise CommandFailed("users or roles were modified during the cutover")
+        return self._member.request(StandbyQuery(), seconds)
 
     # --- after the cutover is committed ---------------------------------------------------------------
 
@@ -354,13 +362,14 @@ class Cutover:
         except _FAILURES as error:
             self._step(7, "Prove", f"the stores can no longer be compared: {_text(error)}")
         if unsettled:
-            raise NotDone(
-                f"This cluster is serving clients, but the source has not become a standby yet: {unsettled}. {AGAIN}"
+            raise CommandFailed(
+                f"This cluster is serving clients, but the source has not become a standby yet: "
+                f"{unsettled}. {RETRY_HINT}"
             )
-        self._say(f"Done. This cluster is the primary. {rest}")
+        self._print_line(f"Done. This cluster is the primary. {rest}")
 
     def _refuse_two_primaries(self) -> None:
-        """Raise `NotDone` if the source may still be acting as a primary.
+        """Raise `CommandFailed` if the source may still be acting as a primary.
 
         Comparing the stores at the cutover revision would not detect later writes to the source.
         """
@@ -369,7 +378,7 @@ class Cutover:
         except SourceError:
             return
         if not state.has_stopped_at(self._status.record.revision):
-            raise NotDone(
+            raise CommandFailed(
                 "This cluster is serving clients, but the source may also be serving them. Writes to the source "
                 f"were unblocked after revision {self._status.record.revision}, and the source is now at "
                 f"revision {state.revision}. Stop the source immediately and keep its data, because its later "
@@ -393,7 +402,7 @@ class Cutover:
     def _prove_again(self, revision: int) -> None:
         found = self._compare_again(revision)
         if found.difference:
-            raise NotDone(
+            raise CommandFailed(
                 "This cluster is serving clients, but its data differs from the source's at revision "
                 f"{revision}: {found.difference}. Keep the source's data and take a snapshot of both clusters."
             )
@@ -402,9 +411,9 @@ class Cutover:
 
 #: The progress message for each step.
 _SHOWN: Final = {
-    Step.FENCE: (3, "Hold", "all members have paused their clients (attempt {0.number})"),
-    Step.DRAIN: (4, "Fence", "the source's final revision is {0.last}"),
-    Step.PROMOTE: (
+    CutoverStep.FENCE: (3, "Hold", "all members have paused their clients (attempt {0.number})"),
+    CutoverStep.DRAIN: (4, "Fence", "the source's final revision is {0.last}"),
+    CutoverStep.PROMOTE: (
         5,
         "Drain",
         "the standby has caught up on all changes, including those to leases and users",

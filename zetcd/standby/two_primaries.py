@@ -22,7 +22,7 @@ from zetcd.core.standby import FORCED_REVISIONS
 from zetcd.messages.standby import Conflict, Phase, StandbyRecord, SwitchAction, SwitchRequest
 
 
-class Side(NamedTuple):
+class ClusterState(NamedTuple):
     """The state of one cluster in a standby pair, obtained with a linearizable read."""
 
     cluster_id: int
@@ -32,7 +32,7 @@ class Side(NamedTuple):
     has_role: bool = True
 
     @property
-    def takes_writes(self) -> bool:
+    def accepts_writes(self) -> bool:
         """Whether the cluster is a primary and is not paused for a cutover."""
         return not self.record.is_standby and self.record.phase is Phase.OPEN
 
@@ -42,7 +42,7 @@ def claim(record: StandbyRecord) -> SwitchRequest:
     return SwitchRequest(SwitchAction.RESUME, _raised_revision(record), record.peer)
 
 
-def has_replaced(new: Side, old: Side) -> bool:
+def has_replaced(new: ClusterState, old: ClusterState) -> bool:
     """Return whether ``new`` has a valid claim to have replaced ``old``."""
     record = new.record
     has_claim = record.is_forced and record.attempt >= _raised_revision(record)
@@ -54,15 +54,15 @@ def has_replaced(new: Side, old: Side) -> bool:
     return old.revision < _raised_revision(record) and not is_rival
 
 
-def conflict_between(one: Side, other: Side) -> Conflict:
+def conflict_between(one: ClusterState, other: ClusterState) -> Conflict:
     """Return the type of conflict to report in both clusters' health verdicts."""
-    if one.takes_writes and other.takes_writes:
+    if one.accepts_writes and other.accepts_writes:
         return Conflict.TWO_PRIMARIES
     is_replaced = has_replaced(one, other) or has_replaced(other, one)
     return Conflict.REPLACED if is_replaced else Conflict.NONE
 
 
-def step_down(old: Side, new: Side) -> SwitchRequest | None:
+def step_down(old: ClusterState, new: ClusterState) -> SwitchRequest | None:
     """Return the next request needed to demote ``old`` to a standby of ``new``, or None if none is allowed."""
     record = old.record
     if record.is_standby or not has_replaced(new, old):
@@ -73,7 +73,7 @@ def step_down(old: Side, new: Side) -> SwitchRequest | None:
 
 
 def own_step_down(
-    own: Side, other: Side, *, is_verified: bool, is_protected: bool
+    own: ClusterState, other: ClusterState, *, is_verified: bool, is_protected: bool
 ) -> SwitchRequest | None:
     """Like `step_down`, but for the replicator's own cluster, whose local socket is unauthenticated.
 

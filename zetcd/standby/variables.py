@@ -16,7 +16,7 @@ _ASSIGNMENT: Final = re.compile(
 )
 
 
-def of_options(options: SourceOptions) -> dict[str, str]:
+def from_options(options: SourceOptions) -> dict[str, str]:
     """Return the environment variables that represent these options."""
     values = {
         "FROM": ",".join(options.endpoints),

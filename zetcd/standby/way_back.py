@@ -7,29 +7,29 @@ from time import monotonic, sleep
 from typing import Final
 
 from zetcd.health.verdict import Replicator, from_json
-from zetcd.health.verdict.standby import Obstacle
+from zetcd.health.verdict.standby import ReplicationObstacle
 from zetcd.messages.cluster import HealthRequest, HealthResponse
 from zetcd.messages.request_text import printable
-from zetcd.standby.source import Source
+from zetcd.standby.source import SourceClient
 
 #: How long to wait for a replicator to retry and for its report to show up in the verdict.
-_PATIENCE_SECONDS: Final = 4.0
+_TIMEOUT_SECONDS: Final = 4.0
 UNSEEN: Final = (
     "Reverse replication was not checked, because the source does not appear to have a replicator of version "
     "0.5.0 or later. Without a replicator, the source will not replicate from this cluster."
 )
 _CAUSES: Final[dict[str, str]] = {
-    Obstacle.UNREACHABLE: "cannot connect to this cluster",
-    Obstacle.DENIED: "is denied access to this cluster",
+    ReplicationObstacle.UNREACHABLE: "cannot connect to this cluster",
+    ReplicationObstacle.DENIED: "is denied access to this cluster",
 }
 
 
-def replicators_at(source: Source, cluster_id: int) -> Sequence[Replicator]:
+def replicators_at(source: SourceClient, cluster_id: int) -> Sequence[Replicator]:
     """Fetch each source replicator's report on whether it can reach its ``--from`` URLs.
 
     May raise `SourceError`.
     """
-    end = monotonic() + _PATIENCE_SECONDS
+    end = monotonic() + _TIMEOUT_SECONDS
     while True:
         found = from_json(source.call_zetcd(HealthRequest(), HealthResponse)[1].verdict).replicators
         if not problem_of(found, cluster_id) or monotonic() >= end:

@@ -64,14 +64,14 @@ class ControlServer:
         """Respond to all pending requests."""
         while True:
             try:
-                question = self._socket.recv_multipart(zmq.NOBLOCK)
+                query = self._socket.recv_multipart(zmq.NOBLOCK)
             except zmq.Again:
                 return
-            self._socket.send(msgspec.json.encode(self._answer(question)), zmq.NOBLOCK)
+            self._socket.send(msgspec.json.encode(self._respond(query)), zmq.NOBLOCK)
 
-    def _answer(self, question: list[bytes]) -> NodeStatus | ControlError:
+    def _respond(self, query: list[bytes]) -> NodeStatus | ControlError:
         try:
-            request = msgspec.json.decode(b"".join(question), type=ControlRequest)
+            request = msgspec.json.decode(b"".join(query), type=ControlRequest)
         except msgspec.DecodeError as error:
             return ControlError(f"invalid request: {error}")
         if request.command != "status":

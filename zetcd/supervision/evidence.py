@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
 from zetcd.core.archive.object_names import exact_name_of
-from zetcd.core.archive.summary import Summary
+from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.health.verdict.evidence import Cause
-from zetcd.health.verdict.standby import Obstacle
+from zetcd.health.verdict.standby import ReplicationObstacle
 from zetcd.messages.health import ArchiveCondition, ReplicatorReport, StandbyCondition, WriteFailure
 from zetcd.messages.standby import Counterpart
 from zetcd.messages.state import GatewayActorState
@@ -37,7 +37,7 @@ class GatewayFailures:
     def __init__(self) -> None:
         self._served_at: dict[str, float] = {}
 
-    def of(
+    def collect(
         self, gateways: Mapping[str, GatewayActorState | None], now: float
     ) -> tuple[WriteFailure, ...]:
         """Return the gateways' write failures. Pass None as the state of any gateway that is not ready."""
@@ -52,19 +52,19 @@ class GatewayFailures:
         return tuple(found)
 
 
-class ArchiverWatch:
+class ArchiverMonitor:
     """Tracks whether the member's archiver is running and keeping up."""
 
-    def __init__(self, summary: Callable[[], Summary | None]) -> None:
+    def __init__(self, summary: Callable[[], ArchiveSummary | None]) -> None:
         """``summary`` is a function that reads the archiver's summary file from the WAL directory."""
         self._summary = summary
         #: The archiver's ``--every`` interval, or None if the archiver has not polled this supervisor yet.
         self._every: float | None = None
-        self._heard_at = self._checked_at = float("-inf")
+        self._last_contact_at = self._checked_at = float("-inf")
 
-    def polled(self, every_seconds: float, now: float) -> None:
+    def record_poll(self, every_seconds: float, now: float) -> None:
         """Record a status request from the archiver, which shows that it is running."""
-        self._every, self._heard_at = every_seconds, now
+        self._every, self._last_contact_at = every_seconds, now
 
     def condition(self, lag_seconds: float | None, now: float) -> ArchiveCondition | None:
         """Return the current health of the archive.
@@ -74,9 +74,9 @@ class ArchiverWatch:
         if lag_seconds is None:
             return None
         if now - self._checked_at > _PAUSE_SECONDS:
-            self._heard_at = now
-        self._checked_at, silent, every = now, now - self._heard_at, self._every
-        summary = self._summary() or Summary()
+            self._last_contact_at = now
+        self._checked_at, silent, every = now, now - self._last_contact_at, self._every
+        summary = self._summary() or ArchiveSummary()
         if (every is None or silent >= _SILENT_SECONDS) and summary.every_seconds is not None:
             every = summary.every_seconds
         allowed = _UNKNOWN_SECONDS if every is None else every or _ONCE_SECONDS
@@ -91,16 +91,16 @@ class ArchiverWatch:
         )
 
 
-class ReplicatorWatch:
+class ReplicatorMonitor:
     """Tracks whether the member's replicator is running and stores its latest report."""
 
     def __init__(self) -> None:
-        self._report = ReplicatorReport(obstacle=Obstacle.ABSENT.value)
-        self._heard_at: float | None = None
+        self._report = ReplicatorReport(obstacle=ReplicationObstacle.ABSENT.value)
+        self._last_contact_at: float | None = None
         self._reported_at = float("-inf")
 
-    def reported(self, report: ReplicatorReport, now: float) -> None:
-        self._report, self._heard_at, self._reported_at = report, now, now
+    def record_report(self, report: ReplicatorReport, now: float) -> None:
+        self._report, self._last_contact_at, self._reported_at = report, now, now
 
     def counterpart(self, told: Iterable[Counterpart | None], now: float) -> Counterpart | None:
         """Return the known state of the other cluster in a standby pair.
@@ -116,12 +116,12 @@ class ReplicatorWatch:
         ``phase`` comes from the store, and is empty if this cluster is not a standby.
         """
         if not phase:
-            self._heard_at = now
+            self._last_contact_at = now
             return None
-        if self._heard_at is None:
-            self._heard_at = now
-        silent = now - self._heard_at
-        if silent < _REPLICATOR_SECONDS and self._report.obstacle != Obstacle.ABSENT:
+        if self._last_contact_at is None:
+            self._last_contact_at = now
+        silent = now - self._last_contact_at
+        if silent < _REPLICATOR_SECONDS and self._report.obstacle != ReplicationObstacle.ABSENT:
             return StandbyCondition(phase, self._report)
         lag_ms = self._report.lag_ms + 1000 * int(silent)
-        return StandbyCondition(phase, ReplicatorReport(lag_ms, Obstacle.ABSENT.value))
+        return StandbyCondition(phase, ReplicatorReport(lag_ms, ReplicationObstacle.ABSENT.value))

@@ -11,15 +11,15 @@ from msgspec.structs import replace
 
 from zetcd.config import Config
 from zetcd.config.auto_compaction import parse_retention
-from zetcd.health import MemberState, Status, Verdict, Writes, assess, unknown
+from zetcd.health import MemberState, Status, Verdict, Writes, assess, unknown_verdict
 from zetcd.health.quota.disarm import AutoDisarm
-from zetcd.health.recent import Recent
+from zetcd.health.recent import WindowedCounter
 from zetcd.health.verdict import Standby
 from zetcd.health.verdict.roster import roster_of
 from zetcd.messages.cluster import AlarmAction, AlarmRequest
 from zetcd.messages.damage import RepairCondition
 from zetcd.messages.health import ClusterView, NodeCondition, StoreSpace, WriteFailure
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.messages.request_text import printable
 from zetcd.messages.state import (
     ActorStates,
@@ -31,9 +31,9 @@ from zetcd.messages.state import (
 from zetcd.runtime.files.archive_hold import read_summary
 from zetcd.runtime.files.background import LatestResult
 from zetcd.runtime.peers.own_address import lost_address
-from zetcd.supervision.evidence import ArchiverWatch, GatewayFailures, ReplicatorWatch
-from zetcd.supervision.memory import AuthorityWatch, ClusterArchive
-from zetcd.supervision.recoverable import RecoverableWatch
+from zetcd.supervision.evidence import ArchiverMonitor, GatewayFailures, ReplicatorMonitor
+from zetcd.supervision.memory import AuthorityMonitor, ClusterArchive
+from zetcd.supervision.recoverable import RecoverableMonitor
 from zetcd.supervision.service import service_of
 from zetcd.telemetry.metrics import sample
 
@@ -57,9 +57,9 @@ class NodeHealth:
         self._requires_encryption = config.encryption_required
         self._view_seconds_max = _VIEW_SECONDS_MAX + config.raft_tick_seconds()
         self._view: tuple[ClusterView, float] | None = None
-        self._fsync_seconds = Recent(_FSYNC_SECONDS)
-        self._fsync_count = Recent(_FSYNC_SECONDS)
-        self._restarts: dict[str, Recent] = {}
+        self._fsync_seconds = WindowedCounter(_FSYNC_SECONDS)
+        self._fsync_count = WindowedCounter(_FSYNC_SECONDS)
+        self._restarts: dict[str, WindowedCounter] = {}
         self._disarm = AutoDisarm() if config.auto_disarm_nospace else None
         kept = parse_retention(config.auto_compaction_mode, config.auto_compaction_retention)
         self._wants_memory = bool(config.memory_dir) and config.apply.store_location != "disk"
@@ -68,17 +68,17 @@ class NodeHealth:
         self._write_failures: tuple[WriteFailure, ...] = ()
         self.repair = RepairCondition()
         self.archive_summary = LatestResult(partial(read_summary, Path(config.wal_dir)), None)
-        self.archiver = ArchiverWatch(self.archive_summary)
+        self.archiver = ArchiverMonitor(self.archive_summary)
         self.archive = ClusterArchive(Path(config.wal_dir), is_expected=self._service.is_set_up)
-        self._recoverable = RecoverableWatch(config)
-        self._authorities = AuthorityWatch(Path(config.data_dir))
-        self.replicator = ReplicatorWatch()
+        self._recoverable = RecoverableMonitor(config)
+        self._authorities = AuthorityMonitor(Path(config.data_dir))
+        self.replicator = ReplicatorMonitor()
 
-    def note_gateways(self, gateways: Mapping[str, GatewayActorState | None], now: float) -> None:
+    def record_gateways(self, gateways: Mapping[str, GatewayActorState | None], now: float) -> None:
         """Record the state of each gateway, which is None for a gateway that is not ready."""
-        self._write_failures = self._gateway_failures.of(gateways, now)
+        self._write_failures = self._gateway_failures.collect(gateways, now)
 
-    def viewed(
+    def record_view(
         self,
         view: ClusterView,
         states: ActorStates,
@@ -132,7 +132,7 @@ class NodeHealth:
     def disarms(self, now: float) -> tuple[AlarmRequest, ...]:
         """Return a request for each NOSPACE alarm that should be disarmed now.
 
-        Call this after each call to `viewed`.
+        Call this after each call to `record_view`.
         """
         if self._disarm is None or self._view is None:
             return ()
@@ -142,10 +142,10 @@ class NodeHealth:
     def verdict(self, now: float, wall_seconds: float) -> Verdict:
         """Return this member's assessment of cluster health."""
         if self._view is None:
-            return unknown(f"{self._name} is starting.")
+            return unknown_verdict(f"{self._name} is starting.")
         view, at = self._view
         if now - at > self._view_seconds_max:
-            return unknown(
+            return unknown_verdict(
                 f"The raft process on {self._name} has been unresponsive for {now - at:.0f} s."
             )
         return assess(view, wall_seconds)
@@ -173,10 +173,10 @@ class NodeHealth:
                 min(file.expires, certificates.get(file.use, file.expires))
             )
         if states.wal is not None:
-            self._fsync_seconds.note(states.wal.fsync_seconds, now)
-            self._fsync_count.note(states.wal.fsync_count, now)
+            self._fsync_seconds.record(states.wal.fsync_seconds, now)
+            self._fsync_count.record(states.wal.fsync_count, now)
         for actor, count in restarts.items():
-            self._restarts.setdefault(actor, Recent(_RESTARTS_SECONDS)).note(count, now)
+            self._restarts.setdefault(actor, WindowedCounter(_RESTARTS_SECONDS)).record(count, now)
         fsyncs = self._fsync_count.growth
         return NodeCondition(
             apply.alarms,
@@ -191,7 +191,7 @@ class NodeHealth:
         )
 
 
-def verdict_metrics(verdict: Verdict) -> tuple[Figure, ...]:
+def verdict_metrics(verdict: Verdict) -> tuple[MetricSample, ...]:
     """Convert a verdict to samples for /metrics."""
     states = [each.state for each in verdict.members]
     return (
@@ -203,7 +203,7 @@ def verdict_metrics(verdict: Verdict) -> tuple[Figure, ...]:
     )
 
 
-def _standby_metrics(standby: Standby | None) -> tuple[Figure, ...]:
+def _standby_metrics(standby: Standby | None) -> tuple[MetricSample, ...]:
     if standby is None:
         return ()
     return (

@@ -33,34 +33,34 @@ import structlog
 from zetcd.common.name_lookup import NameLookups
 from zetcd.common.scalars import NodeID
 from zetcd.config import Config
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.config.tree import MemberIdentity
 from zetcd.config.urls import PEER_SCHEMES, parse_initial_cluster, parse_url
-from zetcd.core.membership import Found, Joining, are_same_places, names_in
+from zetcd.core.membership import JoinConfig, JoinIdentity, are_same_endpoints, names_in
 from zetcd.core.membership.joining import is_own_cluster
 from zetcd.core.wal.segment import SEGMENT_HEADER_BYTES, decode_segment_header, parse_segment_name
 from zetcd.errors import CannotJoin, ConfigError, Problem, WalCorruption, ZetcdError, error_of
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME, has_later_format
 from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
-from zetcd.runtime.peers.member_query import ask_who_i_am, find_cluster
+from zetcd.runtime.peers.member_query import find_cluster, query_identity
 from zetcd.runtime.peers.routes import PeerRoutes
-from zetcd.runtime.peers.times import PeerTimes
-from zetcd.runtime.peers.tunnel import carry_in_thread
+from zetcd.runtime.peers.times import PeerTimeouts
+from zetcd.runtime.peers.tunnel import relay_in_thread
 from zetcd.runtime.processes.process import die_with_parent
 
 #: Decodes the child process's result, which is either an identity or an error number and detail message.
-_DECODER: Final = decoder_of(tuple[Found, int, str])
+_DECODER: Final = decoder_of(tuple[JoinIdentity, int, str])
 _READ_BYTES: Final = 65_536
 #: How long the node waits at startup for host names to resolve, as in etcd.
 _LOOKUP_SECONDS: Final = 30.0
 #: The interval between host name lookup attempts.
 _LOOKUP_INTERVAL_SECONDS: Final = 1.0
 
-Ask = Callable[[Config], Found]
+QueryMembers = Callable[[Config], JoinIdentity]
 
 
-def identified(config: Config, stop: int, ask: Ask | None = None) -> Config | None:
+def resolve_identity(config: Config, stop: int, ask: QueryMembers | None = None) -> Config | None:
     """Return ``config`` with the node's identity filled in, or None if shutdown was requested.
 
     Args:
@@ -72,10 +72,10 @@ def identified(config: Config, stop: int, ask: Ask | None = None) -> Config | No
         CannotJoin: no running cluster accepted this node.
         WalCorruption: the log was written by a newer release.
     """
-    if _is_too_late_to_found(config) or _former_id(config):
+    if _is_bootstrap_expired(config) or _former_id(config):
         config = replace(config, initial_cluster_state="existing")
     if config.initial_cluster_state != "existing":
-        return _founder(config, stop)
+        return _initial_member_identity(config, stop)
     try:
         identity = log_identity(Path(config.wal_dir))
     except WalCorruption:
@@ -83,12 +83,12 @@ def identified(config: Config, stop: int, ask: Ask | None = None) -> Config | No
             raise
         identity = None
     if identity is None:
-        found = _ask_in_child(lambda: (ask or _ask)(config), stop)
-        return None if found is None else _joined(config, found)
+        found = _query_in_child(lambda: (ask or _query_members)(config), stop)
+        return None if found is None else _joined_identity(config, found)
     return replace(config, identity=identity)
 
 
-def _joined(config: Config, found: Found) -> Config:
+def _joined_identity(config: Config, found: JoinIdentity) -> Config:
     identity = MemberIdentity(*found)
     structlog.get_logger().info(
         "joining a running cluster",
@@ -103,15 +103,15 @@ def _former_id(config: Config) -> NodeID:
     for parent, log in ((config.data_dir, "wal"), (config.wal_dir, "")):
         for aside in sorted(Path(parent).glob(f"{BEFORE_RECOVERY_NAME}-*"), reverse=True):
             with suppress(WalCorruption):
-                if not holds_log(config.wal_dir) and (identity := log_identity(aside / log)):
+                if not contains_log(config.wal_dir) and (identity := log_identity(aside / log)):
                     return identity.member_id
     return 0
 
 
-def _is_too_late_to_found(config: Config) -> bool:
+def _is_bootstrap_expired(config: Config) -> bool:
     until = config.raft.founding_until
     is_over = bool(until) and datetime.fromisoformat(until) <= datetime.now(UTC)
-    if not is_over or config.initial_cluster_state == "existing" or holds_log(config.wal_dir):
+    if not is_over or config.initial_cluster_state == "existing" or contains_log(config.wal_dir):
         return False
     structlog.get_logger().warning(
         "this member has no log, and raft.founding-until has passed; joining an existing cluster instead of "
@@ -128,13 +128,13 @@ def _first_start(config: Config, stop: int) -> Config | None:
     """
     if not config.raft.founding_wait:
         return config
-    found = _ask_in_child(lambda: _find_own_cluster(config) or Found(0, 0), stop)
+    found = _query_in_child(lambda: _find_own_cluster(config) or JoinIdentity(0, 0), stop)
     if found is None:
         return None
-    return _joined(config, found) if found.member_id else config
+    return _joined_identity(config, found) if found.member_id else config
 
 
-def _founder(config: Config, stop: int) -> Config | None:
+def _initial_member_identity(config: Config, stop: int) -> Config | None:
     """Fill in the identity of an initial member, taking it from the log if there is one.
 
     Return None if shutdown was requested.
@@ -169,10 +169,10 @@ def _has_own_urls(config: Config, stop: int) -> bool:
     """
     own = parse_initial_cluster(config.initial_cluster).get(config.name, ())
     advertised = config.initial_advertise_peer_urls
-    if not own or are_same_places(own, advertised):
+    if not own or are_same_endpoints(own, advertised):
         return True
     try:
-        return _ask_in_child(lambda: _compared(config, own), stop) is not None
+        return _query_in_child(lambda: _await_matching_urls(config, own), stop) is not None
     except ConfigError as error:
         # The child process only sends the error message, so rebuild the structured error here.
         where = f"{config.name}={','.join(own)}"
@@ -182,7 +182,7 @@ def _has_own_urls(config: Config, stop: int) -> bool:
         raise ConfigError(problems=[problem]) from error
 
 
-def _compared(config: Config, own: tuple[str, ...]) -> Found:
+def _await_matching_urls(config: Config, own: tuple[str, ...]) -> JoinIdentity:
     """Wait until ``own`` and the advertised URLs resolve to the same endpoints, and return this node's identity.
 
     Raises:
@@ -191,7 +191,7 @@ def _compared(config: Config, own: tuple[str, ...]) -> Found:
     advertised = config.initial_advertise_peer_urls
     names = NameLookups()
     until = time.monotonic() + _LOOKUP_SECONDS
-    while not are_same_places(own, advertised, names.known):
+    while not are_same_endpoints(own, advertised, names.known):
         unknown = [each for each in names_in((*own, *advertised)) if each not in names.known]
         if not unknown:
             shown = ", ".join(advertised)
@@ -201,10 +201,10 @@ def _compared(config: Config, own: tuple[str, ...]) -> Found:
         for name in unknown:
             names.start(name)
         select.select([names], [], [], _LOOKUP_INTERVAL_SECONDS)
-        if any(each.error for each in names.answers()):
+        if any(each.error for each in names.results()):
             # The name may appear in DNS shortly.
             time.sleep(_LOOKUP_INTERVAL_SECONDS)
-    return Found(config.cluster_id(), config.member_id())
+    return JoinIdentity(config.cluster_id(), config.member_id())
 
 
 def log_identity(directory: Path) -> MemberIdentity | None:
@@ -233,26 +233,28 @@ def log_identity(directory: Path) -> MemberIdentity | None:
     return None
 
 
-def _ask(config: Config) -> Found:
+def _query_members(config: Config) -> JoinIdentity:
     if config.peer_tunnel is not None:
-        carry_in_thread(config)
+        relay_in_thread(config)
     joining = _joining(config)._replace(former_id=_former_id(config))
-    return ask_who_i_am(joining, config.listen_peer_urls, routes=PeerRoutes.of(config))
+    return query_identity(joining, config.listen_peer_urls, routes=PeerRoutes.of(config))
 
 
-def _find_own_cluster(config: Config) -> Found | None:
+def _find_own_cluster(config: Config) -> JoinIdentity | None:
     if config.peer_tunnel is not None:
-        carry_in_thread(config)
+        relay_in_thread(config)
     return find_cluster(
         _joining(config),
         config.listen_peer_urls,
-        lambda answer: is_own_cluster(answer, config.cluster_id(), config.initial_cluster_token),
-        seconds=_founding_seconds(config),
+        lambda response: is_own_cluster(
+            response, config.cluster_id(), config.initial_cluster_token
+        ),
+        seconds=_bootstrap_wait_seconds(config),
         routes=PeerRoutes.of(config),
     )
 
 
-def _founding_seconds(config: Config) -> float:
+def _bootstrap_wait_seconds(config: Config) -> float:
     """Return how long a founding member waits for a running cluster to respond.
 
     The timeout is ``founding-wait`` plus extra time for the other members to connect.
@@ -261,18 +263,18 @@ def _founding_seconds(config: Config) -> float:
     """
     addresses = [parse_url(url, PEER_SCHEMES) for url in config.initial_advertise_peer_urls]
     is_local = all(each.is_loopback for each in addresses)
-    is_prompt = is_local and (config.peer_tunnel is None or _joining(config).asked_urls)
-    return config.raft.founding_wait + (0.0 if is_prompt else PeerTimes.of(config).contact)
+    is_prompt = is_local and (config.peer_tunnel is None or _joining(config).query_urls)
+    return config.raft.founding_wait + (0.0 if is_prompt else PeerTimeouts.of(config).contact)
 
 
-def _joining(config: Config) -> Joining:
+def _joining(config: Config) -> JoinConfig:
     if not config.join:
-        return Joining.of(config.name, parse_initial_cluster(config.initial_cluster))
+        return JoinConfig.of(config.name, parse_initial_cluster(config.initial_cluster))
     own = config.initial_advertise_peer_urls
-    return Joining(config.name, own, tuple(each for each in config.join if each not in own))
+    return JoinConfig(config.name, own, tuple(each for each in config.join if each not in own))
 
 
-def _ask_in_child(ask: Callable[[], Found], stop: int) -> Found | None:
+def _query_in_child(ask: Callable[[], JoinIdentity], stop: int) -> JoinIdentity | None:
     """Query the members from a child process, where ZeroMQ can safely start threads.
 
     Return None if shutdown was requested.
@@ -282,7 +284,7 @@ def _ask_in_child(ask: Callable[[], Found], stop: int) -> Found | None:
     pid = os.fork()
     if pid == 0:
         die_with_parent(parent)
-        _answer(ask, writer)
+        _write_result(ask, writer)
     os.close(writer)
     try:
         readable, _, _ = select.select([reader, stop], [], [])
@@ -311,15 +313,15 @@ def _read_all(reader: int) -> bytes:
     return b"".join(parts)
 
 
-def _answer(ask: Callable[[], Found], writer: int) -> NoReturn:
+def _write_result(ask: Callable[[], JoinIdentity], writer: int) -> NoReturn:
     """Write the result to the pipe and exit, so that the child never runs the parent's code."""
     try:
         try:
-            answer = (ask(), 0, "")
+            response = (ask(), 0, "")
         except ZetcdError as error:
-            answer = (Found(0, 0), error.number, error.detail)
+            response = (JoinIdentity(0, 0), error.number, error.detail)
         with os.fdopen(writer, "wb") as pipe:
-            pipe.write(encode(answer))
+            pipe.write(encode(response))
     except BaseException:  # noqa: BLE001 - the last frame of a process: nothing above could report it
         traceback.print_exc()
     finally:

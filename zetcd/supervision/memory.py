@@ -8,11 +8,11 @@ from typing import Final
 
 import msgspec
 
-from zetcd.core.archive.memory import MEMORY_DECODER, MEMORY_NAME, OwnArchive, advanced
+from zetcd.core.archive.memory import MEMORY_DECODER, MEMORY_NAME, OwnArchive, next_state
 from zetcd.health.verdict.authorities import AUTHORITIES_NAME, is_continued
 from zetcd.messages.health import ArchiveRecord, NodeCondition
 from zetcd.messages.state import CertificateFile, Chain, WalActorState
-from zetcd.runtime.files.remembered import Remembered
+from zetcd.runtime.files.remembered import PersistedValue
 
 #: How long the cluster can go without an archiver before a problem is reported. This is longer than a member restart.
 _UNARCHIVED_SECONDS: Final = 20.0
@@ -26,7 +26,7 @@ class ClusterArchive:
     def __init__(self, wal_dir: Path, *, is_expected: bool = False) -> None:
         """Start loading the member's saved state. ``is_expected`` means that the member was set up to be archived."""
         self._is_expected = is_expected
-        self.memory = Remembered(wal_dir / MEMORY_NAME, MEMORY_DECODER)
+        self.memory = PersistedValue(wal_dir / MEMORY_NAME, MEMORY_DECODER)
         self.record = ArchiveRecord()
         self.unarchived_seconds = 0
         self._unarchived_since: float | None = None
@@ -59,11 +59,11 @@ class ClusterArchive:
         if self._is_expected:
             # The first archiving period begins with the setup, even if no archiver ever starts.
             heard.append(ArchiveRecord(changes=1))
-        memory = advanced(before, own, heard, wall_seconds, is_ended=self._is_ended)
+        memory = next_state(before, own, heard, wall_seconds, is_ended=self._is_ended)
         self.record, self._is_ended = memory.cluster, False
         is_same_period = memory.cluster.changes == stored.cluster.changes
         is_progress = is_same_period and (own is None) == (stored.own_index is None)
-        self.memory.keep(memory, now, _PROGRESS_SECONDS if is_progress else 0.0)
+        self.memory.update(memory, now, _PROGRESS_SECONDS if is_progress else 0.0)
         has_archiver = own is not None or any(each.archive is not None for each in others)
         self._count(now, is_missed=self.record.is_archived and not has_archiver)
         if self._is_expected and self.record.is_archived and not self.record.index:
@@ -81,7 +81,7 @@ class _Authorities(msgspec.Struct, frozen=True):
     anchored: frozenset[str] = frozenset()
 
 
-class AuthorityWatch:
+class AuthorityMonitor:
     """Detects CA changes by comparing each active certificate with the last accepted one.
 
     After a restart, any CA in ``trusted-ca-file`` is accepted, because the member may have been down throughout a
@@ -90,7 +90,9 @@ class AuthorityWatch:
 
     def __init__(self, data_dir: Path) -> None:
         """Start loading the member's saved state."""
-        self.memory = Remembered(data_dir / AUTHORITIES_NAME, msgspec.json.Decoder(_Authorities))
+        self.memory = PersistedValue(
+            data_dir / AUTHORITIES_NAME, msgspec.json.Decoder(_Authorities)
+        )
         self._accepted: dict[str, Chain] = {}
         self._changed: set[str] = set()
 
@@ -110,7 +112,7 @@ class AuthorityWatch:
                 anchored = anchored | {use} if chain.anchors else anchored - {use}
             else:
                 self._changed.add(use)
-        self.memory.keep(_Authorities(anchored), now)
+        self.memory.update(_Authorities(anchored), now)
         return tuple(sorted(self._changed))
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from zetcd import __version__
 from zetcd.config import Config
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
 from zetcd.telemetry.log import dropped_lines
 from zetcd.telemetry.metrics import sample
@@ -16,7 +16,7 @@ from zetcd.telemetry.metrics import sample
 
 def node_metrics(
     config: Config, actors: Iterable[ActorStatus], uptime_seconds: float
-) -> tuple[Figure, ...]:
+) -> tuple[MetricSample, ...]:
     """Return node-wide and per-process metrics for the processes in ``actors``."""
     actors = tuple(actors)
     fds, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -36,7 +36,7 @@ def node_metrics(
     )
 
 
-def archive_metrics(status: NodeStatus) -> tuple[Figure, ...]:
+def archive_metrics(status: NodeStatus) -> tuple[MetricSample, ...]:
     """Return the node's archive metrics, if it has an archive."""
     found, cluster = status.archive, status.cluster_id
     if found is None:
@@ -53,7 +53,7 @@ def archive_metrics(status: NodeStatus) -> tuple[Figure, ...]:
     )
 
 
-def _actor_metrics(actor: ActorStatus) -> tuple[Figure, ...]:
+def _actor_metrics(actor: ActorStatus) -> tuple[MetricSample, ...]:
     return (
         sample("zetcd_actor_cpu_seconds_total", actor.cpu_seconds, actor.actor),
         sample("zetcd_actor_resident_memory_bytes", actor.rss_bytes, actor.actor),

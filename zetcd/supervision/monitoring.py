@@ -14,7 +14,7 @@ from zetcd.config import Config
 from zetcd.config.shared import changed_settings
 from zetcd.messages.base import Message
 from zetcd.messages.health import ClusterView
-from zetcd.messages.node import FiguresRequest, NodeFigures, OverviewQuery
+from zetcd.messages.node import MetricsRequest, MetricsResponse, OverviewQuery
 from zetcd.messages.top import GatewayTraffic, TopQuery
 from zetcd.runtime.mailbox import Address
 from zetcd.supervision.health import NodeHealth, verdict_metrics
@@ -27,7 +27,7 @@ from zetcd.supervision.restart_policy import RestartPolicy
 from zetcd.supervision.traffic import NodeTraffic
 
 
-class Supervised(NamedTuple):
+class SupervisorView(NamedTuple):
     """The parts of the supervisor's state that monitoring needs access to."""
 
     addresses: tuple[Address, ...]
@@ -44,7 +44,7 @@ class Monitoring:
     def __init__(
         self,
         config: Config,
-        member: Supervised,
+        member: SupervisorView,
         send: Callable[[Address, Message], object],
         *,
         notifies: bool,
@@ -61,13 +61,13 @@ class Monitoring:
     def as_part(self) -> Part:
         return Part(
             {
-                ClusterView: timed(self._take_view),
-                FiguresRequest: lambda sender, request, _: self._send(
+                ClusterView: timed(self._on_view),
+                MetricsRequest: lambda sender, request, _: self._send(
                     sender, self._metrics(request.request_id)
                 ),
-                OverviewQuery: self._answer_overview,
-                TopQuery: lambda sender, _, now: self._traffic.asked(sender, now),
-                GatewayTraffic: self._traffic.reported,
+                OverviewQuery: self._respond_overview,
+                TopQuery: lambda sender, _, now: self._traffic.record_request(sender, now),
+                GatewayTraffic: self._traffic.record_report,
             },
             advance=self._advance,
         )
@@ -76,16 +76,16 @@ class Monitoring:
         for gateway, due in self._traffic.take(now):
             self._send(gateway, due)
 
-    def _answer_overview(self, sender: Address, query: OverviewQuery, now: float) -> None:
+    def _respond_overview(self, sender: Address, query: OverviewQuery, now: float) -> None:
         verdict = self.health.verdict(now, time.time())
-        self._send(sender, self._overview.answer(query, verdict, now))
+        self._send(sender, self._overview.respond(query, verdict, now))
 
-    def _take_view(self, view: ClusterView, now: float) -> None:
+    def _on_view(self, view: ClusterView, now: float) -> None:
         restarts = {
             str(each): self._member.policy.failures(each) for each in self._member.addresses
         }
         self.health.repair = self._member.repairs.policy.condition(time.time())
-        details = self._overview.viewed(view, now, is_ready=self._member.is_ready())
+        details = self._overview.record_view(view, now, is_ready=self._member.is_ready())
         states = self._member.processes.states()
         gateways = {
             str(each): states.gateways.get(str(each))
@@ -93,23 +93,23 @@ class Monitoring:
             else None
             for each in gateway_addresses(self._config)
         }
-        self.health.note_gateways(gateways, now)
+        self.health.record_gateways(gateways, now)
         others = [each.condition for each in view.reports]
         wal = states.wal if self._member.policy.is_actor_ready(WAL) else None
         self.health.archive.observe(wal, others, now, time.time())
-        condition = self.health.viewed(
-            view, states, restarts, now, details, traffic=self._traffic.viewed(view, now)
+        condition = self.health.record_view(
+            view, states, restarts, now, details, traffic=self._traffic.record_view(view, now)
         )
         if condition is not None:
             self._send(RAFT, condition)
         for request in self.health.disarms(now):
             self._send(SNAPSHOT, request)
 
-    def _metrics(self, request_id: int) -> NodeFigures:
+    def _metrics(self, request_id: int) -> MetricsResponse:
         """Return the data needed to serve /metrics and /health/cluster."""
         status = self._member.status()
         assert status.verdict is not None
         own = node_metrics(self._config, status.actors, status.uptime_seconds)
         own += verdict_metrics(status.verdict) + self._member.repairs.metrics()
         samples = (*own, *archive_metrics(status), *self._member.processes.reported_samples())
-        return NodeFigures(request_id, samples, msgspec.json.encode(status.verdict))
+        return MetricsResponse(request_id, samples, msgspec.json.encode(status.verdict))

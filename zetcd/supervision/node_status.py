@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from zetcd.core.archive.summary import Summary
+from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.health import Verdict
 from zetcd.messages.damage import RepairCondition
 from zetcd.messages.health import ReplicatorReport
@@ -90,7 +90,7 @@ class NodeStatus(msgspec.Struct, frozen=True):
     peer_urls: tuple[str, ...] = ()
     actors: tuple[ActorStatus, ...] = ()
     #: The archive status, or None if continuous backup is not in use.
-    archive: Summary | None = None
+    archive: ArchiveSummary | None = None
     #: The cluster's health verdict, or None if the node is running a version older than 0.3.0.
     verdict: Verdict | None = None
     #: Structured state for each actor. For nodes older than 0.5.0, `status_query` derives this from the actors'

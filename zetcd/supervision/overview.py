@@ -14,13 +14,13 @@ from typing import Final
 
 import msgspec
 
-from zetcd.core.archive.summary import Summary
+from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.health import Verdict
-from zetcd.health.overview import Archive, MemberDetails, Overview, Process, StoreMoment
+from zetcd.health.overview import ArchiveStatus, MemberDetails, Overview, ProcessInfo, StoreMoment
 from zetcd.health.overview.events import Events
-from zetcd.health.overview.timeline import POINT_SECONDS, Sample, Timeline, Total, measured
+from zetcd.health.overview.timeline import POINT_SECONDS, Sample, Timeline, Total, with_metrics
 from zetcd.messages.health import ClusterView
-from zetcd.messages.node import Figure, OverviewAnswer, OverviewQuery
+from zetcd.messages.node import MetricSample, OverviewQuery, OverviewResult
 from zetcd.messages.state import ActorStates
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
 
@@ -51,7 +51,7 @@ class NodeOverview:
     def __init__(
         self,
         name: str,
-        samples: Callable[[], Iterable[Figure]],
+        samples: Callable[[], Iterable[MetricSample]],
         status: Callable[[], NodeStatus],
         settings: dict[str, str] | None = None,
     ) -> None:
@@ -62,32 +62,34 @@ class NodeOverview:
         self._timeline = Timeline()
         self._events = Events(name, int(time.time()))
         self._view: ClusterView | None = None
-        self._viewed_at = self._sampled_at = self._detailed_at = self._asked_at = float("-inf")
+        self._viewed_at = self._sampled_at = self._detailed_at = self._requested_at = float("-inf")
         self._is_current = True
         #: This member's details, encoded as JSON.
         self._details = b""
         self._numbers: dict[str, int] = {}
 
-    def viewed(self, view: ClusterView, now: float, *, is_ready: bool) -> tuple[bool, bytes]:
+    def record_view(self, view: ClusterView, now: float, *, is_ready: bool) -> tuple[bool, bytes]:
         """Record the raft actor's view of the cluster.
 
         Return a pair. The first item is whether this member is requesting details from its peers. The second contains
         this member's own details, if any member has requested them.
         """
         self._view, self._viewed_at = view, now
-        self._events.viewed(view, int(time.time()))
+        self._events.record_view(view, int(time.time()))
         self._is_current = self._is_current and is_ready and not _is_behind(view)
         if now >= self._sampled_at + POINT_SECONDS:
             self._sample(now)
         is_wanted = any(each.condition.wants_details for each in view.reports)
-        return now < self._asked_at + _WANTED_SECONDS, self._own_details(now) if is_wanted else b""
+        return now < self._requested_at + _WANTED_SECONDS, self._own_details(
+            now
+        ) if is_wanted else b""
 
-    def answer(self, query: OverviewQuery, verdict: Verdict, now: float) -> OverviewAnswer:
+    def respond(self, query: OverviewQuery, verdict: Verdict, now: float) -> OverviewResult:
         """Build the response to a gateway's overview query."""
         wall = int(time.time())
         overview = Overview(time=wall, verdict=verdict, needs_user=True)
         if not query.needs_user:
-            self._asked_at = now
+            self._requested_at = now
             is_fresh = self._view is not None and now < self._viewed_at + _VIEW_SECONDS
             reports = self._view.reports if self._view is not None and is_fresh else ()
             sent = (self._own_details(now), *(each.condition.details for each in reports))
@@ -97,13 +99,13 @@ class NodeOverview:
                 revision=self._numbers.get(_REVISION, 0),
                 compact_revision=max(0, self._numbers.get(_COMPACTED, 0)),
                 keys=self._numbers.get(_KEYS),
-                details=tuple(filter(None, map(_decoded, sent))),
+                details=tuple(filter(None, map(_decode_details, sent))),
                 points=self._timeline.points(max(query.since, wall - 3_600)),
                 events=self._events.newest_first(),
                 moment=StoreMoment(*query.moment) if query.moment else None,
                 settings=self._settings,
             )
-        return OverviewAnswer(query.request_id, msgspec.json.encode(overview).decode())
+        return OverviewResult(query.request_id, msgspec.json.encode(overview).decode())
 
     def _count(self) -> dict[str, Total]:
         """Aggregate the actors' latest samples and return the totals for each duration histogram."""
@@ -139,7 +141,7 @@ def _is_behind(view: ClusterView) -> bool:
     )
 
 
-def _decoded(details: bytes) -> MemberDetails | None:
+def _decode_details(details: bytes) -> MemberDetails | None:
     try:
         return _DETAILS_DECODER.decode(details) if details else None
     except msgspec.DecodeError:
@@ -159,21 +161,21 @@ def _details_of(status: NodeStatus, recent: dict[str, Total], connections: int) 
     )
 
 
-def _process(actor: ActorStatus, states: ActorStates, recent: dict[str, Total]) -> Process:
+def _process(actor: ActorStatus, states: ActorStates, recent: dict[str, Total]) -> ProcessInfo:
     cpu_percent = round(actor.cpu_percent, 1)
-    process = Process(actor.actor, actor.state, actor.restarts, cpu_percent, actor.memory_bytes)
+    process = ProcessInfo(actor.actor, actor.state, actor.restarts, cpu_percent, actor.memory_bytes)
     gateway = states.gateways.get(actor.actor)
-    return measured(process, recent, None if gateway is None else gateway.pending)
+    return with_metrics(process, recent, None if gateway is None else gateway.pending)
 
 
-def _archive(status: NodeStatus) -> Archive | None:
+def _archive(status: NodeStatus) -> ArchiveStatus | None:
     progress = status.states.wal.archive if status.states.wal else None
     if status.archive is None and progress is None:
         return None
-    found = status.archive or Summary()
+    found = status.archive or ArchiveSummary()
     has_failed = bool(found.proof_time) and not found.proved_revision
     lag_seconds = None if progress is None else round(progress.lag_seconds)
-    return Archive(
+    return ArchiveStatus(
         lag_seconds,
         found.window_start,
         found.gaps,
@@ -185,7 +187,7 @@ def _archive(status: NodeStatus) -> Archive | None:
     )
 
 
-def archive_id(summary: Summary) -> str:
+def archive_id(summary: ArchiveSummary) -> str:
     """Return an opaque archive id that can be shown to any user without revealing the archive's location."""
     if not summary.destination:
         return ""

@@ -7,9 +7,9 @@ from typing import Final
 
 from zetcd.actors.actor import RAFT
 from zetcd.actors.parts import Part, plain
-from zetcd.common.name_lookup import NameAnswer, NameLookups
+from zetcd.common.name_lookup import LookupResult, NameLookups
 from zetcd.messages.base import Message
-from zetcd.messages.node import NameFound, NamesWanted
+from zetcd.messages.node import NameResolved, ResolveNames
 from zetcd.runtime.mailbox import Address
 from zetcd.telemetry import log as telemetry
 
@@ -28,30 +28,30 @@ class PeerNames:
         self._name_errors: dict[str, str] = {}
 
     def as_part(self) -> Part:
-        return Part({NamesWanted: plain(self._look_up)}, advance=self._advance)
+        return Part({ResolveNames: plain(self._look_up)}, advance=self._advance)
 
     def fileno(self) -> int:
         return self._names.fileno()
 
     def _advance(self, now: float) -> None:
-        for answer in self._names.answers():
-            self._tell_found(answer)
+        for response in self._names.results():
+            self._send_addresses(response)
 
-    def _look_up(self, wanted: NamesWanted) -> None:
+    def _look_up(self, wanted: ResolveNames) -> None:
         """Start resolving host names for the raft actor, and resend cached addresses in case it has restarted."""
         if len(self._name_errors) > _NAMES_MAX:
             self._name_errors.clear()
         for name in wanted.names:
             self._names.start(name)
             if name in self._names.known:
-                self._send(RAFT, NameFound(name, self._names.known[name]))
+                self._send(RAFT, NameResolved(name, self._names.known[name]))
 
-    def _tell_found(self, answer: NameAnswer) -> None:
-        if answer.error != self._name_errors.get(answer.name, ""):
+    def _send_addresses(self, response: LookupResult) -> None:
+        if response.error != self._name_errors.get(response.name, ""):
             # The lookup is retried every second, so only log each error once.
-            if answer.error:
+            if response.error:
                 self._log.warning(
-                    "cannot look up the name of a peer", host=answer.name, error=answer.error
+                    "cannot look up the name of a peer", host=response.name, error=response.error
                 )
-            self._name_errors[answer.name] = answer.error
-        self._send(RAFT, NameFound(answer.name, answer.addresses))
+            self._name_errors[response.name] = response.error
+        self._send(RAFT, NameResolved(response.name, response.addresses))

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from zetcd.messages.node import ActorReport, Figure
+from zetcd.messages.node import ActorReport, MetricSample
 from zetcd.messages.state import (
     ActorState,
     ActorStates,
@@ -48,7 +48,7 @@ class ActorProcess:
     facts: tuple[tuple[str, str], ...] = _NO_FACTS
     state: ActorState | None = None
     #: The actor's most recently reported samples for /metrics.
-    reported_samples: tuple[Figure, ...] = ()
+    reported_samples: tuple[MetricSample, ...] = ()
 
 
 class ProcessTable:
@@ -95,13 +95,13 @@ class ProcessTable:
         process = self._by_address.get(Address(*key))
         return activity_of(process.pid) if process is not None and process.pid else None
 
-    def reported(self, address: Address, report: ActorReport) -> None:
+    def record_report(self, address: Address, report: ActorReport) -> None:
         """Store an actor's report."""
         process = self._by_address.get(address)
         if process is not None:
             process.facts = report.facts
             process.state = report.state
-            process.reported_samples = report.figures
+            process.reported_samples = report.samples
 
     def states(self) -> ActorStates:
         """Return the latest state of each running actor."""
@@ -117,7 +117,7 @@ class ProcessTable:
     def _state(self, kind: type[_State]) -> _State | None:
         return next((each.state for each in self.all() if isinstance(each.state, kind)), None)
 
-    def reported_samples(self) -> tuple[Figure, ...]:
+    def reported_samples(self) -> tuple[MetricSample, ...]:
         """Return the samples that all actors have reported for /metrics."""
         return tuple(each for process in self.all() for each in process.reported_samples)
 

@@ -20,7 +20,7 @@ import structlog
 
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.config import Config
-from zetcd.health.survivor import Source
+from zetcd.health.survivor import RecoverySource
 from zetcd.messages.damage import RepairCondition
 from zetcd.messages.recovery import Recoverable
 from zetcd.messages.state import ActorStates
@@ -33,7 +33,7 @@ _REPEAT_SECONDS: Final = 300.0
 _DECODER: Final = msgspec.json.Decoder(Recoverable)
 
 
-class RecoverableWatch:
+class RecoverableMonitor:
     """Tracks the data that the member could recover while it has no leader."""
 
     def __init__(self, config: Config) -> None:
@@ -60,7 +60,7 @@ class RecoverableWatch:
                 apply.applied_term,
                 apply.applied,
                 is_intact=raft.log_counts,
-                sources=(Source.STORE.value,),
+                sources=(RecoverySource.STORE.value,),
             )
         position = (raft and raft.last_index, apply and apply.applied, repair.part)
         if position != self._position:

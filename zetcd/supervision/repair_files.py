@@ -25,7 +25,7 @@ from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
 from zetcd.runtime.files.damaged_files import DAMAGED_NAME, set_aside, set_log_aside
 from zetcd.runtime.files.durable import FileSystem
 from zetcd.runtime.files.log_scan import BatchFound, Gap, LogScan
-from zetcd.runtime.lmdb.places import Places, home_of
+from zetcd.runtime.lmdb.places import StoreDirectories, active_dir_of
 from zetcd.telemetry import log as telemetry
 
 #: A file in the WAL directory that records the number of other voters, for use when the log and store are unreadable.
@@ -101,7 +101,7 @@ class RepairFiles:
 
     # --- recovery sources -----------------------------------------------------------------------
 
-    def lacks_checkpoint(self) -> bool:
+    def is_checkpoint_missing(self) -> bool:
         """Return whether the member has no checkpoint."""
         return not self._checkpoints.names()
 
@@ -161,7 +161,7 @@ class RepairFiles:
             self._checkpoints.verify(name)
         except (CorruptCheckpoint, OSError) as error:
             if isinstance(error, CorruptCheckpoint) or is_replaced():
-                self._take_out(self._checkpoints.directory, str(name), target, is_replaced)
+                self._move_aside(self._checkpoints.directory, str(name), target, is_replaced)
 
     def _move_store(self, move: Move, target: str) -> bool:
         has_source = cache(lambda: move.has_peer_source or self._can_rebuild_store(move.last_index))
@@ -174,8 +174,8 @@ class RepairFiles:
         # restored from them.
         may_delete = move.has_peer_source or move.found.damage.suspect_from is not None
         for name in self._suspected_checkpoints(move):
-            self._take_out(self._checkpoints.directory, str(name), target, lambda: may_delete)
-        if not self._take_store_out(target, has_source):
+            self._move_aside(self._checkpoints.directory, str(name), target, lambda: may_delete)
+        if not self._move_store_aside(target, has_source):
             return False
         distrust_store(self._config, self._files)
         return True
@@ -191,26 +191,26 @@ class RepairFiles:
                         names.append(name)
         return names
 
-    def _take_store_out(self, target: str, has_source: Callable[[], bool]) -> bool:
+    def _move_store_aside(self, target: str, has_source: Callable[[], bool]) -> bool:
         """Move the store file aside, unless the rebuild needs the disk space that the file occupies."""
-        config, places = self._config, Places.of(self._config)
-        path = str(home_of(config) / TABLES_NAME)
+        config, places = self._config, StoreDirectories.of(self._config)
+        path = str(active_dir_of(config) / TABLES_NAME)
         try:
             with closing(self._files.open(path, is_read_only=True)) as file:
                 # The rebuilt store will need as much space as the old one, and its next checkpoint may need that much
                 # again.
-                has_room = self._files.room(config.data_dir) >= 2 * file.size()
-            if not has_room and self._delete(path, has_source, "not enough free disk space"):
+                has_capacity = self._files.free_bytes(config.data_dir) >= 2 * file.size()
+            if not has_capacity and self._delete(path, has_source, "not enough free disk space"):
                 return True
-            if places is not None and places.is_in_memory() and places.is_tied():
+            if places is not None and places.is_in_memory() and places.is_bound():
                 places.save()
         except FileNotFoundError:
             return True
         except OSError as error:
             return self._delete(path, has_source, str(error))
-        return self._take_out(config.disk_store_dir(), TABLES_NAME, target, has_source)
+        return self._move_aside(config.disk_store_dir(), TABLES_NAME, target, has_source)
 
-    def _take_out(
+    def _move_aside(
         self, directory: str, name: str, target: str, has_source: Callable[[], bool]
     ) -> bool:
         """Move a file into ``target`` and return whether it is gone from its original location.

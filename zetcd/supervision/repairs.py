@@ -20,45 +20,45 @@ import msgspec
 
 from zetcd.config import Config
 from zetcd.core.raft.quorum import majority
-from zetcd.core.repair.policy import Found, Move, RepairPolicy, Seen
-from zetcd.health.aside import serves
-from zetcd.messages.damage import AdmitterHeard, DamageFound, Part, Repairing
+from zetcd.core.repair.policy import DamageReport, Move, ObservedState, RepairPolicy
+from zetcd.health.aside import can_take_clients
+from zetcd.messages.damage import DamageFound, Part, PeerActive, Repairing
 from zetcd.messages.health import ClusterView
-from zetcd.messages.node import ActorReport, ActorRole, Figure
+from zetcd.messages.node import ActorReport, ActorRole, MetricSample
 from zetcd.messages.state import ActorStates, RaftActorState, WalActorState
 from zetcd.runtime.files.background import in_background
-from zetcd.runtime.files.damaged_files import remove_dispensable
+from zetcd.runtime.files.damaged_files import prune_damaged
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.supervision.repair_files import RepairFiles
 from zetcd.telemetry import log as telemetry
 from zetcd.telemetry.metrics import sample
 
-_WAY_OUT: Final = 'See "Damaged data" in `zetcd manual troubleshooting`'
+_RECOVERY_HINT: Final = 'See "Damaged data" in `zetcd manual troubleshooting`'
 _CLEANUP_SECONDS: Final = 60.0
 _CHECK_SECONDS: Final = 1.0
 #: The delay before a failed move is retried.
 _RETRY_SECONDS: Final = 10.0
-#: How long an `AdmitterHeard` message stays valid.
-_HEARD_SECONDS: Final = 1.0
+#: How long an `PeerActive` message stays valid.
+_CONTACT_SECONDS: Final = 1.0
 
 
-class Machine(NamedTuple):
+class SystemCalls(NamedTuple):
     """The operating system functions that repairs use."""
 
     files: FileSystem = OSFileSystem()
     #: Returns the current Unix time in seconds.
     time: Callable[[], float] = time.time
     start_job: Callable[[Callable[[], object]], Future[object]] = in_background
-    remove_dispensable: Callable[[Path, float], list[Path]] = remove_dispensable
+    prune_damaged: Callable[[Path, float], list[Path]] = prune_damaged
 
 
-_THIS_MACHINE: Final = Machine()
+_THIS_MACHINE: Final = SystemCalls()
 
 
-def seen_of(states: ActorStates, view: ClusterView | None) -> Seen:
-    """Build a `Seen` object from the running actors' states and the raft actor's cluster view."""
+def observation_of(states: ActorStates, view: ClusterView | None) -> ObservedState:
+    """Build a `ObservedState` object from the running actors' states and the raft actor's cluster view."""
     apply, raft, snapshot = states.apply, states.raft or RaftActorState(), states.snapshot
-    seen = Seen(
+    seen = ObservedState(
         None if apply is None else apply.applied,
         None if apply is None else apply.other_voters,
         log_counts=raft.log_counts,
@@ -71,35 +71,35 @@ def seen_of(states: ActorStates, view: ClusterView | None) -> Seen:
     if view is None:
         return seen
     voters = [each.id for each in view.members if not each.is_learner]
-    serving = [each for each in view.reports if each.id in voters and serves(each)]
+    serving = [each for each in view.reports if each.id in voters and can_take_clients(each)]
     reliable = [each for each in serving if not each.condition.repair.is_at_limit]
     return seen._replace(
         serves_from=view.own.serves_from,
         has_peer_source=bool(serving),
-        can_be_spared=bool(voters) and len(reliable) >= majority(len(voters)),
+        has_spare_quorum=bool(voters) and len(reliable) >= majority(len(voters)),
     )
 
 
 class Repairs:
     """Manages repairs for a member. All ``now`` arguments are monotonic times in seconds."""
 
-    def __init__(self, config: Config, machine: Machine = _THIS_MACHINE) -> None:
+    def __init__(self, config: Config, machine: SystemCalls = _THIS_MACHINE) -> None:
         self._config = config
         self._machine = machine
         self._files = files = RepairFiles(config, machine.files)
         self._log = telemetry.get_logger()
         is_joined = config.initial_cluster_state == "existing"
         guess = max(len(config.initial_members()) - 1, int(is_joined))
-        self._noted_voters = files.read_other_voters(guess)
-        self.policy = RepairPolicy(files.read_ledger(), guess, self._noted_voters)
+        self._recorded_voters = files.read_other_voters(guess)
+        self.policy = RepairPolicy(files.read_ledger(), guess, self._recorded_voters)
         self._stored = msgspec.json.encode(self.policy.ledger)
         self._counts: Counter[Part] = Counter()
         #: The running background job, and the callback for its result.
         self._job: tuple[Future[object], Callable[[object], None]] | None = None
         self._next_cleanup = self._next_check = self._next_move = 0.0
-        self._lacks_checkpoint = True
+        self._is_checkpoint_missing = True
         #: The time of the last message from a leader (under the key True) and from a candidate (under the key False).
-        self._heard_at = dict.fromkeys((True, False), float("-inf"))
+        self._last_contact_at = dict.fromkeys((True, False), float("-inf"))
 
     @property
     def is_busy(self) -> bool:
@@ -111,24 +111,24 @@ class Repairs:
         """The repair state to send to the raft actor and the gateways."""
         return Repairing(self.policy.part if self.policy.other_voters else None)
 
-    def take(self, message: DamageFound | AdmitterHeard | ActorReport, now: float) -> None:
-        if isinstance(message, AdmitterHeard):
-            self._heard_at[message.is_leader] = now
+    def take(self, message: DamageFound | PeerActive | ActorReport, now: float) -> None:
+        if isinstance(message, PeerActive):
+            self._last_contact_at[message.is_leader] = now
         elif isinstance(message, DamageFound):
-            self.report(Found(message))
+            self.report(DamageReport(message))
         elif isinstance(message.state, WalActorState):
             damage = message.state.damage
             if damage is not None and not damage.may_pass:
-                self.report(Found(DamageFound(Part.LOG, damage.reason)))
+                self.report(DamageReport(DamageFound(Part.LOG, damage.reason)))
 
-    def report(self, found: Found) -> None:
+    def report(self, found: DamageReport) -> None:
         """Record confirmed or suspected damage."""
         damage = found.damage
-        if self.policy.found(found, self._machine.time()):
+        if self.policy.record_damage(found, self._machine.time()):
             self._log.error("damage found", part=damage.part.value, reason=damage.reason)
             self._counts[damage.part] += 1
 
-    def advance(self, seen: Seen, running: frozenset[ActorRole], now: float) -> str:
+    def advance(self, seen: ObservedState, running: frozenset[ActorRole], now: float) -> str:
         """Run the repair steps that are due. If the member must stop, return the reason.
 
         Raises:
@@ -137,9 +137,9 @@ class Repairs:
         policy, wall = self.policy, self._machine.time()
         is_idle = self._finish_job()
         seen = seen._replace(
-            lacks_checkpoint=self._lacks_checkpoint,
-            hears_leader=now < self._heard_at[True] + _HEARD_SECONDS,
-            hears_candidate=now < self._heard_at[False] + _HEARD_SECONDS,
+            is_checkpoint_missing=self._is_checkpoint_missing,
+            has_active_leader=now < self._last_contact_at[True] + _CONTACT_SECONDS,
+            has_active_candidate=now < self._last_contact_at[False] + _CONTACT_SECONDS,
         )
         for repair in policy.observe(seen, wall):
             seconds = round(wall - repair.began, 1)
@@ -151,18 +151,18 @@ class Repairs:
         if reason := policy.stop_reason(wall):
             if policy.ledger.gave_up:
                 reason += f". To retry on this machine, delete {self._files.ledger_path}"
-            return "" if self._store_ledger() else f"{reason}. {_WAY_OUT}"
+            return "" if self._store_ledger() else f"{reason}. {_RECOVERY_HINT}"
         self._start_next_job(running, now)
         return ""
 
     def close(self) -> None:
         """Finish any file move in progress and save the ledger, so the repair can resume on the next start."""
-        while self.policy.held() and (self._job is not None or self._store_ledger()):
+        while self.policy.held_actors() and (self._job is not None or self._store_ledger()):
             assert self._job is not None
             wait([self._job[0]])
             self._finish_job()
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         """Return the repair samples for /metrics."""
         repaired = self.policy.condition(self._machine.time()).repaired
         return (
@@ -203,28 +203,28 @@ class Repairs:
         if now >= self._next_move and (move := policy.next_move(running)) is not None:
             job = partial(files.move, move, self._machine.time())
             self._start(job, partial(self._moved, move, now + _RETRY_SECONDS))
-        elif policy.confirmed_voters != self._noted_voters:
-            self._noted_voters = policy.confirmed_voters
-            self._start(partial(files.write_other_voters, self._noted_voters))
+        elif policy.confirmed_voters != self._recorded_voters:
+            self._recorded_voters = policy.confirmed_voters
+            self._start(partial(files.write_other_voters, self._recorded_voters))
         elif now >= self._next_check and policy.is_open(Part.CHECKPOINT):
             self._next_check = now + _CHECK_SECONDS
-            self._start(files.lacks_checkpoint, self._checked)
+            self._start(files.is_checkpoint_missing, self._checked)
         elif now >= self._next_cleanup and not policy.needs_damaged_files:
             self._next_cleanup = now + _CLEANUP_SECONDS
             self._start(self._clean_up)
 
     def _moved(self, move: Move, retry_at: float, is_done: object) -> None:
-        self._lacks_checkpoint = True
+        self._is_checkpoint_missing = True
         if is_done:
-            self.policy.moved(move)
+            self.policy.record_moved(move)
         else:
             self._next_move = retry_at
 
     def _checked(self, lacks_checkpoint: object) -> None:
-        self._lacks_checkpoint = bool(lacks_checkpoint)
+        self._is_checkpoint_missing = bool(lacks_checkpoint)
 
     def _clean_up(self) -> None:
         for parent in sorted({self._config.data_dir, self._config.wal_dir}):
             with suppress(OSError):
-                for each in self._machine.remove_dispensable(Path(parent), self._machine.time()):
+                for each in self._machine.prune_damaged(Path(parent), self._machine.time()):
                     self._log.info("removed damaged files", directory=str(each))

@@ -57,7 +57,7 @@ from zetcd.runtime.processes.activity import Activity
 ActorKey = tuple[ActorRole, int]
 
 #: Roles that must always be restarted together.
-SHARED_FATES: Final = ((ActorRole.RAFT, ActorRole.WAL),)
+RESTART_GROUPS: Final = ((ActorRole.RAFT, ActorRole.WAL),)
 
 #: Roles that are restarted no matter how often they crash. While they are down, the member can still serve everything
 #: except logins.
@@ -99,7 +99,7 @@ OWN_PAUSE_SECONDS_MIN: Final = 1.5
 #: The maximum number of times to double the restart delay. In practice, the delay reaches its cap much sooner.
 _DOUBLINGS_MAX: Final = 32
 
-_WAY_OUT: Final = (
+_RECOVERY_HINT: Final = (
     "If the member ran out of memory, give it more memory and restart it. If the other members are still "
     "serving clients, replace this member. If all members fail on this entry, restore a backup: find the "
     "revision_before value logged by the apply actor, and pass it to `zetcd backup restore --to-revision`"
@@ -145,7 +145,7 @@ class _Actor:
 
     phase: Phase = Phase.WAITING
     #: The time, in seconds, of the actor's latest report, or of its fork if it has not reported yet.
-    heard_at: float = 0.0
+    last_contact_at: float = 0.0
     #: The last time the kernel showed that the actor was active. Updated while the actor's report is overdue.
     active_at: float = 0.0
     #: The first activity sample since the actor's last report, or None if none was taken.
@@ -177,7 +177,7 @@ class _Group:
     #: The group's actors, sorted.
     members: tuple[ActorKey, ...]
     #: The times of all crashes within the restart window, oldest first.
-    deaths: deque[float] = field(default_factory=deque)
+    crashes: deque[float] = field(default_factory=deque)
     #: The times of the crashes that count toward the restart limit.
     counted: deque[float] = field(default_factory=deque)
     #: The time at which the group's waiting actors will be started.
@@ -208,12 +208,12 @@ class RestartPolicy:
 
     # --- events ---------------------------------------------------------------------------------
 
-    def reported(self, key: ActorKey, now: float, *, is_ready: bool) -> None:
+    def record_report(self, key: ActorKey, now: float, *, is_ready: bool) -> None:
         """Record that an actor is alive, and whether it is ready."""
         actor = self._actors[key]
         if actor.phase in (Phase.STARTING, Phase.RUNNING):
             actor.phase = Phase.RUNNING
-            actor.heard_at = now
+            actor.last_contact_at = now
             actor.first_seen = actor.last_seen = None
             actor.is_ready = is_ready
 
@@ -250,21 +250,23 @@ class RestartPolicy:
         elif (key[0], exit_code) in _CAUSED_BY_FLOOD:
             self._restart_later(key, now)
         elif entry:
-            how = actor.kill_reason if phase is Phase.KILLED else _ended(exit_code)
+            how = actor.kill_reason if phase is Phase.KILLED else _describe_exit(exit_code)
             self._fail_entry(key, entry, how, now)
         elif phase is not Phase.KILLED:
-            self._count_death(key, _ended(exit_code), now, has_started=phase is Phase.RUNNING)
+            self._count_crash(
+                key, _describe_exit(exit_code), now, has_started=phase is Phase.RUNNING
+            )
 
-    def suspects(self, now: float) -> tuple[ActorKey, ...]:
-        """Return the actors whose reports are overdue. The caller should pass their activity to `observed`."""
+    def overdue_actors(self, now: float) -> tuple[ActorKey, ...]:
+        """Return the actors whose reports are overdue. The caller should pass their activity to `record_activity`."""
         return tuple(
             key
             for key, actor in self._actors.items()
             if actor.phase in (Phase.STARTING, Phase.RUNNING)
-            and now - actor.heard_at > self._config.silent_seconds_max / 2
+            and now - actor.last_contact_at > self._config.silent_seconds_max / 2
         )
 
-    def observed(self, key: ActorKey, activity: Activity, now: float) -> None:
+    def record_activity(self, key: ActorKey, activity: Activity, now: float) -> None:
         """Record a thread activity sample for an actor that has stopped reporting."""
         actor = self._actors[key]
         before, actor.last_seen = actor.last_seen, activity
@@ -273,7 +275,7 @@ class RestartPolicy:
         if has_worked or activity.is_runnable or activity.waits_for_disk:
             actor.active_at = now
 
-    def progressed(self, key: ActorKey) -> None:
+    def record_progress(self, key: ActorKey) -> None:
         """Reset the CPU time count for an actor that is making progress despite not reporting."""
         actor = self._actors[key]
         actor.first_seen = actor.last_seen
@@ -284,21 +286,21 @@ class RestartPolicy:
         self._now = now
         if own_pause >= OWN_PAUSE_SECONDS_MIN:
             for actor in self._actors.values():
-                actor.heard_at += own_pause
+                actor.last_contact_at += own_pause
                 actor.active_at += own_pause
         for key, actor in self._actors.items():
-            if actor.phase is Phase.RUNNING and (how := self._how_stuck(key, now)):
+            if actor.phase is Phase.RUNNING and (how := self._stuck_reason(key, now)):
                 self._kill_actor(key, how)
                 seen = actor.last_seen
                 actor.has_hung = seen is None or not (seen.is_stopped or seen.waits_for_disk)
-                self._count_death(key, how, now, has_started=True)
+                self._count_crash(key, how, now, has_started=True)
             elif actor.phase is Phase.STARTING:
                 self._check_start(key, now)
 
-    def _how_stuck(self, key: ActorKey, now: float) -> str:
+    def _stuck_reason(self, key: ActorKey, now: float) -> str:
         """Return the reason a running actor is considered stuck, or an empty string if it is not stuck."""
         actor, config = self._actors[key], self._config
-        idle, seen = now - max(actor.heard_at, actor.active_at), actor.last_seen
+        idle, seen = now - max(actor.last_contact_at, actor.active_at), actor.last_seen
         if seen is not None and seen.is_stopped:
             is_stuck = idle > config.silent_seconds_max
             return f"was suspended by a signal for {idle:.1f} s" if is_stuck else ""
@@ -312,9 +314,9 @@ class RestartPolicy:
     def _check_start(self, key: ActorKey, now: float) -> None:
         """Stop the member if an actor has been idle for too long or used too much CPU time during startup."""
         actor = self._actors[key]
-        idle = now - max(actor.heard_at, actor.active_at)
+        idle = now - max(actor.last_contact_at, actor.active_at)
         if max(idle, actor.busy_seconds) > self._config.start_seconds_max:
-            reason = f"{_name(key)} did not start within {now - actor.heard_at:.0f} s"
+            reason = f"{_name(key)} did not start within {now - actor.last_contact_at:.0f} s"
             self._decide_stop(ExitCode.FAILED, reason)
 
     def _silence_max(self, key: ActorKey) -> float:
@@ -366,7 +368,7 @@ class RestartPolicy:
         for key in started:
             actor = self._actors[key]
             actor.phase = Phase.STARTING
-            actor.heard_at = self._now
+            actor.last_contact_at = self._now
             actor.first_seen = actor.last_seen = None
             actor.restarts += 1
             actor.has_hung = False
@@ -378,11 +380,11 @@ class RestartPolicy:
             for key in group.members
         )
 
-    def _count_death(self, key: ActorKey, how: str, now: float, *, has_started: bool) -> None:
+    def _count_crash(self, key: ActorKey, how: str, now: float, *, has_started: bool) -> None:
         """Count a crash and schedule the group's restart, or stop the member if the restart limit is reached."""
         group, window = self._group_of[key], self._config.restart_window_seconds
         if key[0] not in EXPENDABLE and not (has_started and key[0] in EXPOSED):
-            count = _note(group.counted, now, window)
+            count = _record_in_window(group.counted, now, window)
             if count >= self._config.restarts_max:
                 names = _names(group.members)
                 reason = f"{_name(key)} {how} (the failure count for {names} reached {count} within {window:g} s)"
@@ -399,13 +401,15 @@ class RestartPolicy:
             return
         self._decide_stop(
             ExitCode.GIVE_UP,
-            f"cannot apply log entry {entry}: {_name(key)} {how} on attempt {self._entry_failures}. {_WAY_OUT}",
+            f"cannot apply log entry {entry}: {_name(key)} {how} on attempt {self._entry_failures}. {_RECOVERY_HINT}",
         )
 
     def _restart_later(self, key: ActorKey, now: float) -> None:
         """Schedule the restart of a group, and kill its remaining actors."""
         group, config = self._group_of[key], self._config
-        count = min(_note(group.deaths, now, config.restart_window_seconds), _DOUBLINGS_MAX)
+        count = min(
+            _record_in_window(group.crashes, now, config.restart_window_seconds), _DOUBLINGS_MAX
+        )
         pause = config.restart_pause_seconds * 2 ** (count - 1)
         group.start_at = now + min(pause, config.restart_pause_seconds_max)
         for other in group.members:
@@ -465,19 +469,19 @@ class RestartPolicy:
             if not self._is_stopped and Phase.KILLED in phases:
                 assert Phase.RUNNING not in phases
                 assert Phase.STARTING not in phases
-            assert list(group.deaths) == sorted(group.deaths)
+            assert list(group.crashes) == sorted(group.crashes)
 
 
 def _groups(actors: Iterable[ActorKey]) -> tuple[_Group, ...]:
     """Divide the sorted ``actors`` into groups that restart together, keeping their order."""
     groups: dict[object, list[ActorKey]] = {}
     for key in actors:
-        fates = [roles for roles in SHARED_FATES if key[0] in roles]
+        fates = [roles for roles in RESTART_GROUPS if key[0] in roles]
         groups.setdefault(fates[0] if fates else key, []).append(key)
     return tuple(_Group(tuple(members)) for members in groups.values())
 
 
-def _note(times: deque[float], now: float, window: float) -> int:
+def _record_in_window(times: deque[float], now: float, window: float) -> int:
     """Append ``now`` to ``times`` and return the number of timestamps that fall within the window."""
     times.append(now)
     while times[0] < now - window:
@@ -485,7 +489,7 @@ def _note(times: deque[float], now: float, window: float) -> int:
     return len(times)
 
 
-def _ended(exit_code: int) -> str:
+def _describe_exit(exit_code: int) -> str:
     return (
         f"was killed by signal {-exit_code}" if exit_code < 0 else f"exited with code {exit_code}"
     )

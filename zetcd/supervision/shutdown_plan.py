@@ -53,7 +53,7 @@ class ShutdownPlan:
         self._began = now
         self._drain_seconds = drain_seconds
         #: Number of stages whose actors have been asked to stop.
-        self._asked = 0
+        self._stop_requested = 0
 
     def exited(self, actor: ActorKey) -> None:
         """Record that an actor's process has exited."""
@@ -63,16 +63,18 @@ class ShutdownPlan:
     def advance(self, now: float) -> tuple[ShutdownRequest, ...]:
         """Return the actors that should be told to stop now. Call this after each exit and each timeout."""
         requests: list[ShutdownRequest] = []
-        while self._asked < len(_STAGES) and (not self._awaited() or now >= self._stage_end()):
-            self._asked += 1
+        while self._stop_requested < len(_STAGES) and (
+            not self._is_stage_running() or now >= self._stage_end()
+        ):
+            self._stop_requested += 1
             seconds = max(0.0, self._stage_end() - now)
-            roles = _STAGES[self._asked - 1]
+            roles = _STAGES[self._stop_requested - 1]
             requests += [ShutdownRequest(a, seconds) for a in self._running if a[0] in roles]
         return tuple(requests)
 
     def next_timer(self) -> float:
         """Return the time at which the current stage or the overall drain timeout expires."""
-        return self._kill_at() if self._asked == len(_STAGES) else self._stage_end()
+        return self._kill_at() if self._stop_requested == len(_STAGES) else self._stage_end()
 
     def to_kill(self, now: float) -> tuple[ActorKey, ...]:
         """Return the actors that are still running after the drain timeout has expired."""
@@ -82,15 +84,15 @@ class ShutdownPlan:
         """Return whether all actors have exited."""
         return not self._running
 
-    def _awaited(self) -> bool:
+    def _is_stage_running(self) -> bool:
         """Return whether any actor in the current stage is still running, ignoring earlier stages."""
-        roles = _STAGES[self._asked - 1] if self._asked else ()
+        roles = _STAGES[self._stop_requested - 1] if self._stop_requested else ()
         return any(actor[0] in roles for actor in self._running)
 
     def _stage_end(self) -> float:
-        if not self._asked:
+        if not self._stop_requested:
             return self._began
-        return self._began + self._drain_seconds * _STAGE_ENDS[self._asked - 1]
+        return self._began + self._drain_seconds * _STAGE_ENDS[self._stop_requested - 1]
 
     def _kill_at(self) -> float:
         return self._began + self._drain_seconds * _STAGE_ENDS[-1]

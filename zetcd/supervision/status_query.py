@@ -13,13 +13,13 @@ import msgspec
 
 from zetcd.compat.status_facts import states_of_facts
 from zetcd.config import Config
-from zetcd.config.loading import used_spare_runtime_dir
+from zetcd.config.loading import used_fallback_runtime_dir
 from zetcd.messages.health import ReplicatorReport
 from zetcd.messages.state import ActorStates
 from zetcd.supervision.node_status import CONTROL_NAME, SUPERVISOR_NAME, ControlRequest, NodeStatus
 
 #: The timeout for a status request. Unless the supervisor is stuck, it responds within one event loop iteration.
-ANSWER_SECONDS_MAX: Final = 2.0
+RESPONSE_SECONDS_MAX: Final = 2.0
 #: The index of the path column in /proc/net/unix.
 _PATH_COLUMN: Final = 7
 #: The process, user and group ids of a Unix socket's peer.
@@ -36,9 +36,9 @@ class NodeReply(NamedTuple):
     reason: str = ""
 
 
-def ask(
+def query_status(
     config: Config,
-    seconds: float = ANSWER_SECONDS_MAX,
+    seconds: float = RESPONSE_SECONDS_MAX,
     archives_every: float = 0.0,
     replicator: ReplicatorReport | None = None,
     *,
@@ -46,14 +46,14 @@ def ask(
 ) -> NodeReply:
     """Query the status of the node described by ``config``, waiting up to ``seconds`` for a response."""
     path = Path(config.runtime_dir) / CONTROL_NAME
-    spare = used_spare_runtime_dir(config)
+    spare = used_fallback_runtime_dir(config)
     if spare is not None and not os.path.lexists(path) and os.path.lexists(spare / CONTROL_NAME):
         path = spare / CONTROL_NAME
     request = ControlRequest("status", archives_every, replicator, ends_archiving)
-    return _ask_at(config.name, path, seconds, request)
+    return _query_socket(config.name, path, seconds, request)
 
 
-def ask_running() -> list[NodeReply]:
+def query_running() -> list[NodeReply]:
     """Query every node on this machine, using the kernel's list of sockets to find them."""
     try:
         lines = Path("/proc/net/unix").read_bytes().splitlines()
@@ -67,11 +67,13 @@ def ask_running() -> list[NodeReply]:
         if each.name == CONTROL_NAME and each.with_name(SUPERVISOR_NAME) in paths
     ]
     request = ControlRequest("status")
-    replies = [_ask_at(str(each.parent), each, ANSWER_SECONDS_MAX, request) for each in controls]
+    replies = [
+        _query_socket(str(each.parent), each, RESPONSE_SECONDS_MAX, request) for each in controls
+    ]
     return sorted(replies, key=lambda each: each.status.name if each.status else each.name)
 
 
-def _ask_at(name: str, path: Path, seconds: float, request: ControlRequest) -> NodeReply:
+def _query_socket(name: str, path: Path, seconds: float, request: ControlRequest) -> NodeReply:
     try:
         path.stat()
     except PermissionError:
@@ -86,24 +88,24 @@ def _ask_at(name: str, path: Path, seconds: float, request: ControlRequest) -> N
         socket.connect(f"ipc://{path}")
         socket.send(msgspec.json.encode(request))
         if not socket.poll(int(seconds * 1000)):
-            return NodeReply(name, None, _why_silent(path, seconds))
-        answer = socket.recv()
+            return NodeReply(name, None, _diagnose_timeout(path, seconds))
+        response = socket.recv()
     try:
-        return NodeReply(name, decode_status(answer))
+        return NodeReply(name, decode_status(response))
     except msgspec.DecodeError as error:
         return NodeReply(name, None, f"unexpected response: {error}")
 
 
-def decode_status(answer: bytes) -> NodeStatus:
+def decode_status(response: bytes) -> NodeStatus:
     """Decode a status response from any zetcd release. Raise `msgspec.DecodeError` if it is invalid."""
-    status = msgspec.json.decode(answer, type=NodeStatus)
+    status = msgspec.json.decode(response, type=NodeStatus)
     if status.states != ActorStates():
         return status
     states = states_of_facts({each.actor: each.facts for each in status.actors})
     return msgspec.structs.replace(status, states=states)
 
 
-def _why_silent(path: Path, seconds: float) -> str:
+def _diagnose_timeout(path: Path, seconds: float) -> str:
     """Diagnose a timeout by checking whether a process is listening on the socket and what state it is in."""
     import psutil  # noqa: PLC0415 - as zmq above
 

@@ -13,7 +13,7 @@ _STORE_FILES: Final = (TABLES_NAME, "lock.mdb")
 _INTERVAL_SECONDS: Final = 1.0
 
 
-class StoreWatch:
+class StoreMonitor:
     """Monitors the store directory on behalf of the supervisor."""
 
     def __init__(self, config: Config) -> None:

@@ -15,7 +15,7 @@ from zetcd.health.verdict.roster import roster_of
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.health import ClusterView
-from zetcd.messages.top import GatewayTraffic, MemberTraffic, TopAnswer, TrafficQuery
+from zetcd.messages.top import GatewayTraffic, MemberTraffic, TopResult, TrafficQuery
 from zetcd.runtime.mailbox import Address
 
 #: How long to keep collecting traffic statistics after a request. The console polls every 5 s.
@@ -26,7 +26,7 @@ _ROUND_SECONDS: Final = 2.0
 _FRESH_SECONDS: Final = 6.0
 #: How long a request waits for statistics from other members. The first statistics arrive only after four health
 #: reports.
-_PATIENCE_SECONDS: Final = 4.0
+_TIMEOUT_SECONDS: Final = 4.0
 #: Other members' reports are ignored if the raft actor has not sent a cluster view for this long.
 _VIEW_SECONDS: Final = 3.0
 #: The maximum number of traffic flows that a member reports. The limit is split among its gateways.
@@ -46,22 +46,22 @@ class NodeTraffic:
         self._query = TrafficQuery(max(_GATEWAY_FLOWS_MIN, _FLOWS_MAX // max(1, len(gateways))))
         self._reports: dict[Address, tuple[GatewayTraffic, float]] = {}
         self._view: ClusterView | None = None
-        self._viewed_at = self._asked_at = self._round_at = float("-inf")
+        self._viewed_at = self._requested_at = self._round_at = float("-inf")
         #: The time at which gateway polling started, or None if the gateways are not being polled.
         self._began: float | None = None
         #: Maps each gateway that is waiting for a response to its deadline.
         self._waiting: dict[Address, float] = {}
 
-    def asked(self, gateway: Address, now: float) -> None:
+    def record_request(self, gateway: Address, now: float) -> None:
         """Record a ``top`` request forwarded by a gateway."""
-        self._asked_at = now
-        self._waiting.setdefault(gateway, now + _PATIENCE_SECONDS)
+        self._requested_at = now
+        self._waiting.setdefault(gateway, now + _TIMEOUT_SECONDS)
 
-    def reported(self, gateway: Address, traffic: GatewayTraffic, now: float) -> None:
+    def record_report(self, gateway: Address, traffic: GatewayTraffic, now: float) -> None:
         """Record a gateway's traffic report."""
         self._reports[gateway] = (traffic, now)
 
-    def viewed(self, view: ClusterView, now: float) -> tuple[bool, bytes]:
+    def record_view(self, view: ClusterView, now: float) -> tuple[bool, bytes]:
         """Record the raft actor's view of the cluster.
 
         Return a pair. The first item is whether this member is requesting traffic statistics from its peers. The second
@@ -69,14 +69,14 @@ class NodeTraffic:
         """
         self._view, self._viewed_at = view, now
         own = self._own(now) if self._is_wanted_elsewhere(now) else None
-        return now < self._asked_at + _WANTED_SECONDS, b"" if own is None else encode(own)
+        return now < self._requested_at + _WANTED_SECONDS, b"" if own is None else encode(own)
 
-    def take(self, now: float) -> list[tuple[Address, TrafficQuery | TopAnswer]]:
+    def take(self, now: float) -> list[tuple[Address, TrafficQuery | TopResult]]:
         """Return the queries and responses that are due to be sent."""
-        if now >= self._asked_at + _WANTED_SECONDS and not self._is_wanted_elsewhere(now):
+        if now >= self._requested_at + _WANTED_SECONDS and not self._is_wanted_elsewhere(now):
             self._began, self._round_at, self._reports = None, float("-inf"), {}
             return []
-        due: list[tuple[Address, TrafficQuery | TopAnswer]] = []
+        due: list[tuple[Address, TrafficQuery | TopResult]] = []
         if self._began is None:
             self._began = now
         if now >= self._round_at + _ROUND_SECONDS:
@@ -88,7 +88,7 @@ class NodeTraffic:
                 if is_complete or now >= until:
                     del self._waiting[gateway]
                     pressure = None if self._view is None else pressure_of(roster_of(self._view))
-                    due.append((gateway, TopAnswer(members, pressure)))
+                    due.append((gateway, TopResult(members, pressure)))
         return due
 
     def _is_wanted_elsewhere(self, now: float) -> bool:

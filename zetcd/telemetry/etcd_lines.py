@@ -14,7 +14,7 @@ from zetcd.config import Config
 from zetcd.config.urls import is_secure
 
 
-class Line(NamedTuple):
+class LogLine(NamedTuple):
     """A message and its fields."""
 
     message: str
@@ -34,11 +34,11 @@ def _urls(config: Config) -> dict[str, object]:
     }
 
 
-def starting(config: Config, *, is_initialized: bool) -> Iterator[Line]:
+def starting(config: Config, *, is_initialized: bool) -> Iterator[LogLine]:
     """Yield the lines that etcd logs at startup."""
-    yield Line("configuring peer listeners", {"listen-peer-urls": config.listen_peer_urls})
-    yield Line("configuring client listeners", {"listen-client-urls": config.listen_client_urls})
-    yield Line(
+    yield LogLine("configuring peer listeners", {"listen-peer-urls": config.listen_peer_urls})
+    yield LogLine("configuring client listeners", {"listen-client-urls": config.listen_client_urls})
+    yield LogLine(
         "starting an etcd server",
         {
             "zetcd-version": __version__,
@@ -65,18 +65,18 @@ def starting(config: Config, *, is_initialized: bool) -> Iterator[Line]:
     )
 
 
-def ready(config: Config) -> Iterator[Line]:
+def ready(config: Config) -> Iterator[LogLine]:
     """Yield the lines that etcd logs when it is ready to serve clients."""
-    yield Line(
+    yield LogLine(
         "now serving peer/client/metrics",
         {"local-member-id": f"{config.member_id():x}", **_urls(config)},
     )
     for _ in config.listen_client_urls:
-        yield Line("ready to serve client requests", {})
+        yield LogLine("ready to serve client requests", {})
     for url in config.listen_client_urls:
         _, _, address = url.partition("://")
         message = _SECURE if is_secure(url) else _INSECURE
-        yield Line(message, {"traffic": "grpc+http", "address": address})
+        yield LogLine(message, {"traffic": "grpc+http", "address": address})
 
 
 def _closing_fields(config: Config) -> dict[str, object]:
@@ -88,11 +88,11 @@ def _closing_fields(config: Config) -> dict[str, object]:
     }
 
 
-def closing(config: Config) -> Line:
+def closing(config: Config) -> LogLine:
     """Return the line that etcd logs when it starts shutting down."""
-    return Line("closing etcd server", _closing_fields(config))
+    return LogLine("closing etcd server", _closing_fields(config))
 
 
-def closed(config: Config) -> Line:
+def closed(config: Config) -> LogLine:
     """Return the line that etcd logs once it has shut down."""
-    return Line("closed etcd server", _closing_fields(config))
+    return LogLine("closed etcd server", _closing_fields(config))

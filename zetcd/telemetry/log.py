@@ -22,7 +22,7 @@ from zetcd.common.scalars import Term
 from zetcd.config import Config
 from zetcd.messages.request_text import printable
 from zetcd.telemetry import zap as telemetry_zap
-from zetcd.telemetry.etcd_lines import Line
+from zetcd.telemetry.etcd_lines import LogLine
 from zetcd.telemetry.log_queue import LogQueue
 from zetcd.telemetry.outputs import Output
 
@@ -156,7 +156,7 @@ def get_logger() -> FilteringBoundLogger:
     return cast(FilteringBoundLogger, structlog.get_logger())
 
 
-def say_as_etcd(config: Config, lines: Iterable[Line]) -> None:
+def log_as_etcd(config: Config, lines: Iterable[LogLine]) -> None:
     """Log the etcd lines that third-party tools watch for, if etcd's log format is enabled."""
     if config.logger == "zap":
         log = get_logger()

@@ -27,9 +27,9 @@ LINE_BYTES_MAX: Final = 192 * 1024
 #: Each packet begins with the number of lines that its sender has dropped since its last packet.
 _HEADER: Final = struct.Struct(">Q")
 #: How often an idle output checks whether its file has been rotated.
-_FOLLOW_SECONDS: Final = 1.0
+_REOPEN_SECONDS: Final = 1.0
 #: How long to wait at shutdown for an output to accept the remaining lines.
-_PATIENCE_SECONDS: Final = 2.0
+_TIMEOUT_SECONDS: Final = 2.0
 
 
 class LogQueue:
@@ -113,7 +113,7 @@ class _Writer:
 
     def _take(self) -> bytes:
         with self._changed:
-            self._changed.wait_for(lambda: self._lines or self._is_closing, _FOLLOW_SECONDS)
+            self._changed.wait_for(lambda: self._lines or self._is_closing, _REOPEN_SECONDS)
             line = self._lines.popleft() if self._lines else b""
             self._bytes_count -= len(line)
             return line
@@ -132,4 +132,4 @@ class _Writer:
         with self._changed:
             self._is_closing = True
             self._changed.notify()
-        self._thread.join(_PATIENCE_SECONDS)
+        self._thread.join(_TIMEOUT_SECONDS)

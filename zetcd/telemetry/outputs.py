@@ -33,7 +33,7 @@ class Output:
 
     def write(self, line: bytes) -> None:
         """Write one line, normally with one system call, and block until the output accepts it."""
-        self.follow()
+        self.reopen_if_moved()
         with contextlib.suppress(OSError):
             while line:
                 try:
@@ -42,7 +42,7 @@ class Output:
                     # Another process or library sharing this stream has put it in non-blocking mode.
                     select.select((), (self._file,), ())
 
-    def follow(self) -> None:
+    def reopen_if_moved(self) -> None:
         """Reopen the log file if it has been moved or deleted."""
         with contextlib.suppress(OSError):
             if self.name not in _STREAMS and not _is_at(self._file, self.name):

@@ -29,7 +29,7 @@ class ProgressLog:
         #: A description of the work in progress, or an empty string if there is none.
         self.text = ""
 
-    def note(self, what: str, done: int, total: int) -> None:
+    def record(self, what: str, done: int, total: int) -> None:
         """Record that ``done`` of ``total`` units are complete."""
         now, percent = self._now(), min(100, 100 * done // max(1, total))
         if not self.text:
@@ -53,9 +53,9 @@ class StartProgress(ProgressLog):
         super().__init__(now)
         self._path = Path(directory) / "apply-progress"
 
-    def note(self, what: str, done: int, total: int) -> None:
+    def record(self, what: str, done: int, total: int) -> None:
         before = self.text
-        super().note(what, done, total)
+        super().record(what, done, total)
         if self.text != before:
             with suppress(OSError):
                 self._path.write_text(self.text)

@@ -61,9 +61,9 @@ def _parts(event: EventDict) -> tuple[dict[str, str], EventDict]:
         for key, value in event.items()
         if key not in _PLACED and not (key == "actor" and not value)
     }
-    say = _MESSAGES.get(message)
-    if say is not None:
-        message = say(fields)
+    report = _MESSAGES.get(message)
+    if report is not None:
+        message = report(fields)
     level = str(event.get("level", ""))
     head = {
         "level": _LEVELS.get(level, level),

@@ -12,7 +12,7 @@ from typing import Final, Self
 import msgspec
 
 from zetcd.client import Client
-from zetcd.client.forks import Owner
+from zetcd.client.forks import OwnerProcess
 from zetcd.errors import InvalidArgument
 from zetcd.testing.messages import Action, ClusterError, Command, Member, Reply
 
@@ -35,7 +35,7 @@ class Cluster:
     def __enter__(self) -> Self:
         if self._keeper is not None:
             raise ClusterError("the cluster is already running")
-        self._owner = Owner()
+        self._owner = OwnerProcess()
         # Make sure that the keeper imports the same copy of zetcd. Also enable assertions, since members refuse to run
         # without them.
         variables = {"PYTHONPATH": os.pathsep.join(map(str, sys.path)), "PYTHONOPTIMIZE": ""}

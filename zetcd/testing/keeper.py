@@ -26,11 +26,11 @@ from zetcd.commands.local import LocalNode
 from zetcd.commands.status import local_configs
 from zetcd.commands.supervise import ACTORS
 from zetcd.config import Config
-from zetcd.config.loading import used_spare_runtime_dir
+from zetcd.config.loading import used_fallback_runtime_dir
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
-from zetcd.runtime.processes.stop_signals import arrived, stop_signals
+from zetcd.runtime.processes.stop_signals import received_signals, stop_signals
 from zetcd.supervision.node_status import NodeStatus
-from zetcd.supervision.status_query import ask
+from zetcd.supervision.status_query import query_status
 from zetcd.testing.messages import ClusterError, Command, Member, Reply
 
 #: How long to wait for a member to start or for a leader to be elected.
@@ -116,7 +116,7 @@ class Keeper:
             for node in self._active():
                 if node.reap():
                     raise _error(node, f"{node.config.name} exited with code {node.exit_code}")
-            statuses = [(each, ask(each.config, _ASK_SECONDS).status) for each in nodes]
+            statuses = [(each, query_status(each.config, _ASK_SECONDS).status) for each in nodes]
             found = [each for each, status in statuses if status is not None and fits(status)]
             if len(found) == 1:
                 return found[0]
@@ -169,7 +169,7 @@ def _remove(node: LocalNode) -> None:
     """Kill a member and remove its sockets, which are stored elsewhere if the data directory path is long."""
     _kill(node)
     shutil.rmtree(
-        used_spare_runtime_dir(node.config) or node.config.runtime_dir, ignore_errors=True
+        used_fallback_runtime_dir(node.config) or node.config.runtime_dir, ignore_errors=True
     )
 
 
@@ -219,7 +219,9 @@ def main(size: int, parent: int) -> None:
         for node in nodes:
             stack.callback(_remove, node)
         with contextlib.suppress(BrokenPipeError):
-            Keeper(nodes, lambda: os.getppid() != parent or bool(arrived(signals))).serve(signals)
+            Keeper(nodes, lambda: os.getppid() != parent or bool(received_signals(signals))).serve(
+                signals
+            )
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from zetcd.core.auth.tokens import is_genuine, make_token, read_token
+from zetcd.core.auth.tokens import has_valid_signature, make_token, read_token
 
 KEY = b"k" * 32
 
@@ -17,4 +17,4 @@ def samples():
 
 def feed(data):
     token = read_token(data.decode("latin-1"))
-    assert (token is not None and is_genuine(token, KEY)) == (data in samples())
+    assert (token is not None and has_valid_signature(token, KEY)) == (data in samples())

@@ -34,7 +34,7 @@ from zetcd.client.watch import Watch
 from zetcd.errors import Code, ZetcdError
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.readers import READERS
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 
 
@@ -272,7 +272,7 @@ class Native(Way):
                 answer = client.call_any(READERS[_path(method)](request.SerializeToString()))
         except ZetcdError as error:
             raise Refused((error.code.name, error.text), str(error)) from None
-        return empty_answer(method).FromString(Responses(0, 0).encode(answer))
+        return empty_answer(method).FromString(ResponseEncoder(0, 0).encode(answer))
 
     @contextmanager
     def watches(self, who: Who) -> Iterator[Watches]:

@@ -14,7 +14,7 @@ from tests.integration.etcd_api.test_kv import get, put
 from zetcd.backup.prove import METRICS as OF_ARCHIVES
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.telemetry.metrics import DEFINITIONS
-from zetcd.telemetry.metrics.definitions import Kind
+from zetcd.telemetry.metrics.definitions import MetricType
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -116,7 +116,7 @@ def scrape(client: HttpClient) -> Samples:
 
 def total(samples: Samples, name: str) -> float:
     """Return the sum of a metric across all labels. For a histogram, return the number of observations."""
-    if DEFINITIONS[name].kind is Kind.HISTOGRAM:
+    if DEFINITIONS[name].kind is MetricType.HISTOGRAM:
         name += "_count"
     return sum(value for key, value in samples.items() if key.partition("{")[0] == name)
 
@@ -165,7 +165,7 @@ def test_every_metric_moves(etcd_cluster: Cluster) -> None:
         wait_until(lambda: not still(), "every metric has moved")
     names = {name.partition("{")[0] for name in scrape(http)}
     for name in OF_TROUBLE - WITHOUT_SERIES:
-        suffix = "_count" if DEFINITIONS[name].kind is Kind.HISTOGRAM else ""
+        suffix = "_count" if DEFINITIONS[name].kind is MetricType.HISTOGRAM else ""
         assert name + suffix in names, name
     http.close()
     grpc.close()

@@ -30,7 +30,7 @@ from zetcd.gateway.transport.grpc import (
     Head,
     Method,
     Opened,
-    Sent,
+    SendResult,
     StreamMessage,
     Transport,
     TransportOptions,
@@ -93,7 +93,7 @@ class Echo:
                     self.send_waiting(event.token)
 
     def call(self, token: int, head: Head, message: bytes) -> None:
-        answer = self.transport.answer
+        answer = self.transport.respond_unary
         if head.method is UNARY:
             answer(token, message)
         elif head.method is FAIL:
@@ -114,7 +114,7 @@ class Echo:
             self.send_waiting(token)
         elif head.method is HUGE:
             size = int(message)
-            assert self.transport.begin_message(token, size) is Sent.TAKEN
+            assert self.transport.begin_message(token, size) is SendResult.TAKEN
             full, rest = divmod(size, PART_BYTES)
             self.sources[token] = iter([b"x" * PART_BYTES] * full + [b"x" * rest])
             self.methods[token] = HUGE
@@ -128,14 +128,14 @@ class Echo:
         elif token in self.waiting:
             # Buffer messages while the client is not reading. The flow-control window limits how much can accumulate.
             self.waiting[token] += b"|" + message
-        elif self.transport.send(token, message) is Sent.FULL:
+        elif self.transport.send(token, message) is SendResult.FULL:
             self.waiting[token] = message
             self.transport.hold(token)
 
     def half_closed(self, token: int) -> None:
         if self.methods[token] is CLIENT_STREAM:
             count, size = self.counts[token]
-            self.transport.answer(token, b"%d %d" % (count, size))
+            self.transport.respond_unary(token, b"%d %d" % (count, size))
             self.forget(token)
         elif token not in self.waiting:
             self.transport.finish(token)
@@ -159,7 +159,7 @@ class Echo:
                 self.transport.finish(token)
                 self.forget(token)
                 return
-            if send(token, part) is Sent.FULL:
+            if send(token, part) is SendResult.FULL:
                 self.waiting[token] = part
                 return
             part = None

@@ -17,8 +17,8 @@ from tests.integration.launcher.members import READY, ROOT, Member, cluster_argu
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run
 from zetcd.errors import UserEmpty
-from zetcd.runtime.files.etcd_files import has_data_of_etcd
-from zetcd.runtime.files.stamps import Parts, stamp_new
+from zetcd.runtime.files.etcd_files import has_etcd_data
+from zetcd.runtime.files.stamps import MemberDirectories, stamp_new
 
 pytestmark = pytest.mark.integration
 
@@ -30,7 +30,7 @@ def _start(directory, arguments, variables):
     # With a stamp, the directory counts as used, so this machine's mounts do not matter.
     data = directory / "data"
     (data / "wal").mkdir(parents=True)
-    stamp_new(Parts(data, data / "wal"), "first started")
+    stamp_new(MemberDirectories(data, data / "wal"), "first started")
     return Member(directory, arguments, variables, program=_IMAGE)
 
 
@@ -91,7 +91,7 @@ def test_etcd_refuses_a_volume_whose_stale_files_were_deleted_as_documented(tmp_
     page = (ROOT / "docs/compose.md").read_text()
     (script,) = re.findall(r"sh -c 'cd /(etcd/member .*)'", page)
     subprocess.run(["sh", "-c", f"cd {script}"], cwd=tmp_path, check=True)
-    assert not has_data_of_etcd(tmp_path / "etcd")
+    assert not has_etcd_data(tmp_path / "etcd")
     refused = subprocess.run(
         [etcd, *arguments], cwd=tmp_path, capture_output=True, timeout=PATIENCE_SECONDS, check=False
     )

@@ -26,7 +26,7 @@ from zetcd.client.web import TlsOptions
 from zetcd.commands.zetcdutl.main import run as zetcdutl
 from zetcd.errors import ZetcdError
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.standby.source import Source, SourceError, SourceOptions
+from zetcd.standby.source import SourceClient, SourceError, SourceOptions
 
 PASSWORD = "the password of root"
 #: Transient cutover errors that occur on a busy machine and go away on retry.
@@ -139,13 +139,13 @@ class Origin:
         return [word for flag, value in flags.items() if value for word in (flag, value)]
 
     def revision(self):
-        with Source(self.options) as source:
+        with SourceClient(self.options) as source:
             request = pb.RangeRequest(key=b"any")
             return source.call("KV/Range", request, pb.RangeResponse, 20).header.revision
 
     def save(self, path):
         """Save a snapshot of the source to a file."""
-        with Source(self.options) as source, path.open("wb") as file:
+        with SourceClient(self.options) as source, path.open("wb") as file:
             source.login(20)
             stream = source.stream(
                 "Maintenance/Snapshot", pb.SnapshotRequest(), pb.SnapshotResponse
@@ -229,7 +229,7 @@ class Etcd(Origin):
 
         def serves():
             assert member.process.poll() is None, member.log()
-            with Source(options) as source:
+            with SourceClient(options) as source:
                 try:
                     return bool(
                         source.call("KV/Range", pb.RangeRequest(key=b"k"), pb.RangeResponse)

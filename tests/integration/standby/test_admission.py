@@ -19,7 +19,7 @@ from zetcd.config import Config
 from zetcd.errors import UserEmpty
 from zetcd.standby import probes
 from zetcd.standby.promotion import promote
-from zetcd.standby.source import Source
+from zetcd.standby.source import SourceClient
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
@@ -101,7 +101,7 @@ def test_a_dead_member_of_the_source_is_named_before_any_client_is_held(tmp_path
         assert_limits_are_probed(options)
         west.wait_following()
         dead.kill()
-        with Source(options) as source:
+        with SourceClient(options) as source:
 
             def absent():
                 return [e.text for e in probes.absent_members(source) if dead.name in e.text]

@@ -25,10 +25,10 @@ from zetcd.messages.lease import LeaseKeepAliveRequest
 from zetcd.messages.standby import Phase, SwitchAction, SwitchRequest
 from zetcd.runtime.standby_socket import MemberSocket, socket_path
 from zetcd.standby import proof, readiness
-from zetcd.standby.cutover import Lift
-from zetcd.standby.fence import Fence
-from zetcd.standby.source import Source, SourceError
-from zetcd.standby.takeover import Cutover, NotDone, promote
+from zetcd.standby.cutover import LiftFence
+from zetcd.standby.fence import SourceFence
+from zetcd.standby.source import SourceClient, SourceError
+from zetcd.standby.takeover import CommandFailed, Cutover, promote
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
 
@@ -50,7 +50,7 @@ def cut_over(config, options, *, check=False, after=("", None)):
     try:
         with closing(Cutover(config, options, say)) as cutover:
             (cutover.check if check else cutover.run)()
-    except NotDone as error:
+    except CommandFailed as error:
         lines.append(f"Error: {error}")
     return "\n".join(lines)
 
@@ -95,9 +95,9 @@ def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
 
         standby.pass_through()
         standby.wait_following()
-        direct = Source(replace(etcd.options, endpoints=(old.hidden_url,)))
+        direct = SourceClient(replace(etcd.options, endpoints=(old.hidden_url,)))
         with direct, closing(MemberSocket(node.config)) as member:
-            fence = Fence(direct, member.ask(SwitchRequest(), PATIENCE_SECONDS))
+            fence = SourceFence(direct, member.request(SwitchRequest(), PATIENCE_SECONDS))
             the_check_lists_all(etcd, node.config, direct, fence, monkeypatch)
             a_dead_command_is_cleared_away(member, fence)
             attempts_that_fail_leave_etcd_as_it_was(etcd, node.config, member, fence)
@@ -110,7 +110,7 @@ def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
         assert mentions(said, "7/7 Prove", "2 keys", f"revision {revision}")
         with direct:
             for attempt in fence.state(PATIENCE_SECONDS).fences:
-                fence.send(Lift(attempt), PATIENCE_SECONDS)
+                fence.send(LiftFence(attempt), PATIENCE_SECONDS)
         assert mentions(
             cut_over(node.config, etcd.options), "Error:", "the source may also be serving them"
         )
@@ -153,7 +153,7 @@ def the_check_lists_all(etcd, config, direct, fence, monkeypatch):
     ):
         assert text in said
     alarm(direct, "DEACTIVATE")
-    fence.send(Lift(7), PATIENCE_SECONDS)
+    fence.send(LiftFence(7), PATIENCE_SECONDS)
 
 
 def config_with(config, **files):
@@ -163,14 +163,14 @@ def config_with(config, **files):
 
 def hold(member, fence):
     """Request a hold, as the cutover command does first, and return the attempt number."""
-    attempt = member.ask(SwitchRequest(), PATIENCE_SECONDS).record.attempt + 1
-    member.ask(SwitchRequest(SwitchAction.HOLD, attempt, fence.peer), PATIENCE_SECONDS)
+    attempt = member.request(SwitchRequest(), PATIENCE_SECONDS).record.attempt + 1
+    member.request(SwitchRequest(SwitchAction.HOLD, attempt, fence.peer), PATIENCE_SECONDS)
     return attempt
 
 
 def wait_open(member):
     def is_open():
-        return member.ask(SwitchRequest(), PATIENCE_SECONDS).record.phase is Phase.OPEN
+        return member.request(SwitchRequest(), PATIENCE_SECONDS).record.phase is Phase.OPEN
 
     wait_until(is_open, "the attempt is abandoned")
 
@@ -187,7 +187,7 @@ def attempts_that_fail_leave_etcd_as_it_was(etcd, config, member, fence):
     def faster_command():
         attempt = hold(member, fence)
         for action in (SwitchAction.ABANDON, SwitchAction.RESUME):
-            member.ask(SwitchRequest(action, attempt, fence.peer), PATIENCE_SECONDS)
+            member.request(SwitchRequest(action, attempt, fence.peer), PATIENCE_SECONDS)
 
     said = expect(
         "Another cutover is in progress", config, etcd.options, after=("2/7", faster_command)
@@ -242,7 +242,7 @@ def test_two_clusters_exchange_their_roles_and_one_is_lost(tmp_path):
                     assert values_of(watch, 2) == [b"west", b"east"]
 
             replicator.kill()
-            with closing(MemberSocket(first.config)) as member, Source(from_west) as source:
+            with closing(MemberSocket(first.config)) as member, SourceClient(from_west) as source:
                 # Simulate a cutover to the west region that is interrupted at this point by a partition between the
                 # regions.
                 wait_until(
@@ -254,9 +254,9 @@ def test_two_clusters_exchange_their_roles_and_one_is_lost(tmp_path):
                     "the source answers",
                 )
                 west.replicators[0].kill()
-                record = member.ask(SwitchRequest(), PATIENCE_SECONDS).record
+                record = member.request(SwitchRequest(), PATIENCE_SECONDS).record
                 held = SwitchRequest(SwitchAction.HOLD, record.attempt + 1, record.peer)
-                member.ask(held, PATIENCE_SECONDS)
+                member.request(held, PATIENCE_SECONDS)
                 a_disaster_tells_everybody(second, b, source, lease, revision + 2)
             promote(first.config, print, loses_writes=True)
             assert a.put(b"key", b"freed").header.revision > FORCED_REVISIONS
@@ -298,7 +298,7 @@ def a_disaster_tells_everybody(node, client, source, lease, revision):
     assert client.put(b"key", b"alone").header.revision > FORCED_REVISIONS
     with closing(MemberSocket(node.config)) as member:
         # No replicator has reported the source as lost, so the promotion does not claim precedence over it.
-        assert member.ask(SwitchRequest(), PATIENCE_SECONDS).record.attempt < FORCED_REVISIONS
+        assert member.request(SwitchRequest(), PATIENCE_SECONDS).record.attempt < FORCED_REVISIONS
     lines = []
     promote(node.config, lines.append, loses_writes=True)
     assert ["already" in each for each in lines] == [True]

@@ -15,20 +15,20 @@ from zetcd.errors import ZetcdError
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.standby import StandbyQuery
 from zetcd.runtime.standby_socket import MemberSocket
-from zetcd.standby.source import Source, SourceError
+from zetcd.standby.source import SourceClient, SourceError
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
 
 
 def call(etcd, method, kind, *requests):
-    with Source(etcd.options) as source:
+    with SourceClient(etcd.options) as source:
         return source.calls(method, requests, kind, 20)
 
 
 def state_of(node):
     member = MemberSocket(node.config)
     try:
-        return member.ask(StandbyQuery(wants_leases=True), 20)
+        return member.request(StandbyQuery(wants_leases=True), 20)
     finally:
         member.close()
 

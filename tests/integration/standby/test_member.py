@@ -56,7 +56,7 @@ def done(member, request):
 
     def is_executed():
         try:
-            found.append(member.ask(request, PATIENCE_SECONDS))
+            found.append(member.request(request, PATIENCE_SECONDS))
         except NotConnected:
             return False
         return found[-1].outcome is not Outcome.UNKNOWN

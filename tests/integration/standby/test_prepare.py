@@ -20,8 +20,8 @@ from zetcd.client.web import TlsOptions
 from zetcd.config import load_config
 from zetcd.errors import ExitCode
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.standby.source import Source, SourceError, SourceOptions
-from zetcd.supervision.status_query import ask
+from zetcd.standby.source import SourceClient, SourceError, SourceOptions
+from zetcd.supervision.status_query import query_status
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
 
@@ -78,7 +78,7 @@ class Machine:
         for each in services:
             (self.member if "supervise" in each else self.replicator).run(*ZETCD, *each)
         config = load_config(self.directory / "config.toml")
-        wait_until(lambda: ask(config).status is not None, "the member runs")
+        wait_until(lambda: query_status(config).status is not None, "the member runs")
         return self.follow(then)
 
 
@@ -98,7 +98,7 @@ def secure(directory):
 
 def call(url, tls, *operations):
     """Return the response to a transaction, or None if it fails."""
-    with Source(SourceOptions((url,), tls)) as source:
+    with SourceClient(SourceOptions((url,), tls)) as source:
         try:
             return source.call("KV/Txn", pb.TxnRequest(success=operations), pb.TxnResponse, 20)
         except SourceError:

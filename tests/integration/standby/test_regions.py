@@ -198,7 +198,9 @@ def entries_for_leased_puts(directory, count):
                         near.put(b"%d" % number, b"", lease=near.lease_grant(600).id)
                 west.wait_caught_up()
                 with closing(MemberSocket(west.nodes[0].config)) as member:
-                    leases = member.ask(StandbyQuery(wants_leases=True), PATIENCE_SECONDS).leases
+                    leases = member.request(
+                        StandbyQuery(wants_leases=True), PATIENCE_SECONDS
+                    ).leases
                 assert [each.granted_ttl for each in leases] == [600] * count
                 return own.status().raft_index - before
 

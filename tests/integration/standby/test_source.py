@@ -10,7 +10,7 @@ from tests.integration.standby.scene import Etcd
 from tests.ports import free_port
 from zetcd.errors import AuthFailed, Code
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.standby.source import Source, SourceError
+from zetcd.standby.source import SourceClient, SourceError
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
 
@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
 def test_calls_log_in_again_and_leave_a_member_that_is_gone(tmp_path):
     with Etcd(tmp_path, is_secure=True) as etcd:
         keys = [b"%03d" % each for each in range(150)]
-        with Source(etcd.options, pass_to=f"127.0.0.1:{free_port()}") as source:
+        with SourceClient(etcd.options, pass_to=f"127.0.0.1:{free_port()}") as source:
             with pytest.raises(SourceError, match="connection refused") as lost:
                 source.login()
             assert lost.value.code == Code.UNAVAILABLE
@@ -29,7 +29,7 @@ def test_calls_log_in_again_and_leave_a_member_that_is_gone(tmp_path):
             found = source.calls("KV/Range", requests, pb.RangeResponse, 20)
             assert [each.kvs[0].key for each in found] == keys
         with (
-            Source(replace(etcd.options, password="wrong")) as source,
+            SourceClient(replace(etcd.options, password="wrong")) as source,
             pytest.raises(SourceError, match=AuthFailed.text),
         ):
             source.login(20)

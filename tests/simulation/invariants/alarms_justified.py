@@ -14,5 +14,5 @@ class AlarmsJustified(Invariant):
     """
 
     def applied(self, node: Observed, applier: Applier) -> None:
-        found = [each for each in applier.alarms.listed() if each.alarm == AlarmType.CORRUPT]
+        found = [each for each in applier.alarms.list_alarms() if each.alarm == AlarmType.CORRUPT]
         require(not found, "alarms justified", f"{node.name} has {found}")

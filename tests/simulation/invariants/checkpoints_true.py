@@ -28,7 +28,7 @@ def _described(info: CheckpointInfo, tables: bytes) -> TablesDescription:
     store = MemoryBackend()
     load(decode_blocks([tables], info.snapshot.index, NO_KEYS), store, CLEAR)
     with store.read() as transaction:
-        return checkpoint_tables.described(transaction)
+        return checkpoint_tables.describe_store(transaction)
 
 
 class CheckpointsTrue(Invariant):

@@ -81,7 +81,7 @@ def _recovered(node: Observed, disk: MemoryFileSystem) -> DurableLog:
         log.first_index,
         log.last_index,
         tuple((run.first_index, run.term) for run in state.term_runs),
-        state.life.is_mute or state.history.is_outdated,
+        state.log_identity.is_recovering or state.history.is_outdated,
         any(
             each.type is EntryType.CONF_CHANGE and each.index > state.hard_state.commit
             for each in state.tail

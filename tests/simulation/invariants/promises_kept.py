@@ -35,8 +35,8 @@ class PromisesKept(Invariant):
 
     def recovered(self, node: Observed, message: WalState) -> None:
         member, state = node.node_id, message.hard_state
-        self.log_ids.setdefault(member, set()).add(message.life.id)
-        if message.life.is_mute or message.history.is_outdated:
+        self.log_ids.setdefault(member, set()).add(message.log_identity.id)
+        if message.log_identity.is_recovering or message.history.is_outdated:
             self._votes.pop(member, None)
             return
         term, vote = self._votes.get(member, (0, 0))

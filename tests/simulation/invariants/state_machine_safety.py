@@ -13,7 +13,7 @@ from zetcd.core.apply.tables import LOG_VERSION_PREFIX
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.hash import HashKV
 from zetcd.core.mvcc.key_blocks import COUNTED_AT_KEY
-from zetcd.core.repair.scrub import scrub_whole
+from zetcd.core.repair.scrub import scrub_all
 
 #: The number of indexes between store comparisons during a run. The stores are compared in full at the end.
 _EVERY = 16
@@ -36,7 +36,7 @@ def whole_store(store: MemoryBackend) -> str:
     """
     digest = hashlib.blake2b(digest_size=16)
     with store.read() as transaction:
-        findings = scrub_whole(transaction)
+        findings = scrub_all(transaction)
         require(not findings, "state machine safety", "; ".join(map(str, findings)))
         for table in Table:
             if table is Table.COUNT:

@@ -10,7 +10,7 @@ from zetcd.health.verdict import quorum_of
 from zetcd.messages.cluster import Member
 from zetcd.operator import actions as a
 from zetcd.operator.rules.certificates import AUTHORITY_SECONDS, LEAF_SECONDS
-from zetcd.operator.world import ARCHIVE_CHECK, Authority, Bundle, Pod, World
+from zetcd.operator.world import ARCHIVE_CHECK, Authority, Bundle, ObservedState, Pod
 
 
 def require(condition, why: str) -> None:
@@ -18,7 +18,7 @@ def require(condition, why: str) -> None:
         raise Refused(why)
 
 
-def perform(model: Model, action: a.Action, seen: World) -> None:
+def perform(model: Model, action: a.Action, seen: ObservedState) -> None:
     """Apply an action to the model. ``seen`` is the state on which the operator based its decision."""
     if hasattr(action, "via"):
         _on_members(model, action)
@@ -45,7 +45,7 @@ def perform(model: Model, action: a.Action, seen: World) -> None:
     model.elect()
 
 
-def _on_secrets(model: Model, action, seen: World) -> None:
+def _on_secrets(model: Model, action, seen: ObservedState) -> None:
     observed = {
         "main-ca": seen.authority,
         "main-members": seen.member_bundle,
@@ -124,7 +124,7 @@ def _on_pod(model: Model, action) -> None:
     name, pod = action.pod.name, model.pods.get(action.pod.name)
     require(pod is not None and pod.uid == action.pod.uid, "another uid")
     match action:
-        case a.ForbidFounding():
+        case a.DisableBootstrap():
             model.change(name, founds=False)
         case a.LabelPod():
             model.change(name, is_voter=action.is_voter)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.simulation.operator.model import BAD_CONFIG, Model
 from tests.simulation.operator.store import SCRUBBING, has_quorum, voting
 from zetcd.operator import actions as a
-from zetcd.operator.world import Record, World
+from zetcd.operator.world import ObservedState, Record
 
 ONE_AT_A_TIME = "1 one change at a time, and no loss of quorum"
 FOUNDS_ONCE = "2 a cluster is founded once"
@@ -55,7 +55,7 @@ def _copies(model: Model) -> int:
     )
 
 
-def _is_ordered_to_stop(model: Model, seen: World) -> bool:
+def _is_ordered_to_stop(model: Model, seen: ObservedState) -> bool:
     """Return whether the user asked to stop serving the current history, through hibernation or a restore."""
     record = model.record or seen.record
     if not record.founded and not any(map(model.has_served_data, model.claims.values())):
@@ -69,7 +69,7 @@ def _is_replaced(model: Model, record: Record) -> bool:
     return bool(record.restores) and all(each.incarnation != record.incarnation for each in claims)
 
 
-def _check_start(model: Model, action: a.CreatePod, seen: World) -> None:
+def _check_start(model: Model, action: a.CreatePod, seen: ObservedState) -> None:
     """Check that a pod does not bootstrap over an earlier cluster's data or run another namespace's member."""
     disk = model.disks[action.claim.uid]
     own = disk.history.members.get(disk.member_id) if disk.history else None
@@ -83,7 +83,7 @@ def _check_start(model: Model, action: a.CreatePod, seen: World) -> None:
     check(archived <= set(seen.record.accepted.found_beside), SAME_DATA, "beside the archive")
 
 
-def _check_update(model: Model, action: a.Action, seen: World) -> None:
+def _check_update(model: Model, action: a.Action, seen: ObservedState) -> None:
     if not isinstance(action, a.MarkClaim):
         return
     disk, record = model.disks[action.claim.uid], seen.record
@@ -106,7 +106,7 @@ def _check_update(model: Model, action: a.Action, seen: World) -> None:
         check(min(ends, default=0) <= model.now, UPDATES, action)
 
 
-def check_action(model: Model, action: a.Action, seen: World, before: Before) -> None:
+def check_action(model: Model, action: a.Action, seen: ObservedState, before: Before) -> None:
     """Check the invariants for an action that has just been performed."""
     retains = isinstance(action, a.OwnClaim) and action.claim.is_dependent
     is_first = isinstance(action, a.Save) and seen.record is None

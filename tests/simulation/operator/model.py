@@ -21,11 +21,11 @@ from zetcd.operator.world import (
     ARCHIVE_CHECK,
     Archive,
     Claim,
-    MemberAnswer,
+    MemberReport,
     Node,
+    ObservedState,
     Pod,
     SpecRefusal,
-    World,
 )
 
 START = 1_800_000_000
@@ -72,7 +72,7 @@ class Model:
         pods = (e for e in self.pods.values() if e.uid in self.processes and not e.is_terminating)
         return [self.processes[each.uid] for each in pods if self.is_up(each.node)]
 
-    def observe(self) -> World:
+    def observe(self) -> ObservedState:
         incarnation, connected = self.record and self.record.incarnation, self.connected()
         asked = [
             e for e in connected if e.disk.history and self.pods[e.name].incarnation == incarnation
@@ -81,7 +81,7 @@ class Model:
         if all(self._denies(each) for each in asked):
             led = None
         places = {each.node for each in (*self.pods.values(), *self.claims.values()) if each.node}
-        return World(
+        return ObservedState(
             now=self.now,
             name="main",
             namespace=self.names.namespace,
@@ -116,9 +116,9 @@ class Model:
         has_password = process.disk.history.root_secret in ("", auth and auth.root_password.name)
         return not (has_password or (self.names.has_tls and template.client_auth))
 
-    def _answer(self, process: Process, connected: list[Process]) -> MemberAnswer:
+    def _answer(self, process: Process, connected: list[Process]) -> MemberReport:
         bundle, disk = process.bundle, process.disk
-        return MemberAnswer(
+        return MemberReport(
             verdict=store.verdict_of(process, connected, self.now),
             revision=disk.writes + 1,
             raft_index=disk.writes,

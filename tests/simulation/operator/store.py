@@ -151,7 +151,7 @@ def verdict_of(process: Process, connected: list[Process], now: float):
         Follower(
             each.id,
             is_learner=each.is_learner,
-            is_heard=each.id in peers,
+            is_active=each.id in peers,
             is_recovering=each.id in peers and peers[each.id].disk.is_recovering,
             is_fit=not (each.id in peers and peers[each.id].disk.wants_snapshot),
         )

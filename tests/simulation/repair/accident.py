@@ -39,7 +39,7 @@ from zetcd.actors.apply_actor import open_applier
 from zetcd.config import Config
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.raft.quorum import majority
-from zetcd.core.repair.policy import LASTING_SECONDS
+from zetcd.core.repair.policy import PERSISTENT_ERROR_SECONDS
 from zetcd.errors import CorruptCheckpoint, WalCorruption
 from zetcd.messages.damage import Part
 from zetcd.messages.kv import PutRequest
@@ -156,11 +156,11 @@ class Accident:
             self.world.note("struck", f"{node.name} {fate}, can prove: {harms.can_prove}")
 
     def _fail_for_a_while(self, node: RepairingNode) -> None:
-        seconds = self._rng.choice((1.0, 4.0, 4.0, LASTING_SECONDS + 5))
+        seconds = self._rng.choice((1.0, 4.0, 4.0, PERSISTENT_ERROR_SECONDS + 5))
         if self._rng.random() < 0.8:
             self.world.note("read errors", f"{node.name} {seconds} s")
             node.unreadable_until = self.world.now + seconds
-            if seconds > LASTING_SECONDS:
+            if seconds > PERSISTENT_ERROR_SECONDS:
                 self._long_unreadable.append(node)
         else:
             self.world.note("no descriptors", node.name)

@@ -102,7 +102,9 @@ class Harms:
         node = self.node
         node.world.note("suspected store", node.name)
         policy, now = node.repairs.policy, node.world.now
-        node.repairs.report(policy.suspicion(ActorRole.WATCH, -signal.SIGSEGV, now, hung=False))
+        node.repairs.report(
+            policy.suspected_damage(ActorRole.WATCH, -signal.SIGSEGV, now, hung=False)
+        )
 
     def _harm(self, path: str, offset: int) -> tuple[int, int]:
         """Damage a file and return the affected byte range."""

@@ -15,17 +15,17 @@ from tests.simulation.node import ACTORS, SimulatedNode
 from tests.simulation.processes import ETCD_GATEWAY, GATEWAYS, Process
 from zetcd.actors.actor import APPLY, RAFT, SNAPSHOT, SUPERVISOR, WAL, Actor
 from zetcd.actors.repair.unusable_log import UnusableLog, open_usable_log
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.errors import ExitCode
 from zetcd.messages.base import Message
-from zetcd.messages.damage import AdmitterHeard, DamageFound, Part, Repairing
+from zetcd.messages.damage import DamageFound, Part, PeerActive, Repairing
 from zetcd.messages.health import ClusterView, NodeCondition
 from zetcd.messages.node import ActorReport, Hello
 from zetcd.messages.state import ActorState, ActorStates
 from zetcd.runtime.files.durable import ReadFailed
 from zetcd.runtime.lmdb.failures import is_damage
 from zetcd.runtime.mailbox import Address
-from zetcd.supervision.repairs import Machine, Repairs, seen_of
+from zetcd.supervision.repairs import Repairs, SystemCalls, observation_of
 
 _TURN_SECONDS: Final = 0.5
 #: How long a background job may wait for the disk.
@@ -48,7 +48,7 @@ class RepairingNode(SimulatedNode):
         if kind == "open" and self.world.now < self.exhausted_until:
             raise OSError(errno.ENFILE, "injected lack of descriptors")
 
-    def _wal(self, setting: ActorSetting) -> Actor:
+    def _wal(self, setting: ActorContext) -> Actor:
         log = open_usable_log(setting, self.disk, replace(self.log_options(), skips_damage=True))
         return log if isinstance(log, UnusableLog) else self._wal_of(setting, log)
 
@@ -58,7 +58,7 @@ class RepairingNode(SimulatedNode):
         self.disk.before_call = None
         self._supervisor = self._mailbox(SUPERVISOR)
         self.processes[SUPERVISOR] = Process(self, self._supervisor, self._supervise)
-        machine = Machine(self.disk, lambda: self.world.now, self._start_job, lambda *_: [])
+        machine = SystemCalls(self.disk, lambda: self.world.now, self._start_job, lambda *_: [])
         self.repairs = Repairs(self.config, machine)
         self._states: dict[Address, ActorState | None] = {}
         self._view: ClusterView | None = None
@@ -88,10 +88,12 @@ class RepairingNode(SimulatedNode):
             return
         states = ActorStates(*map(self._states.get, (RAFT, WAL, APPLY, SNAPSHOT)))
         running = frozenset(each.role for each in self.processes)
-        if reason := self.repairs.advance(seen_of(states, self._view), running, self.clock.now()):
+        if reason := self.repairs.advance(
+            observation_of(states, self._view), running, self.clock.now()
+        ):
             self.give_up(reason)
             return
-        held = self.repairs.policy.held()
+        held = self.repairs.policy.held_actors()
         for address in ACTORS:
             if address.role in held and address in self.processes:
                 self._restart(address)
@@ -112,7 +114,7 @@ class RepairingNode(SimulatedNode):
             condition = NodeCondition(repair=self.repairs.policy.condition(self.world.now))
             if condition != message.own.condition:
                 self._supervisor.send(RAFT, condition)
-        elif isinstance(message, DamageFound | AdmitterHeard):
+        elif isinstance(message, DamageFound | PeerActive):
             self.world.note("reported", f"{self.name} {message}")
             self.repairs.take(message, self.clock.now())
 
@@ -128,7 +130,7 @@ class RepairingNode(SimulatedNode):
         self._start_later(address, self._rng.uniform(0.01, 0.1))
 
     def _start_actor(self, address: Address) -> None:
-        if address.role in self.repairs.policy.held():
+        if address.role in self.repairs.policy.held_actors():
             self._start_later(address, 0.05)
         elif address != ETCD_GATEWAY:
             # The etcd gateway is not needed, because the only client uses the native protocol.

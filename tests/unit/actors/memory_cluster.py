@@ -22,8 +22,8 @@ from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from zetcd.actors import apply_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL, WATCH, Actor
 from zetcd.actors.raft_actor import RaftActor
-from zetcd.actors.run import ActorSetting
-from zetcd.actors.wal_actor import WalActor, founding_append
+from zetcd.actors.run import ActorContext
+from zetcd.actors.wal_actor import WalActor, bootstrap_append
 from zetcd.config import Config, parse_config
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, UnaryResponse
@@ -38,9 +38,9 @@ from zetcd.messages.node import (
     Drained,
     EventBatch,
     Hello,
-    LeaderAnswer,
     LeaderInfo,
     LeaderRequest,
+    LeaderResponse,
     MemberChanged,
     MemberTable,
     Origin,
@@ -56,7 +56,7 @@ from zetcd.messages.node import (
     Shutdown,
 )
 from zetcd.runtime.files.log_storage import LogOptions, open_log
-from zetcd.runtime.mailbox import Address, Received
+from zetcd.runtime.mailbox import Address, ReceivedMessage
 
 GATEWAY = Address(ActorRole.GATEWAY, 0)
 TICK_SECONDS = 0.02
@@ -86,7 +86,7 @@ class Neighbour:
 
     def __init__(self, post: MemoryPost, address: Address, incarnation: int) -> None:
         self.mailbox = MemoryMailbox(post, address, incarnation)
-        self.received: list[Received] = []
+        self.received: list[ReceivedMessage] = []
 
     def collect(self) -> int:
         fresh = self.mailbox.receive(10_000)
@@ -126,13 +126,13 @@ class MemoryNode:
         """Start the given actors, or all three by default."""
         for address in addresses or (WAL, APPLY, RAFT):
             mailbox = MemoryMailbox(self.post, address, self.next_incarnation())
-            setting = ActorSetting(self.config, self.cluster.clock, mailbox, self.cluster.context)
+            setting = ActorContext(self.config, self.cluster.clock, mailbox, self.cluster.context)
             self.actors[address] = self._build(address, setting)
             for other in (RAFT, WAL, APPLY, SUPERVISOR, WATCH, GATEWAY):
                 if other in _NEIGHBOURS[address]:
                     mailbox.greet(other)
 
-    def _build(self, address: Address, setting: ActorSetting) -> Actor:
+    def _build(self, address: Address, setting: ActorContext) -> Actor:
         if address == RAFT:
             return RaftActor(setting, MemoryPeerLinks(self.cluster.network, self.id), self.rng)
         if address == APPLY:
@@ -142,7 +142,7 @@ class MemoryNode:
         )
         storage = open_log(self.disk, "/wal", options)
         if storage.is_pristine:
-            storage.append([founding_append(self.config)])
+            storage.append([bootstrap_append(self.config)])
         sender = MemoryPeerSender(self.cluster.network, self.id)
         return WalActor(
             setting.mailbox,
@@ -177,7 +177,7 @@ class MemoryNode:
             if address == RAFT:
                 is_due = is_due or bool(self.links.arrived)
             if actor.is_running and is_due:
-                actor.turn()
+                actor.run_once()
                 has_worked = True
         for neighbour in (self.supervisor, self.watch, self.gateway):
             has_worked = neighbour.collect() > 0 or has_worked
@@ -247,12 +247,12 @@ class MemoryNode:
         assert result.request_id == request_id
         return result
 
-    def ask_leader(self, *questions: Message) -> LeaderAnswer:
+    def ask_leader(self, *questions: Message) -> LeaderResponse:
         """Send requests to the leader's lessor on behalf of the gateway, and wait for the response."""
-        before = len(self.gateway.of(LeaderAnswer))
+        before = len(self.gateway.of(LeaderResponse))
         assert self.tell(RAFT, LeaderRequest(before + 1, encode(questions)))
         self.cluster.settle()
-        (answer,) = self.gateway.of(LeaderAnswer)[before:]
+        (answer,) = self.gateway.of(LeaderResponse)[before:]
         assert answer.request_id == before + 1
         return answer
 

@@ -8,6 +8,6 @@ from tests.doubles.clock import ManualClock
 class PressuredClock(ManualClock):
     """Reports 10 ms of CPU time and 10 ms of waiting for a CPU between any two readings."""
 
-    def worked(self) -> float:
+    def cpu_seconds(self) -> float:
         self.waited_seconds += 0.01
         return self.waited_seconds

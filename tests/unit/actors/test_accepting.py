@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from zetcd.actors.gateway.accepting import ROUNDS_MAX, Accepting
+from zetcd.actors.gateway.accepting import ROUNDS_MAX, AcceptPacer
 
 
 @pytest.mark.parametrize(
@@ -17,7 +17,7 @@ def test_turns_go_on_after_a_burst_and_now_and_then_within_one(connections, is_b
     told = []
 
     async def burst():
-        accepting = Accepting(told.append)
+        accepting = AcceptPacer(told.append)
         for number in range(connections + 5):
             if number < connections:
                 accepting.accepted(is_busy=is_busy)

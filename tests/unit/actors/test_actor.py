@@ -13,7 +13,7 @@ import zmq
 from tests.doubles.clock import ManualClock
 from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from zetcd.actors.actor import (
-    MESSAGES_PER_TURN_MAX,
+    MESSAGES_PER_ITERATION_MAX,
     RAFT,
     REPORT_INTERVAL_SECONDS,
     SUPERVISOR,
@@ -83,7 +83,7 @@ class Stage:
             each.greet(WAL)
 
     def turn(self) -> list[object]:
-        self.actor.turn()
+        self.actor.run_once()
         return self.actor.turns[-2]
 
     def reports(self) -> list[Message]:
@@ -145,16 +145,16 @@ def test_a_report_without_news_is_left_out_for_a_while_but_news_never_wait(stage
 def test_a_turn_is_bounded_and_decides_once(stage: Stage) -> None:
     stage.turn()
     stage.raft.receive(10)
-    for number in range(MESSAGES_PER_TURN_MAX + 5):
+    for number in range(MESSAGES_PER_ITERATION_MAX + 5):
         stage.raft.send(WAL, ReadIndex(number))
-    assert len(stage.turn()) == MESSAGES_PER_TURN_MAX
-    assert stage.turn() == [ReadIndex(MESSAGES_PER_TURN_MAX + n) for n in range(5)]
+    assert len(stage.turn()) == MESSAGES_PER_ITERATION_MAX
+    assert stage.turn() == [ReadIndex(MESSAGES_PER_ITERATION_MAX + n) for n in range(5)]
 
 
 def test_an_actor_may_bound_its_turns_itself(stage: Stage) -> None:
     stage.turn()
     stage.raft.receive(10)
-    stage.actor.messages_per_turn_max = 2
+    stage.actor.messages_per_iteration_max = 2
     for number in range(3):
         stage.raft.send(WAL, ReadIndex(number))
     assert len(stage.turn()) == 2
@@ -202,7 +202,7 @@ class Pair:
         while not (self.raft.incarnation_of(WAL) and self.own.incarnation_of(RAFT)):
             zmq.zmq_poll([(self.raft.inbox, zmq.POLLIN)], 10)
             self.raft.receive(1)
-            self.actor.turn()
+            self.actor.run_once()
 
     def close(self) -> None:
         self.own.close()
@@ -221,7 +221,7 @@ def pair() -> Iterator[Pair]:
 @pytest.mark.timeout(60)
 def test_what_one_turn_leaves_wakes_the_next(pair: Pair) -> None:
     pair.introduce()
-    count = 3 * MESSAGES_PER_TURN_MAX + 1
+    count = 3 * MESSAGES_PER_ITERATION_MAX + 1
     for number in range(count):
         assert pair.raft.send(WAL, ReadIndex(number))
     pair.actor.stop_after = count + sum(map(len, pair.actor.turns))

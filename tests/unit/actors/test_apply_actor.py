@@ -21,7 +21,7 @@ from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL
 from zetcd.actors.apply.members import own_member
 from zetcd.actors.apply.store_failures import distrust_store, store_failed
 from zetcd.actors.apply_actor import ApplyActor
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.core.apply import Applier, ApplierOptions
 from zetcd.core.apply.tables import LOG_VERSION_PREFIX
 from zetcd.core.mvcc.backend import Table
@@ -312,7 +312,7 @@ def test_under_cpu_pressure_a_compaction_is_throttled_unless_the_store_is_full(
         cluster.settle()
         pace = node.actors[APPLY]._background.compaction_pace
         before = cluster.clock.seconds = max(pace.due, cluster.clock.now())
-        node.actors[APPLY].turn()
+        node.actors[APPLY].run_once()
         assert pace.due - before == pytest.approx(pause)
 
 
@@ -329,7 +329,7 @@ def test_a_slice_that_has_grown_over_new_keys_removes_little_where_the_history_b
         removed = [actor._metrics.removed_records]
         while actor._applier.is_compacting:
             cluster.clock.seconds = actor._background.compaction_pace.due
-            actor.turn()
+            actor.run_once()
             removed.append(actor._metrics.removed_records)
         assert [each for each in removed if each] == [32, 128, 320, 500]
 
@@ -381,7 +381,7 @@ def test_after_the_clean_mark_nothing_is_written(node: MemoryNode) -> None:
     late = LogEntry(EntryType.NORMAL, node.info.term, applied + 2, encode(batch))
     node.raft.mailbox.send(APPLY, StorageApply((late,), applied + 2))
     node.cluster.clock.advance(1.0)
-    actor.turn()
+    actor.run_once()
     assert actor._applier.state.consistent_index == applied + 1
     assert actor._applier.state.compact_next_main == before
 
@@ -393,7 +393,7 @@ def test_what_arrived_before_the_request_to_stop_is_applied(node: MemoryNode) ->
     node.raft.mailbox.send(APPLY, StorageApply((entry,), applied + 1))
     node.shut_down(APPLY)
     actor = node.actors[APPLY]
-    actor.turn()
+    actor.run_once()
     assert not actor.is_running
     assert fact(node, "applied") == applied + 1
 
@@ -459,7 +459,7 @@ class Alone:
         self.raft = MemoryMailbox(self.post, RAFT, 1)
         self.supervisor = MemoryMailbox(self.post, SUPERVISOR, 1)
         mailbox = MemoryMailbox(self.post, APPLY, 2)
-        setting = ActorSetting(node.config, ManualClock(10.0), mailbox, node.cluster.context)
+        setting = ActorContext(node.config, ManualClock(10.0), mailbox, node.cluster.context)
         directory = Path(node.config.store_dir())
         lmdb_trust.open_directory(directory, "boot")
         self.backend = LmdbBackend(directory, map_bytes=map_bytes)
@@ -471,7 +471,7 @@ class Alone:
         self.actor = ApplyActor(setting, store, applier)
         for each in (self.raft, self.supervisor):
             each.greet(APPLY)
-        self.actor.turn()
+        self.actor.run_once()
         for each in (self.raft, self.supervisor):
             each.receive(10)
 
@@ -479,7 +479,7 @@ class Alone:
         batch = ProposalBatch(Origin(1, GATEWAY.role, 0, 1), 1, requests)
         entry = LogEntry(EntryType.NORMAL, 1, index, encode(batch))
         self.raft.send(APPLY, StorageApply((entry,), index))
-        self.actor.turn()
+        self.actor.run_once()
 
 
 def put_entry(index: int, value: bytes) -> LogEntry:
@@ -501,7 +501,7 @@ def test_a_new_raft_is_told_where_the_store_stands(idle: MemoryNode) -> None:
     alone.raft.receive(10)
     raft = MemoryMailbox(alone.post, RAFT, 2)
     raft.greet(APPLY)
-    alone.actor.turn()
+    alone.actor.run_once()
     messages = [each.message for each in raft.receive(10)]
     (state,) = [m for m in messages if isinstance(m, ApplyState)]
     assert (state.applied_index, state.applied_term) == (1, 1)
@@ -525,7 +525,7 @@ def test_a_turn_applies_a_bounded_number_of_bytes(tmp_path: Path) -> None:
         alone.raft.send(APPLY, StorageApply((put_entry(index, bytes(30_000)),), index))
     # Entries that do not fit into one turn are deferred to the next, which starts without delay.
     for applied in (3, 6, 7):
-        alone.actor.turn()
+        alone.actor.run_once()
         assert dict(alone.actor.facts())["applied"] == str(applied)
         assert (alone.actor.wait_seconds(10.0) == 0.0) is (applied < 7)
     alone.actor.close()
@@ -537,7 +537,7 @@ def test_an_entry_larger_than_a_turn_is_applied_alone(tmp_path: Path) -> None:
     alone = Alone(cluster.nodes[0])
     entries = tuple(put_entry(index, bytes(100_000)) for index in (1, 2))
     alone.raft.send(APPLY, StorageApply(entries, 2))
-    alone.actor.turn()
+    alone.actor.run_once()
     assert dict(alone.actor.facts())["applied"] == "1"
     alone.actor.close()
     cluster.close()
@@ -546,7 +546,7 @@ def test_an_entry_larger_than_a_turn_is_applied_alone(tmp_path: Path) -> None:
 def test_the_death_of_a_reader_frees_what_it_held(idle: MemoryNode) -> None:
     alone = Alone(idle)
     assert alone.supervisor.send(APPLY, ActorGone(GATEWAY.role, 0, 1))
-    alone.actor.turn()
+    alone.actor.run_once()
     assert alone.actor.is_running
     alone.actor.close()
 
@@ -571,7 +571,7 @@ def test_apply_begins_anew_when_a_reader_died_of_the_store(idle: MemoryNode) -> 
     alone = Alone(idle)
     distrust_store(idle.config)
     assert alone.supervisor.send(APPLY, ActorGone(GATEWAY.role, 0, 1))
-    alone.actor.turn()
+    alone.actor.run_once()
     assert (alone.actor.is_running, alone.actor.exit_code) == (False, ExitCode.RESTORE)
     alone.actor.close()
     assert not lmdb_trust.open_directory(Path(idle.config.store_dir()), "boot")
@@ -585,7 +585,7 @@ def test_a_store_that_cannot_be_synced_gets_no_clean_mark(
     alone.backend.close()
     assert alone.supervisor.send(APPLY, Shutdown())
     with pytest.raises(lmdb.Error, match="closed"):
-        alone.actor.turn()
+        alone.actor.run_once()
     alone.actor.close()
     directory = Path(idle.config.store_dir())
     # The store is not trusted during the current boot either, because the next sync would succeed even though the
@@ -598,10 +598,10 @@ def test_a_store_that_cannot_be_synced_gets_no_clean_mark(
 def test_a_store_that_lmdb_cannot_open_is_rebuilt(idle: MemoryNode) -> None:
     directory = Path(idle.config.store_dir())
     directory.mkdir(parents=True)
-    lmdb_trust.open_directory(directory, lmdb_trust.witness(directory))
+    lmdb_trust.open_directory(directory, lmdb_trust.trust_token(directory))
     (directory / "data.mdb").write_bytes(b"no such thing" * 1000)
     mailbox = MemoryMailbox(MemoryPost(apply_actor.INBOX), APPLY, 2)
-    setting = ActorSetting(idle.config, ManualClock(), mailbox, idle.cluster.context)
+    setting = ActorContext(idle.config, ManualClock(), mailbox, idle.cluster.context)
     with pytest.raises(lmdb.InvalidError) as caught:
         apply_actor.build(setting)
     assert store_failed(idle.config, caught.value) is ExitCode.FAILED

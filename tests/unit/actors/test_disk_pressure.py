@@ -7,7 +7,7 @@ from zetcd.actors.disk_pressure import PAUSE_SECONDS_MAX, DiskPressure
 
 def pause_after(pressure, *syncs):
     for seconds in syncs:
-        pressure.synced(seconds)
+        pressure.record_sync(seconds)
     pressure.end_period()
     return pressure.pause_seconds
 

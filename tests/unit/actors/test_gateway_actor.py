@@ -16,7 +16,7 @@ from zetcd.actors import gateway_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WATCH
 from zetcd.actors.gateway.node_side import gateway_options
 from zetcd.actors.gateway_actor import NativeGatewayActor
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.config import Config, parse_config
 from zetcd.core.apply import Applier, ApplierOptions
 from zetcd.core.apply.tables import Identity, initialise
@@ -99,7 +99,7 @@ class Node:
         }
         mailbox = MemoryMailbox(self.post, GATEWAY, 2)
         actor, [self.socket, _] = gateway_actor.build(
-            ActorSetting(self.config, self.clock, mailbox, self.context)
+            ActorContext(self.config, self.clock, mailbox, self.context)
         )
         assert isinstance(actor, NativeGatewayActor)
         self.actor = actor
@@ -123,7 +123,7 @@ class Node:
 
     def turn(self, seconds: float = 0.0) -> None:
         self.clock.advance(seconds)
-        self.actor.turn()
+        self.actor.run_once()
         for address, box in self.boxes.items():
             self.received[address] += [each.message for each in box.receive(100)]
 
@@ -334,22 +334,22 @@ def test_no_frame_overtakes_one_that_its_clients_pipe_did_not_take(tmp_path: Pat
     socket = HesitantSocket(refusals=1)
     core = NativeGateway(gateway_options(config, GATEWAY, 1), clock.now())
     with zmq.Context() as context:
-        actor = NativeGatewayActor(ActorSetting(config, clock, mailbox, context), core, socket)
+        actor = NativeGatewayActor(ActorContext(config, clock, mailbox, context), core, socket)
     client = b"\0\0\0\0\1"
     hello = pack_frame(FrameType.HELLO, 0, encode(ClientHello()))
     pings = [pack_frame(FrameType.PING, each) for each in (1, 2)]
     socket.incoming = [ClientFrame(client, frame) for frame in (hello, *pings)]
     actor.handle(APPLY, MemberTable((Member(config.member_id(), "a"),)), clock.now())
-    actor.turn()
+    actor.run_once()
     assert not socket.sent
     clock.advance(0.1)
-    actor.turn()
+    actor.run_once()
     kinds = [unpack_header(frame)[::2] for frame in socket.sent]
     assert kinds == [(FrameType.WELCOME, 0), (FrameType.PONG, 1), (FrameType.PONG, 2)]
 
 
 def test_a_listen_address_in_use_is_named(node: Node) -> None:
-    setting = ActorSetting(
+    setting = ActorContext(
         node.config, node.clock, MemoryMailbox(node.post, GATEWAY, 3), node.context
     )
     [url] = node.config.listen_native_client_urls

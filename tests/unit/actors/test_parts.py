@@ -44,5 +44,5 @@ def test_an_actor_handles_all_that_its_inbox_decodes(tmp_path, address, module, 
     cluster = MemoryCluster(tmp_path, "a")
     parts = cluster.start().actors[address].parts
     cluster.close()
-    others = {each for each in module._Inbox.__args__ if not parts.takes(each)}
+    others = {each for each in module._Inbox.__args__ if not parts.handles(each)}
     assert others == {Hello, Shutdown, *direct}

@@ -14,7 +14,7 @@ from tests.doubles.clock import ManualClock
 from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from zetcd.actors import password_actor
 from zetcd.actors.actor import PASSWORD
-from zetcd.actors.password_actor import PasswordActor, does_fit, hash_of
+from zetcd.actors.password_actor import PasswordActor, hash_of, verify_password
 from zetcd.core.auth.password_queue import CHECKS_OF_USER_MAX
 from zetcd.errors import RequestTooManyRequests, Timeout
 from zetcd.messages.base import Message
@@ -56,7 +56,7 @@ class Stage:
         self.gateway = MemoryMailbox(post, GATEWAY, 1)
         self.actor = PasswordActor(MemoryMailbox(post, PASSWORD, 2), self.clock, COST, workers)
         self.gateway.greet(PASSWORD)
-        self.actor.turn()
+        self.actor.run_once()
         self.answers()
 
     def ask(self, *questions: Message) -> None:
@@ -78,14 +78,14 @@ def check(
 def test_one_question_is_answered_in_each_turn() -> None:
     stage = Stage()
     stage.ask(check(1), check(2, "wrong"), PasswordHash(3, "new", 20.0))
-    stage.actor.turn()
+    stage.actor.run_once()
     (hashed,) = stage.answers()
     assert isinstance(hashed, PasswordHashed)
-    assert does_fit("new", hashed.password_hash, COST)
+    assert verify_password("new", hashed.password_hash, COST)
     assert stage.actor.wait_seconds(10.0) == 0
-    stage.actor.turn()
-    assert stage.answers() == [PasswordChecked(1, is_right=True)]
-    stage.actor.turn()
+    stage.actor.run_once()
+    assert stage.answers() == [PasswordChecked(1, is_match=True)]
+    stage.actor.run_once()
     assert stage.answers() == [PasswordChecked(2)]
     assert stage.actor.wait_seconds(10.0) > 0
     assert dict(stage.actor.facts()) == {"answered": "3", "refused": "0", "waiting": "0"}
@@ -95,13 +95,13 @@ def test_too_many_questions_and_those_that_nobody_waits_for_are_answered_at_once
     stage = Stage()
     numbers = range(CHECKS_OF_USER_MAX + 1)
     stage.ask(*(check(number, deadline=11.0) for number in numbers))
-    stage.actor.turn()
+    stage.actor.run_once()
     assert stage.answers() == [
         PasswordChecked(CHECKS_OF_USER_MAX, error=RequestTooManyRequests.number),
-        PasswordChecked(0, is_right=True),
+        PasswordChecked(0, is_match=True),
     ]
     stage.clock.advance(1.0)
-    stage.actor.turn()
+    stage.actor.run_once()
     assert stage.answers() == [PasswordChecked(1, error=Timeout.number)]
 
 
@@ -109,10 +109,10 @@ def test_clients_with_the_same_password_are_answered_together() -> None:
     stage = Stage()
     first = check(0, deadline=10.0)
     stage.ask(first, *(replace(first, request_id=number, deadline=20.0) for number in range(1, 30)))
-    stage.actor.turn()
+    stage.actor.run_once()
     assert stage.answers() == [
         PasswordChecked(0, error=Timeout.number),
-        *(PasswordChecked(number, is_right=True) for number in range(1, 30)),
+        *(PasswordChecked(number, is_match=True) for number in range(1, 30)),
     ]
     assert dict(stage.actor.facts())["answered"] == "1"
 
@@ -120,9 +120,9 @@ def test_clients_with_the_same_password_are_answered_together() -> None:
 def test_each_worker_checks_a_password_in_the_same_turn() -> None:
     stage = Stage(workers=3)
     stage.ask(check(1), check(2, "wrong"), check(3), check(4))
-    stage.actor.turn()
+    stage.actor.run_once()
     stage.actor.close()
-    assert stage.answers() == [PasswordChecked(each, is_right=each != 2) for each in (1, 2, 3)]
+    assert stage.answers() == [PasswordChecked(each, is_match=each != 2) for each in (1, 2, 3)]
 
 
 def test_a_hash_is_as_etcd_writes_it() -> None:
@@ -133,13 +133,13 @@ def test_a_hash_is_as_etcd_writes_it() -> None:
 
 @pytest.mark.parametrize("prefix", [b"2a", b"2b", b"2y"])
 def test_hashes_of_other_programs_fit(prefix: bytes) -> None:
-    assert does_fit("pw", b"$" + prefix + hash_of("pw", COST)[3:], COST)
+    assert verify_password("pw", b"$" + prefix + hash_of("pw", COST)[3:], COST)
 
 
 def test_a_long_password_counts_up_to_its_72nd_byte() -> None:
     hashed = hash_of("x" * 72, COST)
-    assert does_fit("x" * 73, hashed, COST)
-    assert not does_fit("x" * 71, hashed, COST)
+    assert verify_password("x" * 73, hashed, COST)
+    assert not verify_password("x" * 71, hashed, COST)
 
 
 @pytest.mark.interpreted
@@ -158,5 +158,5 @@ def test_without_a_hash_nothing_fits_and_the_work_is_the_same(
     monkeypatch.setattr(
         password_actor, "bcrypt", type("Noting", (), {"checkpw": staticmethod(note)})
     )
-    assert not does_fit("pw", stored, COST)
+    assert not verify_password("pw", stored, COST)
     assert worked == [b"$2a$04$"]

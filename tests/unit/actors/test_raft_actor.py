@@ -24,7 +24,7 @@ from zetcd.actors import raft_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL, WATCH
 from zetcd.actors.raft.setting import raft_options
 from zetcd.actors.raft_actor import RaftActor
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.config import parse_config
 from zetcd.config.sections import RaftConfig
 from zetcd.errors import NoLeader, PortInUse, Stopped
@@ -373,7 +373,7 @@ class Alone:
             for each in (SUPERVISOR, WAL, APPLY, WATCH, GATEWAY)
         }
         mailbox = MemoryMailbox(self.post, RAFT, 2)
-        setting = ActorSetting(self.config, self.clock, mailbox, self.context)
+        setting = ActorContext(self.config, self.clock, mailbox, self.context)
         self.links = MemoryPeerLinks(MemoryNetwork(), self.config.member_id())
         self.actor = RaftActor(setting, self.links, Random(1))
         for each in self.boxes.values():
@@ -383,7 +383,7 @@ class Alone:
             each.receive(100)
 
     def turn(self) -> None:
-        self.actor.turn()
+        self.actor.run_once()
 
     def received(self, address: Address) -> list[object]:
         return [each.message for each in self.boxes[address].receive(1000)]
@@ -527,5 +527,5 @@ def test_a_peer_port_in_use_is_said_with_its_url(tmp_path: Path) -> None:
         context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         mailbox = MemoryMailbox(MemoryPost(raft_actor.INBOX), RAFT, 1)
         with pytest.raises(PortInUse, match=url):
-            raft_actor.build(ActorSetting(config, ManualClock(), mailbox, context))
+            raft_actor.build(ActorContext(config, ManualClock(), mailbox, context))
         context.destroy(linger=0)

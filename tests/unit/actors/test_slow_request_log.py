@@ -6,10 +6,10 @@ import msgspec
 import structlog
 from structlog.testing import capture_logs
 
-from zetcd.actors.slow_request_log import SlowRequestLog, say_slow_apply, slow_request_seconds
+from zetcd.actors.slow_request_log import SlowRequestLog, log_slow_apply, slow_request_seconds
 from zetcd.config import parse_config
 from zetcd.core.apply import ApplyOutput
-from zetcd.core.apply.output import ResultsDue
+from zetcd.core.apply.output import PendingResults
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.pending import Pending
 from zetcd.messages.codec import encode
@@ -25,7 +25,7 @@ def said_of(seconds: float) -> list[dict[str, object]]:
     """Return the log records for a read that took the given number of seconds."""
     slow = SlowRequests(slow_request_seconds(CONFIG))
     pending = Pending(None, 7, RangeRequest(b"a"), started=0.0, deadline=99.0)
-    slow.note(pending, seconds, RangeResponse(ResponseHeader(2, 1), count=3))
+    slow.record(pending, seconds, RangeResponse(ResponseHeader(2, 1), count=3))
     structlog.reset_defaults()
     with capture_logs() as logs:
         SlowRequestLog(CONFIG, lambda request_id: f"10.0.0.{request_id}:99").write(slow)
@@ -63,8 +63,8 @@ def test_a_slow_batch_names_what_was_in_it() -> None:
     structlog.reset_defaults()
     with capture_logs() as logs:
         output = ApplyOutput()
-        output.results.append(ResultsDue(origin, results, 0))
-        say_slow_apply(entries, output, 1.5, 0.1)
+        output.results.append(PendingResults(origin, results, 0))
+        log_slow_apply(entries, output, 1.5, 0.1)
     assert logs == [
         {
             "event": "apply request took too long",

@@ -13,7 +13,7 @@ from tests.doubles.links import MemoryNetwork, MemoryPeerLinks, MemoryPeerSender
 from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from zetcd.actors.actor import RAFT, SNAPSHOT, SUPERVISOR, WAL
 from zetcd.actors.log_release import DEFAULT_RELEASE, ReleaseOptions
-from zetcd.actors.wal_actor import INBOX, WalActor, founding_append
+from zetcd.actors.wal_actor import INBOX, WalActor, bootstrap_append
 from zetcd.config import Config, WalConfig
 from zetcd.core.archive.hold import Hold
 from zetcd.errors import DiskFailed
@@ -72,7 +72,7 @@ class Node:
         self.turn()
 
     def turn(self) -> list[Message]:
-        self.actor.turn()
+        self.actor.run_once()
         return self.received(self.raft)
 
     @staticmethod
@@ -210,7 +210,7 @@ def test_no_answer_leaves_before_its_entries_are_durable(node: Node) -> None:
     node.disk.fail_call(2)
     node.raft.send(WAL, follower_append(1))
     with pytest.raises(DiskFailed):
-        node.actor.turn()
+        node.actor.run_once()
     assert heard(node) == []
     node.actor.close()
 
@@ -259,7 +259,7 @@ def test_after_a_failed_write_or_sync_no_response_leaves(node: Node, call: int) 
     node.disk.fail_call(call)
     node.raft.send(WAL, append(1, 5))
     with pytest.raises(DiskFailed):
-        node.actor.turn()
+        node.actor.run_once()
     assert node.received(node.raft) == []
     node.actor.close()
 
@@ -268,7 +268,7 @@ def test_shutdown_finishes_what_was_accepted(node: Node) -> None:
     node.raft.send(WAL, append(1, 5))
     node.raft.send(WAL, StorageAppend((), HardState(1, 1, 1)))
     node.supervisor.send(WAL, Shutdown())
-    node.actor.turn()
+    node.actor.run_once()
     assert not node.actor.is_running
     assert [a.responses for a in node.received(node.raft) if isinstance(a, Appended)] == [
         (response(5),)
@@ -293,7 +293,7 @@ def test_reports_show_the_metrics_of_the_log(node: Node) -> None:
 def test_founders_all_write_the_same_log() -> None:
     cluster = "b=tcp://127.0.0.1:2390,a=tcp://127.0.0.1:2380"
     appends = [
-        founding_append(
+        bootstrap_append(
             Config(name=name, initial_cluster=cluster, initial_advertise_peer_urls=(url,))
         )
         for name, url in (("a", "tcp://127.0.0.1:2380"), ("b", "tcp://127.0.0.1:2390"))
@@ -326,13 +326,13 @@ def test_a_mark_does_not_wait_for_raft(node: Node) -> None:
     )
     snapshot = MemoryMailbox(node.post, SNAPSHOT, 1)
     snapshot.greet(WAL)
-    node.actor.turn()
+    node.actor.run_once()
     node.received(snapshot)
     mark = SnapshotMetadata(1, 1, ConfState((2,)))
     assert snapshot.send(WAL, CheckpointMark(mark))
     for _ in range(3):
         node.clock.seconds += 0.1
-        node.actor.turn()
+        node.actor.run_once()
     told = [each for each in node.received(snapshot) if isinstance(each, CheckpointMarked)]
     assert [each.snapshot for each in told] == [mark]
 
@@ -434,7 +434,7 @@ def test_entries_below_a_checkpoint_are_kept_for_followers_a_little_behind(node:
 
 def test_the_log_that_an_archive_lacks_stays(node: Node, tmp_path: Path) -> None:
     hold = ArchiveHold(tmp_path)
-    releasing = Releasing(node, ReleaseOptions().beside(str(tmp_path)))
+    releasing = Releasing(node, ReleaseOptions().with_archive_path(str(tmp_path)))
     assert releasing.first_index(mark=15, kept=15, released=15) == 1
     hold.write(Hold(8, 12))
     # No message announces the change. The wal actor polls the archive hold file once per second.
@@ -448,17 +448,17 @@ def test_the_log_that_an_archive_lacks_stays(node: Node, tmp_path: Path) -> None
 
 def test_what_is_kept_for_an_archive_alone_is_bounded(node: Node, tmp_path: Path) -> None:
     ArchiveHold(tmp_path).close()
-    options = ReleaseOptions(unarchived_bytes_max=1024).beside(str(tmp_path))
+    options = ReleaseOptions(unarchived_bytes_max=1024).with_archive_path(str(tmp_path))
     assert 9 < Releasing(node, options).first_index(mark=15, kept=15, released=15) <= 16
 
 
 def test_without_an_archive_nothing_waits_for_one(node: Node, tmp_path: Path) -> None:
-    options = ReleaseOptions().beside(str(tmp_path))
+    options = ReleaseOptions().with_archive_path(str(tmp_path))
     assert Releasing(node, options).first_index(mark=15, kept=15, released=15) == 16
 
 
 def test_how_long_the_archive_is_behind_is_a_metric(node: Node, tmp_path: Path) -> None:
-    releasing = Releasing(node, ReleaseOptions().beside(str(tmp_path)))
+    releasing = Releasing(node, ReleaseOptions().with_archive_path(str(tmp_path)))
 
     def lag(seconds: float) -> float | None:
         node.clock.seconds += seconds

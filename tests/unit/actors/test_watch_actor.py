@@ -14,7 +14,7 @@ from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from tests.unit.core.watch.stage import decode_response
 from zetcd.actors import watch_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WATCH
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.actors.watch_actor import WatchActor, watch_options
 from zetcd.config import Config, parse_config
 from zetcd.core.mvcc.state import load_state, save_state
@@ -35,12 +35,12 @@ from zetcd.messages.node import (
     Role,
     Shutdown,
     StoreReplaced,
+    WatchConsumed,
     WatchDelivery,
     WatchForward,
     WatchRegister,
     WatchResume,
     WatchSessionClosed,
-    WatchTaken,
 )
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit, WatchResponse
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -60,7 +60,7 @@ _Everything = (
     | WatchRegister
     | WatchSessionClosed
     | WatchDelivery
-    | WatchTaken
+    | WatchConsumed
 )
 
 
@@ -147,7 +147,7 @@ class Node:
 
     def turn(self, seconds: float = 0.0) -> list[WatchResponse]:
         self.clock.advance(seconds)
-        self.actor.turn()
+        self.actor.run_once()
         # This write would fail if the actor had left a read transaction open.
         with self.store.write():
             pass
@@ -331,7 +331,7 @@ def test_nothing_more_is_sent_until_a_gateway_has_taken_its_bytes() -> None:
         node.batch(node.write(put(b"a", bytes(600_000))))
         node.turn()
     assert node.turn(0.1) == []
-    node.send(GATEWAY, WatchTaken(1_200_000))
+    node.send(GATEWAY, WatchConsumed(1_200_000))
     responses = node.turn(0.1) + node.turn(0.1)
     assert [e.kv.mod_revision for r in responses for e in r.events] == [4]
 
@@ -379,13 +379,13 @@ def test_built_from_the_configuration_over_lmdb(tmp_path: Path) -> None:
     mailbox = MemoryMailbox(post, WATCH, 2)
     clock = ManualClock(10.0)
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
-    actor, sources = watch_actor.build(ActorSetting(config, clock, mailbox, context))
+    actor, sources = watch_actor.build(ActorContext(config, clock, mailbox, context))
     assert sources == ()
     for each in (APPLY, GATEWAY):
         mailbox.greet(each)
     apply.receive(10)
     gateway.receive(10)
-    actor.turn()
+    actor.run_once()
     assert dict(actor.facts())["revision"] == "0"
     # Write the store as the apply actor would. The real actor runs in another process and keeps the store open.
     directory = Path(config.store_dir())
@@ -400,7 +400,7 @@ def test_built_from_the_configuration_over_lmdb(tmp_path: Path) -> None:
     store.close()
     gateway.send(WATCH, WatchForward(1, WatchCreateRequest(1, b"a", start_revision=1)))
     apply.send(WATCH, EventBatch((), 2, 0, raft_term=1))
-    actor.turn()
+    actor.run_once()
     assert actor.is_ready
     bodies = [
         decode_response(body)

@@ -10,7 +10,7 @@ from zetcd.api.protobuf import decode, encode
 from zetcd.gateway.etcd import requests
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.readers import READERS
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import (
     AlarmAction,
@@ -160,7 +160,7 @@ MEMBER = Member(LARGE, "a", ("http://a:1", "http://b:1"), ("http://a:2",), is_le
     ],
 )
 def test_the_client_reads_what_the_gateway_writes(response: Message) -> None:
-    data = Responses(1, 2).encode(response)
+    data = ResponseEncoder(1, 2).encode(response)
     assert decode(type(response), data) == response
 
 
@@ -171,7 +171,7 @@ def test_responses_of_a_transaction_keep_their_kinds() -> None:
         DeleteRangeResponse(HEADER, 1, (KV,)),
         TxnResponse(HEADER, True, (PutResponse(HEADER),)),
     )
-    read = decode(TxnResponse, Responses(1, 2).encode(TxnResponse(HEADER, True, inner)))
+    read = decode(TxnResponse, ResponseEncoder(1, 2).encode(TxnResponse(HEADER, True, inner)))
     assert read.succeeded
     assert [type(each) for each in read.responses] == [type(each) for each in inner]
     found = read.responses[0]

@@ -6,10 +6,10 @@ import random
 from collections.abc import Sequence
 from pathlib import Path
 
-from zetcd.backup.member_state import Seen
+from zetcd.backup.member_state import MemberObservation
 from zetcd.core.apply import Applier, ApplierOptions, Identity, initialise
-from zetcd.core.archive.committed import Said
-from zetcd.core.archive.timestamps import Applied
+from zetcd.core.archive.committed import ReportedCommit
+from zetcd.core.archive.timestamps import AppliedPosition
 from zetcd.core.lease import Lessor, LessorOptions
 from zetcd.core.raft.membership import bootstrap_entries
 from zetcd.messages import raft
@@ -65,15 +65,19 @@ class History:
         state = HardState(last.term, 1, last.index - (not self.records_commits))
         self.storage.append([StorageAppend(tuple(entries), state)])
 
-    def seen(self) -> Seen:
+    def seen(self) -> MemberObservation:
         """Return the status that the member would report if it were running."""
         index = self.storage.last_index
-        said = Said(self.storage.hard_state.term, index)
-        return Seen(said, Applied(index, self.revision), has_leader=True, disk_key="")
+        said = ReportedCommit(self.storage.hard_state.term, index)
+        return MemberObservation(
+            said, AppliedPosition(index, self.revision), has_leader=True, disk_key=""
+        )
 
     def name_history(self, history_id: int, origin: HistoryOrigin = HistoryOrigin.UPGRADED) -> None:
         state = HistoryState(raft.History(history_id, origin))
-        write_history_state(OSFileSystem(), str(self.paths.wal_dir), self.storage.life.id, state)
+        write_history_state(
+            OSFileSystem(), str(self.paths.wal_dir), self.storage.log_identity.id, state
+        )
 
     def execute(self, *requests: Proposal) -> None:
         """Commit the given requests as a single log entry."""

@@ -6,13 +6,13 @@ import pytest
 
 from tests.unit.backup.history import CLUSTER
 from tests.unit.backup.test_restore import ignored
-from zetcd.backup.repository import Keys, StoredArchive
+from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.core.archive.cover import Contents
 from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.core.archive.object_names import BaseName
-from zetcd.core.archive.retention import dispensable
+from zetcd.core.archive.retention import expired_objects
 from zetcd.core.archive.segment import Timestamp
 from zetcd.errors import CorruptArchive
 from zetcd.messages.raft import EntryType, LogEntry
@@ -47,7 +47,9 @@ def store(tmp_path):
 def stored(tmp_path, store, history):
     key = age_keys.write_identity(tmp_path / "key")
     history.add_entries(3)
-    keys = Keys(age_keys.sealing_for([key]), age_keys.Identities(tmp_path / "key").unseal, (key,))
+    keys = ArchiveKeys(
+        age_keys.encryptor_for([key]), age_keys.Identities(tmp_path / "key").unseal, (key,)
+    )
     return StoredArchive(store, CLUSTER, keys)
 
 
@@ -67,8 +69,8 @@ def test_two_uploads_of_an_encrypted_base_leave_each_other_intact(store, stored,
 
 def test_a_segment_that_a_rival_has_replaced_is_kept(tmp_path, store, stored):
     other = age_keys.write_identity(tmp_path / "other")
-    seal = age_keys.sealing_for([*stored.keys.recipients, other])
-    rival = StoredArchive(store, CLUSTER, Keys(seal))
+    seal = age_keys.encryptor_for([*stored.keys.recipients, other])
+    rival = StoredArchive(store, CLUSTER, ArchiveKeys(seal))
     segment = (
         [LogEntry(term=1, index=1, type=EntryType.NORMAL, data=b"entry")],
         bytes(32),
@@ -106,7 +108,7 @@ def test_verify_names_a_manifest_that_describes_another_upload(tmp_path, stored,
 def test_copies_of_one_checkpoint_count_as_one_base():
     older = BaseName(5, 1, "a" * 16, is_sealed=True)
     copies = [BaseName(9, 1, "b" * 16, is_sealed=True, copy=each * 8) for each in "01"]
-    assert dispensable(Contents((), (older, *copies)), 10).bases == ()
+    assert expired_objects(Contents((), (older, *copies)), 10).bases == ()
 
 
 def test_a_base_is_not_uploaded_again_while_its_manifest_fails(store, stored, history):

@@ -27,12 +27,12 @@ from tests.unit.backup.test_restore import (
 from tests.unit.backup.test_run import config_of, flip
 from tests.unit.commands.backup.test_commands import run
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.continuity import NotYet
+from zetcd.backup.continuity import MemberNotReady
 from zetcd.backup.maintenance import ArchiveMaintenance
-from zetcd.backup.member_state import Seen
-from zetcd.backup.points import Target, find
+from zetcd.backup.member_state import MemberObservation
+from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.run import Following, opened_archiver
+from zetcd.backup.run import ArchiverLoop, open_archiver
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.errors import DataDirMismatch, ExitCode
@@ -147,7 +147,7 @@ def test_a_member_without_its_id_waits_and_claims_no_progress(tmp_path: Path, fi
         archive(one, stored)
     with closing(History(tmp_path / "two")) as two:
         two.name_history(0, HistoryOrigin.RESTORED)
-        with pytest.raises(NotYet, match="no history id yet"):
+        with pytest.raises(MemberNotReady, match="no history id yet"):
             archive(two, stored)
     # The member uses this value to compute its archive lag.
     assert read_hold(str(two.paths.wal_dir / "archived")).archived == 0
@@ -158,7 +158,7 @@ def test_an_old_copy_of_a_disk_is_noticed_although_it_was_behind(tmp_path: Path)
     with closing(member(tmp_path / "one", b"a", 5, 0xA)) as one:
         archive(one, stored)
     with closing(member(tmp_path / "copy", b"a", 2, 0xA)) as copy:
-        with pytest.raises(NotYet, match=r"up to index 6\b.* 3"):
+        with pytest.raises(MemberNotReady, match=r"up to index 6\b.* 3"):
             archive(copy, stored)
         assert (
             run(
@@ -179,8 +179,10 @@ def test_the_archiver_follows_a_new_log_or_history(tmp_path: Path, change: str) 
     place, directory = tmp_path / "archive", tmp_path / "member"
     place.mkdir()
     config, log = config_of(directory), member(directory, b"a", 3, 0xA)
-    with closing(Following(lambda: opened_archiver(config, DirectoryStore(place), 0.0))) as running:
-        running.turn(is_last=False)
+    with closing(
+        ArchiverLoop(lambda: open_archiver(config, DirectoryStore(place), 0.0))
+    ) as running:
+        running.run_once(is_last=False)
         if change == "forced":
             log.name_history(0xB, HistoryOrigin.FORCED)
             log.execute(PutRequest(b"new"))
@@ -188,10 +190,10 @@ def test_the_archiver_follows_a_new_log_or_history(tmp_path: Path, change: str) 
             log.close()
             directory.rename(tmp_path / "old") if change == "moved" else shutil.rmtree(directory)
             with capture_logs() as logs:
-                running.turn(is_last=False)
+                running.run_once(is_last=False)
             assert "no member log found" in logs[-1]["error"]
             log = member(directory, b"b", 4, 0xB)
-        running.turn(is_last=False)
+        running.run_once(is_last=False)
     log.close()
     assert folders(place) == [FIRST, LATER]
     assert (len(keys_in(place)), len(keys_in(place, "--cluster", f"{FIRST}-{0:016x}"))) == (4, 3)
@@ -210,10 +212,10 @@ def test_a_read_only_data_directory_ends_the_archiver(
     monkeypatch.setattr(os, "open", on_a_read_only_mount)
     config, store = config_of(tmp_path / "member"), DirectoryStore(tmp_path)
     with (
-        closing(Following(lambda: opened_archiver(config, store, 0.0))) as running,
+        closing(ArchiverLoop(lambda: open_archiver(config, store, 0.0))) as running,
         pytest.raises(DataDirMismatch, match="Mount the data directory read-write"),
     ):
-        running.turn(is_last=False)
+        running.run_once(is_last=False)
 
 
 @pytest.mark.parametrize("restarts", [False, True])
@@ -251,7 +253,7 @@ def test_nothing_is_written_into_a_bare_mount_point(tmp_path: Path) -> None:
         store.put("c1/a", [b"1"])
         link.unlink()
         link.symlink_to(bare)
-        for use in (lambda: store.put("c1/b", [b"1"]), lambda: store.listed("c1/")):
+        for use in (lambda: store.put("c1/b", [b"1"]), lambda: store.list_objects("c1/")):
             with pytest.raises(OSError, match="remount the original disk"):
                 use()
         link.unlink()
@@ -305,7 +307,7 @@ def stored(tmp_path: Path) -> StoredArchive:
 @pytest.fixture
 def following(history: History, stored: StoredArchive) -> Iterator[Archiver]:
     """Yield an archiver that has written four segments, one per second from time 1 to time 4."""
-    with closing(Archiver(history.paths, stored, Seen, seconds_max=0.0)) as made:
+    with closing(Archiver(history.paths, stored, MemberObservation, seconds_max=0.0)) as made:
         for second in range(1, 5):
             history.add_entries(3)
             made.step(second, second * SECOND)
@@ -323,7 +325,7 @@ def test_members_that_begin_at_different_checkpoints_write_one_archive(
             member.add_entries(early)
             member.release(member.checkpoint())
             member.add_entries(65 - early)
-            made = Archiver(member.paths, stored, Seen, seconds_max=0.0)
+            made = Archiver(member.paths, stored, MemberObservation, seconds_max=0.0)
             archivers[name] = opened.enter_context(closing(made))
         assert len(stored.contents().bases) == 2
 
@@ -333,7 +335,7 @@ def test_members_that_begin_at_different_checkpoints_write_one_archive(
             for name in names:
                 archivers[name].step(1.0, SECOND)
             revision = members[0].revision
-            with closing(at(stored, tmp_path / str(revision), Target(revision))) as replay:
+            with closing(at(stored, tmp_path / str(revision), RestoreTarget(revision))) as replay:
                 assert history_hash(replay.backend, 0) == history_hash(members[0].backend, 0)
 
         for names in turns.split():
@@ -355,7 +357,7 @@ def test_members_that_begin_at_different_checkpoints_write_one_archive(
 def test_a_time_in_a_missing_segment_gets_a_warning(stored: StoredArchive) -> None:
     stored.remove(stored.contents().segments[1])
     stored.remove(stored.contents().segments[1])
-    assert "gap" in find(stored, Target(wall_ms=2 * SECOND)).note
+    assert "gap" in find(stored, RestoreTarget(wall_ms=2 * SECOND)).note
 
 
 @pytest.mark.parametrize("lost", [(0,), (1,), (3,), (0, 2), (0, 1, 2, 3)])
@@ -373,7 +375,7 @@ def test_missing_segments_are_written_again_from_the_log(
     following.step(5.0, 5 * SECOND)
     assert [each.revision for each in verify(stored, tmp_path, ignored)] == [history.revision]
     if 0 not in lost:
-        assert find(stored, Target(wall_ms=SECOND)).index == segments[0].last
+        assert find(stored, RestoreTarget(wall_ms=SECOND)).index == segments[0].last
 
 
 def test_a_base_that_the_store_has_cut_is_written_again(

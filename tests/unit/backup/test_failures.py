@@ -23,15 +23,15 @@ from tests.unit.backup.test_restore import (
     ignored,
 )
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.member_state import Seen
-from zetcd.backup.points import Target, find
+from zetcd.backup.member_state import MemberObservation
+from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.run import POLL_SECONDS, Following
+from zetcd.backup.run import POLL_SECONDS, ArchiverLoop
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.core.checkpoint.checkpoint_format import (
+    CheckpointDescription,
     CheckpointName,
-    Description,
     Trailer,
     encode_description,
     encode_trailer,
@@ -83,13 +83,13 @@ def test_a_place_that_is_full_or_lies_gets_everything_later(
     stored = StoredArchive(store, CLUSTER)
 
     def begin() -> Archiver:
-        return Archiver(history.paths, stored, Seen, seconds_max=0.0)
+        return Archiver(history.paths, stored, MemberObservation, seconds_max=0.0)
 
-    with closing(Following(begin)) as following:
+    with closing(ArchiverLoop(begin)) as following:
         for count in (1, 3, 0):
             history.add_entries(3)
             store.troubles = [trouble] * count
-            pauses = [following.turn(is_last=False) for _ in range(count + 1)]
+            pauses = [following.run_once(is_last=False) for _ in range(count + 1)]
             assert pauses[-1] == POLL_SECONDS
             assert all(each > POLL_SECONDS for each in pauses[:-1])
     assert verify(stored, tmp_path, ignored)[0].revision == history.revision
@@ -108,7 +108,7 @@ def test_what_another_leader_has_replaced_is_not_archived(tmp_path: Path, histor
     last = history.storage.last_index
     lost = LogEntry(EntryType.NORMAL, 2, last + 1, b"never committed")
     history.storage.append([StorageAppend((lost,), HardState(2, 1, last))])
-    following = Archiver(history.paths, stored, Seen, seconds_max=0.0)
+    following = Archiver(history.paths, stored, MemberObservation, seconds_max=0.0)
     with closing(following):
         following.step(1.0, SECOND)
         assert following.index == last
@@ -129,10 +129,12 @@ def test_a_clock_that_jumps_never_brings_later_changes(tmp_path: Path, history: 
         archive(history, stored, shown)
         seen[true_second] = history.revision
     for second in (10, 30, 50):
-        with closing(at(stored, tmp_path / str(second), Target(wall_ms=second * SECOND))) as replay:
+        with closing(
+            at(stored, tmp_path / str(second), RestoreTarget(wall_ms=second * SECOND))
+        ) as replay:
             assert replay.state.current_revision <= seen[second]
-    assert "may be missing" in find(stored, Target(wall_ms=50 * SECOND)).note
-    with closing(at(stored, tmp_path / "x", Target(revision=seen[40]))) as replay:
+    assert "may be missing" in find(stored, RestoreTarget(wall_ms=50 * SECOND)).note
+    with closing(at(stored, tmp_path / "x", RestoreTarget(revision=seen[40]))) as replay:
         assert replay.state.current_revision == seen[40]
 
 
@@ -168,8 +170,8 @@ def test_of_a_damaged_archive_comes_the_newest_state_or_the_last_good_point(
     name = damage(random.Random(seed), tmp_path / "archive")
     wanted = history.revision
     try:
-        point = find(stored, Target())
-        with closing(at(stored, tmp_path / "newest", Target())) as replay:
+        point = find(stored, RestoreTarget())
+        with closing(at(stored, tmp_path / "newest", RestoreTarget())) as replay:
             reached = replay.state.current_revision
         assert reached == wanted or "missing" in point.note or not stored.contents().segments[5:]
         wanted = reached
@@ -180,7 +182,7 @@ def test_of_a_damaged_archive_comes_the_newest_state_or_the_last_good_point(
         wanted = int(told)
         # Delete the damaged object, as the manual instructs.
         next((tmp_path / "archive").rglob(name)).unlink()
-    with closing(at(stored, tmp_path / "good", Target(revision=wanted))) as replay:
+    with closing(at(stored, tmp_path / "good", RestoreTarget(revision=wanted))) as replay:
         assert history_hash(replay.backend, 0) == history_hash(history.backend, wanted)
     # The member keeps running, and all of its subsequent changes can be restored.
     history.add_entries(4)
@@ -188,7 +190,7 @@ def test_of_a_damaged_archive_comes_the_newest_state_or_the_last_good_point(
     archive(history, stored)
     history.execute(PutRequest(b"new"))
     archive(history, stored)
-    with closing(at(stored, tmp_path / "later", Target())) as replay:
+    with closing(at(stored, tmp_path / "later", RestoreTarget())) as replay:
         assert history_hash(replay.backend, 0) == history_hash(history.backend, history.revision)
     history.close()
 
@@ -201,7 +203,7 @@ def test_too_little_disk_is_told_before_anything_is_read(tmp_path: Path, history
     packed = encode_description(info.description)
     tables_bytes = 1 << 42
     trailer = encode_trailer(Trailer(len(packed), tables_bytes, info.digest))
-    assert info.description == Description(CLUSTER, info.snapshot, history.revision, 0)
+    assert info.description == CheckpointDescription(CLUSTER, info.snapshot, history.revision, 0)
     assert name == CheckpointName(index, 2)
     base = tmp_path / "archive" / f"{CLUSTER:016x}" / "base" / (
         f"{index:016x}-{2:016x}-{info.digest.hex()[:16]}.checkpoint"
@@ -214,6 +216,6 @@ def test_too_little_disk_is_told_before_anything_is_read(tmp_path: Path, history
         file.write(packed + trailer)
     stored = StoredArchive(DirectoryStore(tmp_path / "archive"), CLUSTER)
     with pytest.raises(OSError, match="No space left on device") as raised:
-        at(stored, tmp_path / "new", Target())
+        at(stored, tmp_path / "new", RestoreTarget())
     assert str(tmp_path / "new") in str(raised.value)
     assert list((tmp_path / "new").iterdir()) == []

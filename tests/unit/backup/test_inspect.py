@@ -9,7 +9,7 @@ import pytest
 from tests.unit.backup.history import History
 from tests.unit.backup.test_restore import SECOND, archive, archive_of, ignored
 from zetcd.backup.inspect import Change, KeyRange, changes, keys_at
-from zetcd.backup.points import Target, find
+from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.repository import StoredArchive
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 
@@ -35,7 +35,9 @@ def stored(tmp_path: Path) -> StoredArchive:
     return made
 
 
-def told(stored: StoredArchive, since: Target, until: Target, keys: KeyRange = ALL) -> list[str]:
+def told(
+    stored: StoredArchive, since: RestoreTarget, until: RestoreTarget, keys: KeyRange = ALL
+) -> list[str]:
     return [line(each) for each in changes(stored, since, until, keys, ignored)]
 
 
@@ -46,33 +48,46 @@ def line(change: Change) -> str:
 
 def test_every_change_is_told_with_its_time_also_if_it_was_compacted(stored: StoredArchive) -> None:
     everything = ["2+a@10", "3+b@10", "4+a@20", "5-a@30", "6+c@30"]
-    assert told(stored, Target(), Target()) == everything
-    assert told(stored, Target(), Target(), KeyRange(b"a")) == ["2+a@10", "4+a@20", "5-a@30"]
-    assert told(stored, Target(), Target(), KeyRange(b"b", b"d")) == ["3+b@10", "6+c@30"]
+    assert told(stored, RestoreTarget(), RestoreTarget()) == everything
+    assert told(stored, RestoreTarget(), RestoreTarget(), KeyRange(b"a")) == [
+        "2+a@10",
+        "4+a@20",
+        "5-a@30",
+    ]
+    assert told(stored, RestoreTarget(), RestoreTarget(), KeyRange(b"b", b"d")) == [
+        "3+b@10",
+        "6+c@30",
+    ]
 
 
 @pytest.mark.parametrize(
     ("since", "until", "expected"),
     [
-        (Target(revision=4), Target(revision=5), ["4+a@20", "5-a@30"]),
-        (Target(revision=3), Target(revision=3), ["3+b@10"]),
-        (Target(wall_ms=10 * SECOND), Target(wall_ms=29 * SECOND), ["4+a@20"]),
-        (Target(wall_ms=20 * SECOND), Target(), ["5-a@30", "6+c@30"]),
-        (Target(wall_ms=SECOND), Target(revision=3), ["2+a@10", "3+b@10"]),
-        (Target(), Target(wall_ms=10 * SECOND), ["2+a@10", "3+b@10"]),
+        (RestoreTarget(revision=4), RestoreTarget(revision=5), ["4+a@20", "5-a@30"]),
+        (RestoreTarget(revision=3), RestoreTarget(revision=3), ["3+b@10"]),
+        (RestoreTarget(wall_ms=10 * SECOND), RestoreTarget(wall_ms=29 * SECOND), ["4+a@20"]),
+        (RestoreTarget(wall_ms=20 * SECOND), RestoreTarget(), ["5-a@30", "6+c@30"]),
+        (RestoreTarget(wall_ms=SECOND), RestoreTarget(revision=3), ["2+a@10", "3+b@10"]),
+        (RestoreTarget(), RestoreTarget(wall_ms=10 * SECOND), ["2+a@10", "3+b@10"]),
     ],
 )
 def test_changes_between_two_points(
-    stored: StoredArchive, since: Target, until: Target, expected: list[str]
+    stored: StoredArchive, since: RestoreTarget, until: RestoreTarget, expected: list[str]
 ) -> None:
     assert told(stored, since, until) == expected
 
 
 def test_keys_as_they_were(stored: StoredArchive) -> None:
     for revision, expected in ((1, {}), (3, {b"a": b"1", b"b": b"1"}), (5, {b"b": b"1"})):
-        with keys_at(stored, find(stored, Target(revision=revision)), ALL, ignored) as (_, found):
+        with keys_at(stored, find(stored, RestoreTarget(revision=revision)), ALL, ignored) as (
+            _,
+            found,
+        ):
             assert {each.key: each.value for each in found} == expected
-    with keys_at(stored, find(stored, Target(revision=4)), KeyRange(b"a"), ignored) as (_, found):
+    with keys_at(stored, find(stored, RestoreTarget(revision=4)), KeyRange(b"a"), ignored) as (
+        _,
+        found,
+    ):
         (only,) = found
     assert (only.value, only.create_revision, only.mod_revision, only.version) == (b"2", 2, 4, 2)
 
@@ -82,6 +97,6 @@ def test_more_keys_than_are_read_at_once(tmp_path: Path) -> None:
     keys = [b"p/%03d" % number for number in range(200)]
     history.execute(*map(PutRequest, (b"o", *keys, b"q")))
     archive(history, made)
-    with keys_at(made, find(made, Target()), KeyRange(b"p/", b"p0"), ignored) as (_, found):
+    with keys_at(made, find(made, RestoreTarget()), KeyRange(b"p/", b"p0"), ignored) as (_, found):
         assert [each.key for each in found] == keys
     history.close()

@@ -10,8 +10,8 @@ from structlog.testing import capture_logs
 
 from tests.unit.backup.history import CLUSTER, History
 from tests.unit.backup.test_restore import archive, archive_of, ignored
-from zetcd.backup.join import Joiner
-from zetcd.backup.points import Target, find
+from zetcd.backup.join import SegmentMerger
+from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.verify import verify
 
@@ -25,7 +25,7 @@ def history(tmp_path: Path) -> Iterator[History]:
 
 def join(stored: StoredArchive, looks: int) -> None:
     for _ in range(looks):
-        joiner = Joiner(stored, kept=4)
+        joiner = SegmentMerger(stored, kept=4)
         while joiner.step():
             pass
 
@@ -36,7 +36,7 @@ def test_who_reads_goes_on_with_the_joined_segments(tmp_path: Path, history: His
         history.add_entries(2)
         archive(history, stored)
     last = stored.contents().segments[-1]
-    reading = stored.segments(find(stored, Target()).route)
+    reading = stored.segments(find(stored, RestoreTarget()).route)
     found = {each.index for each in next(reading).entries}
     join(stored, 3)
     now = stored.contents().segments

@@ -21,13 +21,13 @@ from tests.unit.backup.test_continuity import FIRST, folders, keys_in, member
 from tests.unit.commands.backup.test_commands import run
 from zetcd.backup.archiver import Archiver, LogReplaced
 from zetcd.backup.catalog import exact_name
-from zetcd.backup.continuity import ArchiveAhead, NotYet
+from zetcd.backup.continuity import ArchiveAhead, MemberNotReady
 from zetcd.backup.failure import public_text
-from zetcd.backup.member_state import Seen
+from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.run import Following
+from zetcd.backup.run import ArchiverLoop
 from zetcd.backup.stores.directory import DirectoryStore
-from zetcd.commands.backup.options import Source
+from zetcd.commands.backup.options import ArchiveSource
 from zetcd.messages.kv import PutRequest
 from zetcd.runtime.files.archive_hold import read_summary
 
@@ -42,7 +42,7 @@ class Copy:
         self.lag_seconds_max: float | None = 0.0
         self.key_count = 3
 
-    def seen(self) -> Seen:
+    def seen(self) -> MemberObservation:
         return self.log.seen()._replace(history=self.history, lag_seconds_max=self.lag_seconds_max)
 
     def open(self) -> Archiver:
@@ -86,7 +86,7 @@ def stored(place: Path, request, monkeypatch) -> StoredArchive:
         recipients = tuple(e for e in run("key", key).stdout.split() if e.startswith("age1"))[:1]
         assert recipients
         monkeypatch.setenv("ZETCD_IDENTITY_FILE", str(key))
-    return StoredArchive(DirectoryStore(place), CLUSTER, Source("").keys(recipients))
+    return StoredArchive(DirectoryStore(place), CLUSTER, ArchiveSource("").keys(recipients))
 
 
 @pytest.fixture
@@ -227,21 +227,21 @@ def test_each_line_can_be_restored_whatever_the_order(place, copy, seed) -> None
 def test_a_damaged_log_segment_that_the_member_drops_becomes_a_gap(place, copy, was_read) -> None:
     one = copy()
     wal_dir, away = one.log.paths.wal_dir, place.with_name("away")
-    with closing(Following(one.open, wal_dir=wal_dir)) as following:
-        following.turn(is_last=False)
+    with closing(ArchiverLoop(one.open, wal_dir=wal_dir)) as following:
+        following.run_once(is_last=False)
         one.write(b"key", 200)
         if was_read:
             place.rename(away)
-            following.turn(is_last=False)
+            following.run_once(is_last=False)
             assert read_summary(wal_dir).error
             away.rename(place)
         damaged = sorted(wal_dir.glob("*.wal"))[1]
         damaged.write_bytes(damaged.read_bytes().replace(b"key", b"kez", 1))
-        following.turn(is_last=False)
+        following.run_once(is_last=False)
         one.log.release(one.log.checkpoint())
         one.write(b"key", 1)
         for _ in range(3):
-            following.turn(is_last=False)
+            following.run_once(is_last=False)
     assert (read_summary(wal_dir).gaps, read_summary(wal_dir).error) == (1, "")
     assert len(keys_in(place)) == one.key_count
 
@@ -251,7 +251,7 @@ def test_a_damaged_log_segment_that_the_member_drops_becomes_a_gap(place, copy, 
     [
         OSError(errno.ENOSPC, "full in secret"),
         OSError("key secret"),
-        NotYet("no log in /secret/wal"),
+        MemberNotReady("no log in /secret/wal"),
     ],
 )
 def test_the_verdict_gets_no_path_and_no_answer_of_the_object_store(error) -> None:

@@ -18,13 +18,13 @@ from tests.unit.backup.test_run import flip
 from tests.unit.commands.backup.test_commands import run
 from tests.wording import mentions
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.listing import listed
+from zetcd.backup.listing import list_archive
 from zetcd.backup.maintenance import ArchiveMaintenance
-from zetcd.backup.member_state import Seen
-from zetcd.backup.points import Target, find
-from zetcd.backup.prove import Live, prove
+from zetcd.backup.member_state import MemberObservation
+from zetcd.backup.points import RestoreTarget, find
+from zetcd.backup.prove import LiveCluster, prove
 from zetcd.backup.prune import prune
-from zetcd.backup.repository import Keys, StoredArchive
+from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.run import _maintain_once
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
@@ -52,13 +52,13 @@ def days_of(history: History, stored: StoredArchive, days: int) -> dict[int, int
     return revisions
 
 
-def sealing(tmp_path: Path, name: str) -> Keys:
+def sealing(tmp_path: Path, name: str) -> ArchiveKeys:
     age_keys = pytest.importorskip("zetcd.backup.stores.age_keys", reason="no zetcd[backup]")
     public = age_keys.write_identity(tmp_path / name)
-    return Keys(age_keys.sealing_for([public]), recipients=(public,))
+    return ArchiveKeys(age_keys.encryptor_for([public]), recipients=(public,))
 
 
-def in_folder(tmp_path: Path, keys: Keys) -> StoredArchive:
+def in_folder(tmp_path: Path, keys: ArchiveKeys) -> StoredArchive:
     (tmp_path / "archive").mkdir(exist_ok=True)
     return StoredArchive(DirectoryStore(tmp_path / "archive"), CLUSTER, keys)
 
@@ -83,14 +83,14 @@ def test_a_month_leaves_a_week_then_days_then_weeks(tmp_path: Path, history: His
     times = stored.records.manifests(stored.contents().bases).values()
     days = [(each.time_ms // 1000 - MONDAY) // DAY for each in times]
     assert days == [13, 18, 19, 20, *range(21, 30)]
-    assert listed(stored).summary.gaps == 0
+    assert list_archive(stored).summary.gaps == 0
     assert len(verify(stored, tmp_path, ignored)) >= 2
     for day, restored in ((13, 13), (15, 13), (20, 20), (21, 21), (25, 25), (29, 29)):
-        target = Target(wall_ms=(MONDAY + day * DAY + DAY // 2 + 1) * 1000)
+        target = RestoreTarget(wall_ms=(MONDAY + day * DAY + DAY // 2 + 1) * 1000)
         with closing(at(stored, tmp_path / str(day), target)) as replay:
             expected = revisions[MONDAY + restored * DAY + DAY // 2]
             assert history_hash(replay.backend, 0) == history_hash(history.backend, expected)
-    between = find(stored, Target(wall_ms=(MONDAY + 15 * DAY) * 1000))
+    between = find(stored, RestoreTarget(wall_ms=(MONDAY + 15 * DAY) * 1000))
     assert mentions(between.note, "base backups", "1970-01-18T12")
 
 
@@ -105,13 +105,13 @@ def test_the_most_that_can_be_pruned_leaves_times_and_proofs(
         each.unlink()
     assert "Removed" in run("prune", tmp_path / "archive", "--keep", "0", "--yes").output
     stored = archive_of(tmp_path / "archive")
-    (found,) = listed(stored).restorable
+    (found,) = list_archive(stored).restorable
     for moment in (found.first_time, found.last_time, "now"):
         done = run("get", tmp_path / "archive", "--to-time", moment)
         assert (done.exit_code, " corresponds to revision " in done.stderr) == (0, True), (
             done.output
         )
-    live = Live(history.revision, lambda at: hash_of(history.backend, at).response(2), 0)
+    live = LiveCluster(history.revision, lambda at: hash_of(history.backend, at).response(2), 0)
     assert prove(stored, live, tmp_path, ignored).revision == history.revision
 
 
@@ -147,10 +147,10 @@ def test_all_clusters_are_pruned_even_if_one_fails(tmp_path: Path, history: Hist
 def test_a_single_run_waits_for_its_base_backup_despite_a_missed_poll(tmp_path, history) -> None:
     missed = []
 
-    def ask() -> Seen:
+    def ask() -> MemberObservation:
         if wanted_checkpoint(history.paths.wal_dir):
             if not missed:
-                missed.append(Seen())
+                missed.append(MemberObservation())
                 return missed[0]
             history.checkpoint()
         return history.seen()

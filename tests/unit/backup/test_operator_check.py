@@ -9,7 +9,7 @@ import pytest
 from tests.unit.backup.history import CLUSTER
 from tests.unit.backup.test_maintenance import days_of, in_folder
 from tests.unit.operator.test_objects import OWNER, as_the_kubelet_runs_it, stored
-from zetcd.backup.repository import Keys
+from zetcd.backup.repository import ArchiveKeys
 from zetcd.operator import manifests
 from zetcd.operator.actions import CreateCheck
 from zetcd.operator.effects import facts
@@ -39,7 +39,7 @@ def test_it_tells_an_empty_archive_from_a_full_one_and_from_one_that_cannot_be_r
 ):
     backup = Backup("archive", claim="files")
     assert checked(tmp_path, backup).archived == {}
-    days_of(history, in_folder(tmp_path, Keys()), 2)
+    days_of(history, in_folder(tmp_path, ArchiveKeys()), 2)
     assert checked(tmp_path, backup).archived == {f"{CLUSTER:016x}": "1970-01-06T12:00:00Z"}
     failed = checked(tmp_path, Backup("nonsense://archive"))
     assert (failed.is_finished, failed.archived) == (True, None)

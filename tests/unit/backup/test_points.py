@@ -15,11 +15,11 @@ from tests.unit.commands.backup.test_commands import run
 from tests.wording import mentions
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.mark import is_archived, put_mark
-from zetcd.backup.member_state import Seen
-from zetcd.backup.points import Target, find
+from zetcd.backup.member_state import MemberObservation
+from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.run import RunOptions, archive_once
 from zetcd.backup.stores.directory import DirectoryStore
-from zetcd.commands.zetcdutl.files import opened
+from zetcd.commands.zetcdutl.files import open_snapshot
 from zetcd.core.apply.alarms import load_alarms
 from zetcd.core.apply.tables import load_leases
 from zetcd.core.etcd_snapshot import buckets
@@ -30,11 +30,11 @@ from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.runtime.lmdb.trust import mark_clean, mark_open
 
 
-@pytest.mark.parametrize("absent", [Seen(), None], ids=["down", "cut off"])
+@pytest.mark.parametrize("absent", [MemberObservation(), None], ids=["down", "cut off"])
 def test_a_time_at_which_the_member_was_behind_gets_a_note(tmp_path: Path, history, absent) -> None:
     stored, second = archive_of(tmp_path / "archive"), 0
 
-    def seen() -> Seen:
+    def seen() -> MemberObservation:
         away = absent or history.seen()._replace(has_leader=False)
         return away if 10 < second <= 30 else history.seen()
 
@@ -43,7 +43,9 @@ def test_a_time_at_which_the_member_was_behind_gets_a_note(tmp_path: Path, histo
             # The member spends eight seconds catching up.
             history.add_entries(second == 5 or 30 < second < 39 or second == 55)
             archiver.step(second, second * 1000)
-    notes = {each: find(stored, Target(wall_ms=each * 1000)).note for each in (9, 28, 36, 54)}
+    notes = {
+        each: find(stored, RestoreTarget(wall_ms=each * 1000)).note for each in (9, 28, 36, 54)
+    }
     assert (notes[9], notes[54]) == ("", "")
     assert mentions(notes[28], "18 s", "missing")
     assert notes[36].startswith("changes from the last 26 s")
@@ -56,7 +58,7 @@ def test_a_time_is_found_among_many_segments(tmp_path: Path, history: History) -
             history.add_entries(1)
             archiver.step(second, second * 1000)
             last[second] = history.storage.last_index
-    assert {e: find(stored, Target(wall_ms=e * 1000 + 500)).index for e in last} == last
+    assert {e: find(stored, RestoreTarget(wall_ms=e * 1000 + 500)).index for e in last} == last
 
 
 def test_a_mark_has_no_later_change_that_makes_no_revision(tmp_path: Path, history) -> None:
@@ -64,7 +66,7 @@ def test_a_mark_has_no_later_change_that_makes_no_revision(tmp_path: Path, histo
     archive(history, stored)
     history.execute(PutRequest(b"a"))
     mark = put_mark(stored, "before", history.revision, history.storage.last_index)
-    target = Target(mark.revision, index=mark.index)
+    target = RestoreTarget(mark.revision, index=mark.index)
     assert not is_archived(stored, mark, 0)
     assert "NOT in the archive" in run("list", tmp_path / "archive").output
     with pytest.raises(NotArchived, match="not been archived yet"):
@@ -108,7 +110,10 @@ def test_what_was_seen_committed_is_archived_after_a_crash(tmp_path: Path, histo
     history.execute(PutRequest(b"last"))
     with closing(
         Archiver(
-            history.paths, stored, lambda: history.seen() if is_running else Seen(), seconds_max=60
+            history.paths,
+            stored,
+            lambda: history.seen() if is_running else MemberObservation(),
+            seconds_max=60,
         )
     ) as archiver:
         archiver.step(1.0)
@@ -123,5 +128,5 @@ def test_an_export_has_no_alarm(tmp_path: Path, history: History) -> None:
         assert load_alarms(reading)
     archive(history, archive_of(tmp_path / "archive"))
     assert run("export", tmp_path / "archive", tmp_path / "out.db").exit_code == 0
-    with opened(tmp_path / "out.db", verifies=True, is_looked_up=True) as reader:
+    with open_snapshot(tmp_path / "out.db", verifies=True, is_looked_up=True) as reader:
         assert list(reader.bucket(buckets.ALARM)) == []

@@ -9,10 +9,10 @@ import pytest
 
 from tests.unit.backup.test_restore import archive_of
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.member_state import Seen
-from zetcd.backup.points import Target, find
+from zetcd.backup.member_state import MemberObservation
+from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.polls import POLLS_MAX, Polls
-from zetcd.core.archive.committed import Said
+from zetcd.core.archive.committed import ReportedCommit
 
 
 @pytest.mark.parametrize("begins_at", [1, 25], ids=["fails later", "fails from the start"])
@@ -34,30 +34,30 @@ def test_every_second_of_an_outage_can_be_restored(tmp_path, history, begins_at)
         else:
             polls.poll()
     with closing(archiver):
-        assert {e: find(stored, Target(wall_ms=e * 1000 + 500)).index for e in range(1, 27)} == {
-            e: last[e] for e in range(1, 27)
-        }
+        assert {
+            e: find(stored, RestoreTarget(wall_ms=e * 1000 + 500)).index for e in range(1, 27)
+        } == {e: last[e] for e in range(1, 27)}
     assert len(polls.after(0)) == 1, "what is archived is forgotten"
 
 
 def test_polls_are_bounded_and_those_of_another_history_are_dropped():
-    seen = Seen(history="1")
+    seen = MemberObservation(history="1")
     polls = Polls(lambda: seen)
     for _ in range(9):
         polls.poll()
     assert [each.number for each in polls.after(0)] == [1, 9]
     for index in range(POLLS_MAX + 9):
-        seen = Seen(Said(1, index), history="1")
+        seen = MemberObservation(ReportedCommit(1, index), history="1")
         polls.poll()
     assert POLLS_MAX // 2 < len(polls.after(0)) <= POLLS_MAX
-    seen = Seen(history="2")
+    seen = MemberObservation(history="2")
     polls.poll()
-    assert [each.seen for each in polls.after(0)] == [seen]
+    assert [each.observation for each in polls.after(0)] == [seen]
 
 
 def test_the_member_is_polled_while_the_archiver_does_not():
     asked = Event()
-    polls = Polls(lambda: asked.set() or Seen())
+    polls = Polls(lambda: asked.set() or MemberObservation())
     with polls.every_second():
         assert asked.wait(60)
     assert polls.after(0)

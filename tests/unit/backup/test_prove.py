@@ -14,12 +14,12 @@ from tests.unit.backup.history import History
 from tests.unit.backup.test_restore import archive as archive_without_member
 from tests.unit.backup.test_restore import archive_of, ignored
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.member_state import Seen
-from zetcd.backup.prove import METRICS, Live, Proof, prove, write_metrics
+from zetcd.backup.member_state import MemberObservation
+from zetcd.backup.prove import METRICS, LiveCluster, Proof, prove, write_metrics
 from zetcd.backup.repository import StoredArchive
 from zetcd.commands.backup.commands import backup_group
 from zetcd.commands.main import main
-from zetcd.core.archive.timestamps import Applied
+from zetcd.core.archive.timestamps import AppliedPosition
 from zetcd.errors import CorruptArchive, NotArchived
 from zetcd.messages.cluster import HashKVResponse
 from zetcd.messages.kv import CompactionRequest, PutRequest
@@ -38,7 +38,9 @@ def history(tmp_path: Path) -> Iterator[History]:
 def archive(history: History, to: StoredArchive) -> None:
     """Archive the current log as if the member were running."""
     state = history.applier.state
-    seen = Seen(applied=Applied(state.consistent_index, state.current_revision))
+    seen = MemberObservation(
+        applied=AppliedPosition(state.consistent_index, state.current_revision)
+    )
     with closing(Archiver(history.paths, to, lambda: seen, seconds_max=0.0)) as following:
         following.step(1.0, 1000)
 
@@ -62,7 +64,7 @@ def test_a_cluster_that_has_gone_on_is_the_same_at_that_revision(
     archived = history.revision
     history.add_entries(5)
     compact(history, archived - 3)
-    proof = prove(stored, Live(archived, lambda at: live(history, at)), tmp_path, ignored)
+    proof = prove(stored, LiveCluster(archived, lambda at: live(history, at)), tmp_path, ignored)
     assert proof == (archived, live(history, archived).hash)
 
 
@@ -75,7 +77,7 @@ def test_another_value_is_noticed(tmp_path: Path, history: History) -> None:
     while other.revision < history.revision:
         other.execute(PutRequest(b"k", b"another"))
     with pytest.raises(CorruptArchive, match=f"the cluster at revision {history.revision}: "):
-        prove(stored, Live(history.revision, lambda at: live(other, at)), tmp_path, ignored)
+        prove(stored, LiveCluster(history.revision, lambda at: live(other, at)), tmp_path, ignored)
     other.close()
 
 
@@ -89,7 +91,7 @@ def test_an_archive_that_is_behind_a_compaction_is_waited_for(
     compact(history, history.revision)
     proof = prove(
         stored,
-        Live(1, lambda at: live(history, at)),
+        LiveCluster(1, lambda at: live(history, at)),
         tmp_path,
         ignored,
         pause=lambda _: archive(history, stored),
@@ -99,7 +101,11 @@ def test_an_archive_that_is_behind_a_compaction_is_waited_for(
     compact(history, history.revision)
     with pytest.raises(NotArchived, match="compacted its history past that revision"):
         prove(
-            stored, Live(1, lambda at: live(history, at)), tmp_path, ignored, pause=lambda _: None
+            stored,
+            LiveCluster(1, lambda at: live(history, at)),
+            tmp_path,
+            ignored,
+            pause=lambda _: None,
         )
 
 
@@ -112,7 +118,7 @@ def test_an_archive_that_lacks_one_write_fails(
     history.add_entries(20)
     write(history, stored)
     history.execute(PutRequest(b"late"))
-    cluster = Live(history.revision, lambda at: live(history, at), patience=3)
+    cluster = LiveCluster(history.revision, lambda at: live(history, at), timeout=3)
     with pytest.raises(
         NotArchived, match=f"ends at revision {history.revision - 1}, but the cluster"
     ):

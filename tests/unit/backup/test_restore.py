@@ -12,15 +12,15 @@ import pytest
 from tests.unit.backup.history import CLUSTER, History
 from tests.wording import mentions
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.member_state import Seen
-from zetcd.backup.points import Target, find
+from zetcd.backup.member_state import MemberObservation
+from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import replayed, restore
+from zetcd.backup.restore import replay_to_point, restore
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.common.scalars import Index
-from zetcd.config.loading import founder_from_table
+from zetcd.config.loading import bootstrap_config_from_table
 from zetcd.core.apply.tables import load_conf_state, load_leases, load_members
 from zetcd.core.archive.times import parse_time
 from zetcd.errors import ArchiveMismatch, CorruptArchive, DataDirMismatch, NotArchived
@@ -48,7 +48,7 @@ def archive_of(directory: Path) -> StoredArchive:
 
 def archive(history: History, to: StoredArchive, *seconds: int) -> None:
     """Archive the current log, polling it at each of the given times."""
-    following = Archiver(history.paths, to, Seen, seconds_max=0.0)
+    following = Archiver(history.paths, to, MemberObservation, seconds_max=0.0)
     with closing(following):
         for each in seconds or (1,):
             following.step(float(each), each * SECOND)
@@ -61,9 +61,9 @@ def history(tmp_path: Path) -> Iterator[History]:
     made.close()
 
 
-def at(stored: StoredArchive, directory: Path, target: Target) -> ArchiveReplay:
+def at(stored: StoredArchive, directory: Path, target: RestoreTarget) -> ArchiveReplay:
     directory.mkdir()
-    return replayed(stored, find(stored, target), directory, ignored)
+    return replay_to_point(stored, find(stored, target), directory, ignored)
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -78,10 +78,12 @@ def test_every_revision_comes_back(tmp_path: Path, seed: int) -> None:
     stored.put_base(history.checkpoints, history.checkpoints.names()[0])
     assert history.revision > 20
     for revision in range(1, history.revision + 1):
-        with closing(at(stored, tmp_path / str(revision), Target(revision=revision))) as replay:
+        with closing(
+            at(stored, tmp_path / str(revision), RestoreTarget(revision=revision))
+        ) as replay:
             assert replay.state.current_revision == revision
             assert history_hash(replay.backend, 0) == history_hash(history.backend, revision)
-    with closing(at(stored, tmp_path / "end", Target())) as replay:
+    with closing(at(stored, tmp_path / "end", RestoreTarget())) as replay:
         assert replay.state == history.applier.state
         with replay.backend.read() as found, history.backend.read() as expected:
             assert load_leases(found) == load_leases(expected)
@@ -93,7 +95,7 @@ def test_a_revision_has_what_happened_until_the_next_one(tmp_path: Path, history
     history.execute(PutRequest(b"a"), LeaseGrantRequest(ttl=60, id=5), PutRequest(b"b"))
     archive(history, stored)
     with (
-        closing(at(stored, tmp_path / "x", Target(revision=2))) as replay,
+        closing(at(stored, tmp_path / "x", RestoreTarget(revision=2))) as replay,
         replay.backend.read() as transaction,
     ):
         assert [each.id for each in load_leases(transaction)] == [5]
@@ -107,16 +109,18 @@ def test_a_time_has_what_was_seen_by_then(tmp_path: Path, history: History) -> N
         revisions[second] = history.revision
         archive(history, stored, second)
     for second, expected in ((10, 10), (19, 10), (20, 20), (21, 21), (99, 21)):
-        target = Target(wall_ms=second * SECOND)
+        target = RestoreTarget(wall_ms=second * SECOND)
         with closing(at(stored, tmp_path / str(second), target)) as replay:
             assert replay.state.current_revision == revisions[expected]
     assert mentions(
-        find(stored, Target(wall_ms=99 * SECOND)).note, "most recent change", "1970-01-01T00:00:21Z"
+        find(stored, RestoreTarget(wall_ms=99 * SECOND)).note,
+        "most recent change",
+        "1970-01-01T00:00:21Z",
     )
     with pytest.raises(
         NotArchived, match=r"1970-01-01T00\S+ is too early: .* begins at 1970-01-01T00:00:10Z"
     ):
-        find(stored, Target(wall_ms=9 * SECOND))
+        find(stored, RestoreTarget(wall_ms=9 * SECOND))
 
 
 def test_a_time_at_which_nobody_looked_is_told(tmp_path: Path, history: History) -> None:
@@ -124,20 +128,20 @@ def test_a_time_at_which_nobody_looked_is_told(tmp_path: Path, history: History)
     archive(history, stored, 10, 11)
     history.add_entries(3)
     archive(history, stored, 3600)
-    found = find(stored, Target(wall_ms=parse_time("1970-01-01T00:30:00Z", "")))
+    found = find(stored, RestoreTarget(wall_ms=parse_time("1970-01-01T00:30:00Z", "")))
     assert "between 1970-01-01T00:00:10Z and 1970-01-01T01:00:00Z" in (found.note)
 
 
 def test_what_is_not_there_is_told(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
     with pytest.raises(NotArchived, match="no base backup yet"):
-        find(stored, Target())
+        find(stored, RestoreTarget())
     history.add_entries(5)
     archive(history, stored)
     with pytest.raises(
         NotArchived, match=f"revision 999 is not available, .* ends at revision {history.revision} "
     ):
-        at(stored, tmp_path / "x", Target(revision=999))
+        at(stored, tmp_path / "x", RestoreTarget(revision=999))
 
 
 def test_a_revision_that_a_forced_cluster_skipped_is_told(tmp_path: Path, history: History) -> None:
@@ -146,8 +150,8 @@ def test_a_revision_that_a_forced_cluster_skipped_is_told(tmp_path: Path, histor
         history.execute(request)
     archive(history, stored)
     with pytest.raises(NotArchived, match=r"revision 500 was skipped.*--to-revision 2\b"):
-        at(stored, tmp_path / "x", Target(revision=500))
-    with closing(at(stored, tmp_path / "y", Target(revision=1003))) as replay:
+        at(stored, tmp_path / "x", RestoreTarget(revision=500))
+    with closing(at(stored, tmp_path / "y", RestoreTarget(revision=1003))) as replay:
         assert replay.state.current_revision == 1003
 
 
@@ -165,10 +169,12 @@ def test_a_log_that_did_not_wait_leaves_a_gap_and_a_new_base(
     archive(history, stored)
     assert stored.contents().bases[-1].index == index
     for revision in (before, lost, history.revision):
-        with closing(at(stored, tmp_path / str(revision), Target(revision=revision))) as replay:
+        with closing(
+            at(stored, tmp_path / str(revision), RestoreTarget(revision=revision))
+        ) as replay:
             assert history_hash(replay.backend, 0) == history_hash(history.backend, revision)
     with pytest.raises(NotArchived, match=f"ends at revision {before}"):
-        at(stored, tmp_path / "gap", Target(revision=before + 1))
+        at(stored, tmp_path / "gap", RestoreTarget(revision=before + 1))
     assert len(verify(stored, tmp_path, ignored)) == 2
 
 
@@ -207,7 +213,7 @@ def test_a_new_cluster_begins_with_the_keys_and_without_the_members(
     stored = archive_of(tmp_path / "archive")
     history.add_entries(20)
     archive(history, stored)
-    config = founder_from_table(
+    config = bootstrap_config_from_table(
         {
             "data-dir": str(tmp_path / "new"),
             "initial-advertise-peer-urls": "http://b:1",
@@ -215,7 +221,7 @@ def test_a_new_cluster_begins_with_the_keys_and_without_the_members(
             "initial-cluster-token": "another",
         }
     )
-    point = find(stored, Target())
+    point = find(stored, RestoreTarget())
     assert restore(stored, point, config, 1000, ignored) == history.revision
     with pytest.raises(DataDirMismatch, match="not empty"):
         restore(stored, point, config, 0, ignored)

@@ -14,9 +14,9 @@ from tests.unit.backup.test_join import join
 from tests.unit.backup.test_restore import archive, at, history_hash, ignored
 from tests.unit.commands.backup.test_commands import run
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.member_state import Seen
-from zetcd.backup.points import Target
-from zetcd.backup.repository import Keys, StoredArchive
+from zetcd.backup.member_state import MemberObservation
+from zetcd.backup.points import RestoreTarget
+from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.errors import ArchiveMismatch, ExitCode
@@ -40,7 +40,7 @@ def key(tmp_path: Path) -> str:
     return str(age_keys.write_identity(tmp_path / "key"))
 
 
-def opened(tmp_path: Path, keys: Keys | None = None) -> StoredArchive:
+def opened(tmp_path: Path, keys: ArchiveKeys | None = None) -> StoredArchive:
     (tmp_path / "archive").mkdir(exist_ok=True)
     return StoredArchive(DirectoryStore(tmp_path / "archive"), CLUSTER, keys)
 
@@ -48,7 +48,7 @@ def opened(tmp_path: Path, keys: Keys | None = None) -> StoredArchive:
 def test_who_archives_needs_no_secret_and_who_restores_does(
     tmp_path: Path, history: History, key: str
 ) -> None:
-    writing = opened(tmp_path, Keys(age_keys.sealing_for([key])))
+    writing = opened(tmp_path, ArchiveKeys(age_keys.encryptor_for([key])))
     for part in range(16):
         history.add_entries(2)
         archive(history, writing)
@@ -60,19 +60,21 @@ def test_who_archives_needs_no_secret_and_who_restores_does(
     stored = [each.read_bytes() for each in tmp_path.glob("archive/**/*.*")]
     assert not any(SECRET[:9] in each for each in stored)
 
-    reading = opened(tmp_path, Keys(unseal=age_keys.Identities(tmp_path / "key").unseal))
+    reading = opened(tmp_path, ArchiveKeys(unseal=age_keys.Identities(tmp_path / "key").unseal))
     assert verify(reading, tmp_path, ignored)[0].revision == history.revision
     for revision in (5, history.revision):
-        with closing(at(reading, tmp_path / str(revision), Target(revision=revision))) as replay:
+        with closing(
+            at(reading, tmp_path / str(revision), RestoreTarget(revision=revision))
+        ) as replay:
             assert history_hash(replay.backend, 0) == history_hash(history.backend, revision)
     with pytest.raises(ArchiveMismatch, match="--identity FILE"):
-        at(writing, tmp_path / "none", Target())
+        at(writing, tmp_path / "none", RestoreTarget())
 
 
 def test_another_history_and_a_missing_key_are_refused(
     tmp_path: Path, history: History, key: str
 ) -> None:
-    writing = opened(tmp_path, Keys(age_keys.sealing_for([key])))
+    writing = opened(tmp_path, ArchiveKeys(age_keys.encryptor_for([key])))
     history.add_entries(9)
     archive(history, writing)
     with pytest.raises(ArchiveMismatch, match="--recipient KEY"):
@@ -87,11 +89,13 @@ def test_another_history_and_a_missing_key_are_refused(
 
 
 def test_members_that_archive_together_compare_digests(tmp_path: Path, key: str) -> None:
-    stored = opened(tmp_path, Keys(age_keys.sealing_for([key])))
+    stored = opened(tmp_path, ArchiveKeys(age_keys.encryptor_for([key])))
     members = [History(tmp_path / name) for name in ("one", "two")]
     for each in members:
         each.add_entries(5)
-    one, two = (Archiver(each.paths, stored, Seen, seconds_max=0.0) for each in members)
+    one, two = (
+        Archiver(each.paths, stored, MemberObservation, seconds_max=0.0) for each in members
+    )
     with closing(one), closing(two):
         one.step(1.0, 1000)
         two.step(1.0, 1000)

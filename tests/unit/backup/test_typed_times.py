@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from zetcd.backup.typed_times import typed_duration, typed_time
+from zetcd.backup.typed_times import parse_user_duration, parse_user_time
 from zetcd.core.archive.times import exact_time_text
 from zetcd.errors import InvalidArgument
 
@@ -22,17 +22,17 @@ NOW = 1_798_207_980.7
     ],
 )  # fmt: skip
 def test_spellings_of_one_moment(text: str) -> None:
-    assert exact_time_text(typed_time(text, "--to-time", NOW)) == "2026-12-25T14:03:00Z"
+    assert exact_time_text(parse_user_time(text, "--to-time", NOW)) == "2026-12-25T14:03:00Z"
 
 
 def test_a_named_zone_counts_unless_its_clocks_were_changed_then() -> None:
     zoneinfo = pytest.importorskip("zoneinfo")
     if "Europe/Berlin" not in zoneinfo.available_timezones():
         pytest.skip("this system has no time zones")
-    found = typed_time("2026-12-25 15:03:00.25 Europe/Berlin", "--to-time", NOW)
+    found = parse_user_time("2026-12-25 15:03:00.25 Europe/Berlin", "--to-time", NOW)
     assert exact_time_text(found) == "2026-12-25T14:03:00.250Z"
     with pytest.raises(InvalidArgument, match=r"02:30:00\+02:00 or 2026-10-25T02:30:00\+01:00"):
-        typed_time("2026-10-25 02:30 Europe/Berlin", "--to-time", NOW)
+        parse_user_time("2026-10-25 02:30 Europe/Berlin", "--to-time", NOW)
 
 
 def test_without_a_zone_both_meanings_are_offered() -> None:
@@ -40,7 +40,7 @@ def test_without_a_zone_both_meanings_are_offered() -> None:
         patch.setenv("TZ", "EST5")
         time.tzset()
         with pytest.raises(InvalidArgument) as raised:
-            typed_time("2026-12-25 14:03", "--to-time", NOW)
+            parse_user_time("2026-12-25 14:03", "--to-time", NOW)
     time.tzset()
     assert "2026-12-25T14:03:00Z for UTC, or 2026-12-25T14:03:00-05:00" in str(raised.value)
 
@@ -54,12 +54,12 @@ def test_without_a_zone_both_meanings_are_offered() -> None:
 )  # fmt: skip
 def test_anything_else_is_refused_with_examples(text: str) -> None:
     with pytest.raises(InvalidArgument, match=r"--to-time.*2026-12-22T10:00:00Z|no time zone"):
-        typed_time(text, "--to-time", NOW)
+        parse_user_time(text, "--to-time", NOW)
 
 
 def test_durations_have_days_and_weeks() -> None:
     typed = ("7d", "168h", "1w", "6d24h", "1 week", "604800s")
-    assert {typed_duration(each, "--keep") for each in typed} == {604_800}
+    assert {parse_user_duration(each, "--keep") for each in typed} == {604_800}
     for text in ("7", "", "-1d", "1y", "7d!"):
         with pytest.raises(InvalidArgument, match=r"--keep.*7d"):
-            typed_duration(text, "--keep")
+            parse_user_duration(text, "--keep")

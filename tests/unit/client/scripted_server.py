@@ -32,7 +32,7 @@ from zetcd.messages.kv import (
     ResponseHeader,
 )
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit, WatchResponse
-from zetcd.runtime.native_keys import Doorkeeper, NativeKeys
+from zetcd.runtime.native_keys import NativeKeys, ZapHandler
 
 PATIENCE_SECONDS = 10.0
 
@@ -97,7 +97,7 @@ class ScriptedServer:
         self._socket.setsockopt(zmq.LINGER, 0)
         # A ROUTER socket drops messages once it reaches its high-water mark.
         self._socket.setsockopt(zmq.SNDHWM, 100_000)
-        self._doorkeeper = None if keys is None else Doorkeeper(self._context, keys, self._socket)
+        self._doorkeeper = None if keys is None else ZapHandler(self._context, keys, self._socket)
         self._socket.bind(f"tcp://127.0.0.1:{port or '*'}")
         self.endpoint = (
             cast(bytes, self._socket.getsockopt(zmq.LAST_ENDPOINT)).rstrip(b"\0").decode()
@@ -131,7 +131,7 @@ class ScriptedServer:
         try:
             while not self._stop.is_set():
                 if self._doorkeeper is not None:
-                    self._doorkeeper.answer()
+                    self._doorkeeper.handle_requests()
                 if self._socket.poll(10):
                     self._step()
         finally:
@@ -155,7 +155,7 @@ class ScriptedServer:
         self.received.put(received)
 
     def send(self, to: Received, kind: FrameType, body: Message | None = None) -> None:
-        """Send a frame in response to ``to``, using the same request id. Call this only from `answer`."""
+        """Send a frame in response to ``to``, using the same request id. Call this only from `handle_requests`."""
         encoded = b"" if body is None else encode(body)
         self._socket.send_multipart([to.routing_id, pack_frame(kind, to.request_id, encoded)])
 

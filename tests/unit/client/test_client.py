@@ -325,7 +325,7 @@ def test_a_session_the_server_forgot_is_replaced_without_anybody_noticing() -> N
         client.put(b"a")
         server.expect(FrameType.HELLO)
         # Simulate being idle for longer than the server's timeout. The client must detect this using its own clock.
-        client._session._last_turn -= 1.0
+        client._session._last_iteration -= 1.0
         client.put(b"b")
         server.expect(FrameType.HELLO)
         assert {b"a", b"b"} == set(server.store)

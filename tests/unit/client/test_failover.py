@@ -126,4 +126,4 @@ def test_a_quiet_watch_takes_its_position_to_the_next_etcd_api_endpoint(version,
     write_for(dialogue, 3.5)
     assert dialogue.endpoint == "http://b:1"
     assert stream.next_revision == revision
-    assert not stream.has_news
+    assert not stream.is_readable

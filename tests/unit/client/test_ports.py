@@ -13,7 +13,7 @@ import pytest
 import zmq
 
 from tests.certificates import Authority
-from zetcd.client.ports import Service, advice, misdirected, service_at
+from zetcd.client.ports import PortService, advice, diagnose_endpoints, service_at
 
 HOST = "127.0.0.1"
 
@@ -50,17 +50,17 @@ def web(connection: socket.socket) -> None:
 
 def test_ports_of_a_member() -> None:
     with zeromq(zmq.ROUTER) as native, zeromq(zmq.PULL) as peers, stream(web) as etcd:
-        assert service_at(HOST, native) is Service.NATIVE
-        assert service_at(HOST, peers) is Service.PEERS
-        assert service_at(HOST, etcd) is Service.ETCD
+        assert service_at(HOST, native) is PortService.NATIVE
+        assert service_at(HOST, peers) is PortService.PEERS
+        assert service_at(HOST, etcd) is PortService.ETCD
         assert advice("http", HOST, native).endswith(f"use tcp://{HOST}:{native}")
         assert advice("tcp", HOST, native) == ""
         assert advice("tcp", HOST, etcd).endswith(f"use http://{HOST}:{etcd}")
         assert "peer port" in advice("tcp", HOST, peers)
         urls = [f"tcp://{HOST}:{port}" for port in (etcd, peers)]
-        assert all(url in misdirected(urls) for url in urls)
+        assert all(url in diagnose_endpoints(urls) for url in urls)
         # No problem is reported if at least one endpoint is correct.
-        assert misdirected([*urls, f"tcp://{HOST}:{native}"]) == ""
+        assert diagnose_endpoints([*urls, f"tcp://{HOST}:{native}"]) == ""
 
 
 def test_a_port_that_serves_grpc_again_is_not_called_a_wrong_port():
@@ -83,16 +83,16 @@ def test_a_port_with_tls(tmp_path: Path) -> None:
             secure.recv(1)
 
     with stream(serve) as port:
-        assert service_at(HOST, port) is Service.ETCD_TLS
+        assert service_at(HOST, port) is PortService.ETCD_TLS
         assert advice("http", HOST, port).endswith(f"use https://{HOST}:{port}")
-        assert misdirected([f"tcp://{HOST}:{port}"]).endswith(f"use https://{HOST}:{port}")
+        assert diagnose_endpoints([f"tcp://{HOST}:{port}"]).endswith(f"use https://{HOST}:{port}")
 
 
 def test_whoever_is_not_there_is_left_to_the_client() -> None:
     with socket.create_server((HOST, 0)) as server:
         port = server.getsockname()[1]
-    assert service_at(HOST, port) is Service.UNKNOWN
-    assert misdirected([f"tcp://{HOST}:{port}"]) == ""
+    assert service_at(HOST, port) is PortService.UNKNOWN
+    assert diagnose_endpoints([f"tcp://{HOST}:{port}"]) == ""
 
 
 @pytest.mark.parametrize("scheme", ["tcp", "http", "https"])

@@ -6,7 +6,7 @@ import hashlib
 
 import pytest
 
-from zetcd.client.snapshot import saving
+from zetcd.client.snapshot import download_steps
 from zetcd.errors import CorruptSnapshot
 from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 from zetcd.messages.kv import ResponseHeader
@@ -17,7 +17,7 @@ WHOLE = DATA + hashlib.sha256(DATA).digest()
 
 def saved(content: bytes, part_bytes: int) -> tuple[bytes, str]:
     written = bytearray()
-    reads = saving(written.extend)
+    reads = download_steps(written.extend)
     request = next(reads)
     assert request == SnapshotReadRequest(0, 0)
     while True:

@@ -13,7 +13,7 @@ import zmq
 from tests.unit.client.scripted_server import PATIENCE_SECONDS
 from tests.wording import mentions
 from zetcd.client.options import ClientOptions
-from zetcd.client.transport import EndpointNames, Transport, has_name
+from zetcd.client.transport import EndpointResolver, Transport, has_name
 from zetcd.common.name_lookup import NameLookups
 
 # This runs in a separate process, because the bug being tested for hangs the garbage collector.
@@ -76,7 +76,7 @@ def test_a_frame_can_be_read_after_its_connection_has_ended():
             assert transport.receive() == []
             member.send_multipart([routing_id, b"goaway"])
             member.close()
-            while not transport.loss():
+            while not transport.disconnect_reason():
                 assert zmq.select([transport.sockets[1]], [], [], PATIENCE_SECONDS)[0]
             assert transport.receive() == [b"goaway"]
         finally:
@@ -99,25 +99,25 @@ class NameServer:
         return self.addresses
 
 
-def looked_up(names: EndpointNames) -> str:
+def looked_up(names: EndpointResolver) -> str:
     assert select.select([names.lookups], [], [], PATIENCE_SECONDS)[0], "waited too long"
     return names.found()
 
 
 def test_every_address_is_tried_and_the_one_that_works_stays_first() -> None:
-    names = EndpointNames(NameLookups(NameServer("10.0.0.1", "fd00::1").resolve))
+    names = EndpointResolver(NameLookups(NameServer("10.0.0.1", "fd00::1").resolve))
     assert names.begin(ENDPOINT) == ""
     assert looked_up(names) == "tcp://10.0.0.1:2382"
     # After a failed attempt, the name is resolved again in case its address has changed.
     assert names.begin(ENDPOINT) == ""
     assert looked_up(names) == "tcp://[fd00::1]:2382"
-    names.works()
+    names.record_success()
     assert names.begin(ENDPOINT) == "tcp://[fd00::1]:2382"
 
 
 def test_a_silent_name_server_delays_one_attempt_only() -> None:
     server = NameServer("10.0.0.1")
-    names = EndpointNames(NameLookups(server.resolve))
+    names = EndpointResolver(NameLookups(server.resolve))
     names.begin(ENDPOINT)
     looked_up(names)
     server.answers.clear()
@@ -128,7 +128,7 @@ def test_a_silent_name_server_delays_one_attempt_only() -> None:
 
 
 def test_a_name_that_does_not_exist_is_named() -> None:
-    names = EndpointNames(NameLookups(NameServer().resolve))
+    names = EndpointResolver(NameLookups(NameServer().resolve))
     assert names.begin(ENDPOINT) == ""
     assert looked_up(names) == ""
     assert names.error == "cannot resolve db.test: db.test: not known"
@@ -137,4 +137,4 @@ def test_a_name_that_does_not_exist_is_named() -> None:
 @pytest.mark.parametrize("endpoint", ["tcp://10.0.0.1:1", "tcp://[fe80::1%lo]:1", "ipc:///run/x"])
 def test_addresses_and_files_are_not_looked_up(endpoint: str) -> None:
     assert not has_name(endpoint)
-    assert EndpointNames().begin(endpoint) == endpoint
+    assert EndpointResolver().begin(endpoint) == endpoint

@@ -27,7 +27,7 @@ from zetcd.commands.status import local_configs
 from zetcd.config import load_config
 from zetcd.errors import ConfigError, ExitCode
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
-from zetcd.supervision.status_query import NodeReply, ask
+from zetcd.supervision.status_query import NodeReply, query_status
 
 PATIENCE_SECONDS = 30.0
 ROOT = Path(__file__).parents[3]
@@ -151,7 +151,7 @@ def test_a_killed_node_is_shown_and_may_be_started_again_by_hand(cluster: LocalP
     cluster.start()
     cluster.wait_healthy()
     config = local_configs(cluster.directory)[1]
-    status = ask(config).status
+    status = query_status(config).status
     assert status is not None
     os.kill(status.pid, signal.SIGKILL)
     file = cluster.directory / "node1" / "config.toml"
@@ -342,7 +342,7 @@ def test_a_resized_terminal_is_cleared_and_drawn_again(
     console = Console(force_terminal=True, width=120, height=40, _environ={"TERM": "xterm"})
     monkeypatch.setattr("rich._console", console)
     with LiveView() as view:
-        view.say("a line above")
+        view.print_line("a line above")
         view.show([NodeReply("node0", None)], 0.0)
         assert clear not in capsys.readouterr().out
         console.size = (60, 40)

@@ -22,7 +22,7 @@ from zetcd.commands.status import (
 )
 from zetcd.config import Config
 from zetcd.supervision.node_status import CONTROL_NAME, ActorStatus, NodeStatus
-from zetcd.supervision.status_query import NodeReply, ask
+from zetcd.supervision.status_query import NodeReply, query_status
 
 RAFT = ActorStatus(
     "raft-0",
@@ -86,25 +86,25 @@ def supervisor(tmp_path: Path) -> Iterator[Callable[[bytes], Config]]:
 
 def test_asks_the_control_socket(supervisor: Callable[[bytes], Config]) -> None:
     config = supervisor(msgspec.json.encode(STATUS))
-    assert ask(config) == NodeReply("a", STATUS)
+    assert query_status(config) == NodeReply("a", STATUS)
 
 
 def test_an_answer_that_is_no_status_is_said_to_be_one(
     supervisor: Callable[[bytes], Config],
 ) -> None:
-    reply = ask(supervisor(b'{"error": "unknown command"}'))
+    reply = query_status(supervisor(b'{"error": "unknown command"}'))
     assert reply.status is None
     assert reply.reason.startswith("unexpected response: ")
 
 
 def test_a_node_that_never_ran_here(tmp_path: Path) -> None:
-    reply = ask(Config(name="a", runtime_dir=str(tmp_path)))
+    reply = query_status(Config(name="a", runtime_dir=str(tmp_path)))
     assert reply == NodeReply("a", None, f"not running: {tmp_path}/control does not exist")
 
 
 def test_a_node_that_was_killed(tmp_path: Path) -> None:
     (tmp_path / CONTROL_NAME).touch()
-    reply = ask(Config(name="a", runtime_dir=str(tmp_path)), seconds=0.05)
+    reply = query_status(Config(name="a", runtime_dir=str(tmp_path)), seconds=0.05)
     assert reply == NodeReply("a", None, reply.reason)
     assert mentions(reply.reason, "not running", "no process", f"{tmp_path}/control")
 

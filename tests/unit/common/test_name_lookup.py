@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from zetcd.common.name_lookup import NameAnswer, NameLookups, is_address, look_up, socket_address
+from zetcd.common.name_lookup import LookupResult, NameLookups, is_address, look_up, socket_address
 
 
 class NameServer:
@@ -42,9 +42,9 @@ def wait_for_lookups(name: str) -> None:
             assert not thread.is_alive()
 
 
-def next_answers(lookups: NameLookups) -> list[NameAnswer]:
+def next_answers(lookups: NameLookups) -> list[LookupResult]:
     assert select.select([lookups], [], [], 20)[0], "waited too long"
-    return lookups.answers()
+    return lookups.results()
 
 
 def test_a_lookup_that_hangs_costs_its_own_name_alone(server: NameServer) -> None:
@@ -52,10 +52,10 @@ def test_a_lookup_that_hangs_costs_its_own_name_alone(server: NameServer) -> Non
     for _ in range(100):
         lookups.start("slow")
     lookups.start("quick")
-    assert next_answers(lookups) == [NameAnswer("quick", ("10.0.0.7",))]
+    assert next_answers(lookups) == [LookupResult("quick", ("10.0.0.7",))]
     assert len(server.asked) <= 5 + 1, "more lookups would hang, too"
     server.released.set()
-    assert NameAnswer("slow", ("10.0.0.7",)) in next_answers(lookups)
+    assert LookupResult("slow", ("10.0.0.7",)) in next_answers(lookups)
     lookups.close()
 
 
@@ -75,10 +75,10 @@ def test_a_lookup_that_a_later_one_has_overtaken_says_nothing() -> None:
         pass
     lookups.start("moved")
     turns[1].set()
-    assert next_answers(lookups) == [NameAnswer("moved", ("10.0.0.1",))]
+    assert next_answers(lookups) == [LookupResult("moved", ("10.0.0.1",))]
     turns[0].set()
     wait_for_lookups("moved")
-    assert lookups.answers() == []
+    assert lookups.results() == []
     lookups.close()
 
 
@@ -86,7 +86,7 @@ def test_a_name_without_an_address_says_why_and_what_was_known_stays(server: Nam
     lookups = NameLookups(server.resolve)
     lookups.known["unknown"] = ("10.0.0.8",)
     lookups.start("unknown")
-    assert next_answers(lookups) == [NameAnswer("unknown", (), "Name or service not known")]
+    assert next_answers(lookups) == [LookupResult("unknown", (), "Name or service not known")]
     assert lookups.known == {"unknown": ("10.0.0.8",)}
     lookups.close()
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.core.standby import Clients, clients_of, switch
+from zetcd.core.standby import ClientMode, client_mode, switch
 from zetcd.messages.standby import Phase, StandbyRecord, SwitchRequest
 from zetcd.messages.standby import SwitchAction as Do
 
@@ -61,9 +61,9 @@ def test_force_promotes_in_any_phase():
 def test_clients_are_passed_only_by_a_current_standby_that_was_never_promoted():
     promoted = after(STANDBY, HOLD, *CONFIRMS, PROMOTE)
     demoted = after(promoted, *(SwitchRequest(each, 2, PEER, 40) for each in (Do.HOLD, Do.DEMOTE)))
-    assert clients_of(STANDBY, is_current=True) is Clients.PASSED
-    assert clients_of(STANDBY, is_current=False) is Clients.WAITING
+    assert client_mode(STANDBY, is_current=True) is ClientMode.PASSED
+    assert client_mode(STANDBY, is_current=False) is ClientMode.WAITING
     for record in (PRIMARY, after(STANDBY, HOLD), after(STANDBY, HOLD, ABANDON)):
-        assert clients_of(record, is_current=True) is Clients.WAITING
+        assert client_mode(record, is_current=True) is ClientMode.WAITING
     for record in (promoted, demoted):
-        assert clients_of(record, is_current=True) is Clients.SERVED
+        assert client_mode(record, is_current=True) is ClientMode.SERVED

@@ -34,9 +34,9 @@ from zetcd.messages.node import (
     ApplyReached,
     ApplyWait,
     Defragment,
-    LeaderAnswer,
     LeaderInfo,
     LeaderRequest,
+    LeaderResponse,
     MemberTable,
     Origin,
     Propose,
@@ -150,7 +150,7 @@ class Stage:
 
     def restart(self, role: ActorRole) -> None:
         """Notify the gateway that the actor with this role has restarted."""
-        self.gateway.neighbour_started(role, self.now)
+        self.gateway.on_actor_started(role, self.now)
         self.gateway.check()
 
     # --- clients ----------------------------------------------------------------------------------
@@ -284,7 +284,7 @@ class Stage:
     def answer_questions(self, request: LeaderRequest, *bodies: Message, error: int = 0) -> None:
         origin = Origin(NODE, ActorRole.GATEWAY, 0, 9)
         body = b"" if error else encode(tuple(msgspec.Raw(encode(each)) for each in bodies))
-        self.step_node(LeaderAnswer(origin, request.request_id, body, error))
+        self.step_node(LeaderResponse(origin, request.request_id, body, error))
 
 
 def decoded(frame: bytes) -> tuple[FrameHeader, object]:

@@ -19,8 +19,8 @@ from zetcd.errors import (
     Timeout,
     UserEmpty,
 )
-from zetcd.gateway.audit.lines import described
-from zetcd.gateway.reads.turn import Moment, RevisionTimes
+from zetcd.gateway.audit.lines import describe_request
+from zetcd.gateway.reads.turn import RevisionBounds, RevisionTimes
 from zetcd.messages.auth import Permission, PermissionType, RoleGrantPermissionRequest
 from zetcd.messages.browse import (
     Child,
@@ -33,7 +33,7 @@ from zetcd.messages.browse import (
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.messages.limits import BudgetLimitSetRequest, Limit, LimitSetRequest
-from zetcd.messages.node import AuthChanged, OverviewAnswer, OverviewQuery
+from zetcd.messages.node import AuthChanged, OverviewQuery, OverviewResult
 
 LEASES = [LeaseGrantRequest(60, number) for number in (7, 8, 9)]
 PUTS = [
@@ -68,7 +68,7 @@ def test_without_a_user_an_overview_has_only_the_verdict(client, needs_user):
     stage = guarded()
     request_id = stage.request(OverviewRequest(5), client)
     assert stage.turn().to_apply == [OverviewQuery(1, 5, needs_user)]
-    stage.step_node(OverviewAnswer(1, "{}"))
+    stage.step_node(OverviewResult(1, "{}"))
     stage.turn()
     assert stage.answer(request_id, client).overview == "{}"
 
@@ -102,8 +102,8 @@ def test_a_page_ends_within_the_budget_of_its_user(numbers):
 
 
 def test_an_audit_line_names_the_prefix_or_the_key():
-    assert described(ChildrenRequest(b"a/")) == {"request": "Children", "prefix": "a/"}
-    assert described(HistoryRequest(b"a")) == {"request": "History", "key": "a"}
+    assert describe_request(ChildrenRequest(b"a/")) == {"request": "Children", "prefix": "a/"}
+    assert describe_request(HistoryRequest(b"a")) == {"request": "History", "key": "a"}
 
 
 @pytest.mark.parametrize(
@@ -164,11 +164,11 @@ def test_a_change_has_the_times_between_which_it_was_applied():
     stage = guarded()
     for seconds in (0, 10):
         stage.now += seconds
-        stage.gateway.service.note_time()
+        stage.gateway.service.record_time()
     began = int(stage.options.wall_seconds())
     stage.change(PutRequest(b"ab", b"new"))
     stage.now += 2
-    stage.gateway.service.note_time()
+    stage.gateway.service.record_time()
     new, old = stage.do(HistoryRequest(b"ab")).changes
     assert (new.earliest, new.latest, old.earliest) == (began, began + 3, 0)
 
@@ -176,7 +176,7 @@ def test_a_change_has_the_times_between_which_it_was_applied():
 def test_old_times_get_coarser_and_stay_true():
     times = RevisionTimes()
     for second in range(1, 20_000):
-        times.note(second, second, has_leader=True)
+        times.record(second, second, has_leader=True)
     for revision in range(1, 20_000, 7):
         earliest, latest = times.between(revision)
         assert earliest <= revision <= latest
@@ -186,7 +186,7 @@ def test_old_times_get_coarser_and_stay_true():
 def test_without_a_leader_the_earliest_time_does_not_advance():
     times = RevisionTimes()
     for second, revision, has_leader in ((1, 5, True), (9, 5, True), (90, 5, False), (99, 6, True)):
-        times.note(revision, second, has_leader=has_leader)
+        times.record(revision, second, has_leader=has_leader)
     assert times.between(6) == (9, 100)
 
 
@@ -194,23 +194,23 @@ def test_a_time_lies_between_the_revisions_that_were_sampled_around_it():
     times = RevisionTimes()
     assert times.at(100) is None
     for second, revision in ((100, 7), (110, 7), (112, 9), (120, 9)):
-        times.note(revision, second, has_leader=True)
+        times.record(revision, second, has_leader=True)
     found = {second: times.at(second) for second in (100, 101, 110, 111, 113, 121)}
     assert found == {
-        100: Moment(0, 7, 101),
-        101: Moment(7, 7, 101),
-        110: Moment(7, 7, 101),
-        111: Moment(7, 9, 101),
-        113: Moment(9, 9, 101),
-        121: Moment(9, 0, 101),
+        100: RevisionBounds(0, 7, 101),
+        101: RevisionBounds(7, 7, 101),
+        110: RevisionBounds(7, 7, 101),
+        111: RevisionBounds(7, 9, 101),
+        113: RevisionBounds(9, 9, 101),
+        121: RevisionBounds(9, 0, 101),
     }
 
 
 def test_a_member_that_was_cut_off_does_not_claim_that_nothing_changed():
     times = RevisionTimes()
     for second, revision in ((100, 7), (110, 7), (150, 7), (160, 90), (170, 90)):
-        times.note(revision, second, has_leader=second != 150)
-    assert times.at(140) == Moment(7, 90, 101)
+        times.record(revision, second, has_leader=second != 150)
+    assert times.at(140) == RevisionBounds(7, 90, 101)
 
 
 LONG = b"m" * 500

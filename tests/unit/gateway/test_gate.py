@@ -27,7 +27,7 @@ from zetcd.errors import (
     Unhealthy,
     UserEmpty,
 )
-from zetcd.health.serving import Need
+from zetcd.health.serving import Requirement
 from zetcd.messages.auth import UserListRequest
 from zetcd.messages.browse import ChildrenRequest
 from zetcd.messages.client import ErrorBody, FrameType, pack_frame
@@ -235,7 +235,7 @@ def test_a_new_log_serves_once_it_has_a_read_index_even_without_a_vote():
     stage.hello()
     stage.step_node(LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, is_recovering=True, serves_from=None))
     read, admitted = stage.request_and_turn(LOCAL), []
-    stage.gateway.service.gate.admit(Need.CURRENT, stage.now, admitted.append)
+    stage.gateway.service.gate.admit(Requirement.CURRENT, stage.now, admitted.append)
     assert not admitted
     stage.commit(entry_of(PutRequest(b"a", b"1")))
     stage.confirm()
@@ -246,7 +246,7 @@ def test_a_new_log_serves_once_it_has_a_read_index_even_without_a_vote():
 def test_whoever_waits_at_the_gate_is_told_at_the_deadline(stage):
     stage.step_node(LeaderInfo(TERM, NODE, Role.LEADER, serves_from=9))
     gate, told = stage.gateway.service.gate, []
-    gate.admit(Need.CURRENT, stage.now, told.append)
+    gate.admit(Requirement.CURRENT, stage.now, told.append)
     gate.confirm(stage.now, stage.now + 1, told.append, awaits_leader=True)
     stage.turn(60)
     stage.confirm()
@@ -280,7 +280,7 @@ def test_a_member_that_serves_no_data_is_alive_and_not_ready(serves_from, contra
 def test_a_contradicted_member_that_has_ended_its_streams_is_not_stopping():
     stage = EtcdStage()
     stage.step_node(LeaderInfo(TERM, 0, Role.FOLLOWER, contradiction="it has other entries"))
-    stage.gateway.say_goodbye()
+    stage.gateway.close_clients()
     assert probe(stage, "/livez") == b"ok\n"
     assert b"other entries" in probe(stage, "/readyz/serializable_read")
 

@@ -2,17 +2,17 @@ from __future__ import annotations
 
 from tests.unit.gateway.stage import NODE, Stage
 from zetcd.errors import RequestTooManyRequests, UnknownError
-from zetcd.gateway.leader_questions import OPEN_SECONDS, QUESTIONS_PER_MESSAGE_MAX
+from zetcd.gateway.leader_questions import OPEN_SECONDS, REQUESTS_PER_MESSAGE_MAX
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
-from zetcd.messages.node import ActorRole, LeaderAnswer, Origin
+from zetcd.messages.node import ActorRole, LeaderResponse, Origin
 
 
 def test_many_questions_are_divided_among_messages() -> None:
     stage = Stage()
     stage.hello()
-    for lease_id in range(1, QUESTIONS_PER_MESSAGE_MAX + 2):
+    for lease_id in range(1, REQUESTS_PER_MESSAGE_MAX + 2):
         stage.request(LeaseKeepAliveRequest(lease_id))
     stage.turn()
     assert len(stage.questions()) == 2
@@ -40,7 +40,7 @@ def test_a_question_that_is_left_open_holds_up_no_other() -> None:
     for _ in range(2):
         body = encode((None, two))
         stage.step_node(
-            LeaderAnswer(origin, question.request_id, body, RequestTooManyRequests.number)
+            LeaderResponse(origin, question.request_id, body, RequestTooManyRequests.number)
         )
     stage.turn()
     assert stage.answer(second).id == 2
@@ -57,7 +57,7 @@ def test_an_answer_to_nothing_is_ignored() -> None:
     stage = Stage()
     stage.hello()
     origin = Origin(NODE, ActorRole.GATEWAY, 0, 9)
-    stage.step_node(LeaderAnswer(origin, 12345, b"\x90"))
+    stage.step_node(LeaderResponse(origin, 12345, b"\x90"))
     stage.turn()
     assert not stage.received()
 

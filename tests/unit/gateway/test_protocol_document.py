@@ -10,7 +10,7 @@ import pytest
 
 from protocol.tables import FILE, SCHEMA
 from tools.protocol.schema import CLASSES, fields
-from zetcd.api.calls import Repeated, kinds_with
+from zetcd.api.calls import RetryPolicy, kinds_with
 from zetcd.errors import BY_NUMBER, RetryClass
 from zetcd.gateway.native import gateway
 from zetcd.messages import client
@@ -34,14 +34,14 @@ INTERNAL: Final = {
     "ExtendedLimitSetRequest",
     "BudgetLimitSetRequest",
     "Role",
-    "StoredUse",
+    "StoredUsage",
     "User",
     "PublishRequest",
     "RevisionBumpRequest",
     "LeaseExpireRequest",
     "LeaseCheckpoint",
     "LeaseCheckpointRequest",
-    *("Flow", "GatewayTraffic", "MemberTraffic", "TopAnswer", "TopQuery", "TrafficQuery", "Usage"),
+    *("Flow", "GatewayTraffic", "MemberTraffic", "TopResult", "TopQuery", "TrafficQuery", "Usage"),
     *("StorePressure", "WriteSpan"),
 }
 
@@ -86,7 +86,7 @@ def test_requests_are_answered_and_repeated_as_the_schema_says() -> None:
     repeated = {each["request"]: each["repeat"] for each in requests if each["repeat"] != "never"}
     assert repeated.pop("TxnRequest") == "if it has ranges only"
     # The replicator calls are available only over gRPC, so the schema does not include them.
-    native = [each for each in kinds_with(Repeated.ALWAYS) if each in get_args(UnaryRequest)]
+    native = [each for each in kinds_with(RetryPolicy.ALWAYS) if each in get_args(UnaryRequest)]
     assert repeated == {each.__name__: "always" for each in native}
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.gateway.stage import ALICE, BOB, Stage, options_of
 from zetcd.errors import Compacted, FutureRev
-from zetcd.gateway.read_server import TURN_COST_MAX
+from zetcd.gateway.read_server import ITERATION_COST_MAX
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameHeader, FrameType, pack_frame
 from zetcd.messages.cluster import (
@@ -232,7 +232,7 @@ def test_a_cancelled_answer_stops() -> None:
 
 
 def test_a_turn_reads_a_bounded_amount() -> None:
-    stage = filled(TURN_COST_MAX // 4, 10)
+    stage = filled(ITERATION_COST_MAX // 4, 10)
     ids = [stage.request(EVERYTHING) for _ in range(20)]
     turns = 0
     while not all(stage.has_answer(each) for each in ids):

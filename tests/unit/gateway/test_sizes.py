@@ -7,13 +7,13 @@ import pytest
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import BOB
 from tests.unit.gateway.test_browse import guarded, pages
-from zetcd.api.sizes import Largest
+from zetcd.api.sizes import LargestChildren
 from zetcd.config.sections import GatewayConfig
 from zetcd.core.mvcc.budget import Meter
 from zetcd.core.mvcc.view import View
 from zetcd.errors import Compacted, FutureRev, InvalidArgument, PermissionDenied, UserEmpty
 from zetcd.gateway.reads.sizes import measure_children
-from zetcd.gateway.reads.turn import Turn
+from zetcd.gateway.reads.turn import ReadIteration
 from zetcd.messages.browse import ChildSize, SearchRequest, SizesRequest
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.limits import Budget, BudgetLimitSetRequest, Limit
@@ -21,7 +21,7 @@ from zetcd.messages.limits import Budget, BudgetLimitSetRequest, Limit
 
 def steps_of(stage, request):
     """Yield the steps that produce one page, running each in a separate read transaction."""
-    turn = Turn(GatewayConfig())
+    turn = ReadIteration(GatewayConfig())
     steps = measure_children(turn, request, Meter(Budget()), [(b"\0", None)])
     while True:
         with stage.backend.read() as transaction:
@@ -81,7 +81,7 @@ def test_many_children_come_in_small_pages_and_later_pages_leave_out_the_small_o
     stage.fill(2_000)
     stage.store([PutRequest(b"k001500", bytes(50))])
     assert sum(len(page["children"]) for page in pages(stage, "sizes", {})) == 2_000
-    largest, listed = Largest(SizesRequest(), 2), []
+    largest, listed = LargestChildren(SizesRequest(), 2), []
     while largest.request:
         *_, last = steps_of(stage, largest.request)
         largest.add(last.response)

@@ -11,17 +11,17 @@ import uvloop
 
 from zetcd.common.defects import Defects
 from zetcd.gateway.transport.http import (
-    HttpAnswer,
     HttpEvent,
     HttpOptions,
     HttpRequest,
+    HttpResponse,
     HttpTransport,
-    Surface,
+    ListenerKind,
 )
 from zetcd.gateway.transport.http_server import HttpServer
 
 REQUEST = b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"
-ANSWER = HttpAnswer(200, "text/plain", b"metrics")
+ANSWER = HttpResponse(200, "text/plain", b"metrics")
 PATIENCE_SECONDS = 20.0
 
 
@@ -50,10 +50,10 @@ async def started(
     loop = asyncio.get_running_loop()
     # As in the gateway, an error on one socket must not affect anything else.
     loop.set_exception_handler(lambda _loop, _context: None)
-    transport = HttpTransport({}, {each: frozenset({"/metrics"}) for each in Surface}, options)
+    transport = HttpTransport({}, {each: frozenset({"/metrics"}) for each in ListenerKind}, options)
     server = HttpServer(transport, application, loop=loop)
     listener = socket.create_server(("127.0.0.1", 0))
-    await server.listen_on(listener, Surface.CLIENT)
+    await server.listen_on(listener, ListenerKind.CLIENT)
     return server, transport, listener
 
 

@@ -56,7 +56,7 @@ def test_a_serializable_reader_stays():
 @pytest.mark.parametrize(("age", "code"), [(1, Code.UNAVAILABLE), (60, IsStandby.code)])
 def test_clientv3_repeats_a_write_only_just_after_an_exchange(age, code):
     stage = standby(EtcdStage())
-    stage.gateway.note_demotion(stage.now - age)
+    stage.gateway.record_demotion(stage.now - age)
     peer = stage.peer()
     peer.send(headers(1, header_block("/etcdserverpb.KV/Put", (b"client-api-version", b"3.7"))))
     peer.send(data(1, message(PUT.SerializeToString()), is_last=True))

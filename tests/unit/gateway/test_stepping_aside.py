@@ -28,13 +28,13 @@ GET = pb.RangeRequest(key=b"k")
 
 
 def step_aside(stage, reason="it lags"):
-    stage.gateway.service.standing.aside_reason = reason
-    stage.gateway.follow_standing(stage.now)
+    stage.gateway.service.serving_state.aside_reason = reason
+    stage.gateway.update_redirection(stage.now)
 
 
 def repair(stage, part="store"):
-    stage.gateway.service.standing.repaired_part = part
-    stage.gateway.follow_standing(stage.now)
+    stage.gateway.service.serving_state.repaired_part = part
+    stage.gateway.update_redirection(stage.now)
 
 
 def begin_as_clientv3(stage, path, request, *, is_last=True):

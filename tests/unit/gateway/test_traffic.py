@@ -16,12 +16,12 @@ from zetcd.gateway import traffic_report
 from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.traffic import CALL_BYTES, Traffic, _put_key
+from zetcd.gateway.traffic import CALL_BYTES, TrafficSampler, _put_key
 from zetcd.health.top import from_json
-from zetcd.health.top.flows import summed, total_of
+from zetcd.health.top.flows import sum_by_key, total_of
 from zetcd.messages.kv import PutRequest, RangeRequest, TxnRequest
 from zetcd.messages.node import AuthChanged, LeaderInfo, Role
-from zetcd.messages.top import MemberTraffic, TopAnswer, TopQuery, TopRequest
+from zetcd.messages.top import MemberTraffic, TopQuery, TopRequest, TopResult
 
 
 def report(stage):
@@ -69,7 +69,7 @@ def test_the_etcd_gateway_counts_what_it_sends():
 
 
 def test_a_flood_is_estimated_from_few_samples_and_rare_large_requests_are_seen():
-    traffic = Traffic(FailureLog())
+    traffic = TrafficSampler(FailureLog())
     small = Pending(None, 1, PutRequest(b"small/1"), started=0, deadline=1, body_bytes=100)
     large = Pending(None, 1, PutRequest(b"large/1"), started=0, deadline=1, body_bytes=10**6)
     samples = 0
@@ -81,7 +81,9 @@ def test_a_flood_is_estimated_from_few_samples_and_rare_large_requests_are_seen(
                 traffic.sample_call(pending)
                 samples += 1
     traffic.advance(60, has_users=False)
-    found = summed((key[2], usage) for _, each in traffic.periods for key, usage in each.items())
+    found = sum_by_key(
+        (key[2], usage) for _, each in traffic.periods for key, usage in each.items()
+    )
     assert found[b"small/"].calls == pytest.approx(180_000, rel=0.15)
     assert found[b"small/"].is_estimated
     assert found[b"large/"].received_bytes == pytest.approx(60 * 10**6, rel=0.5)
@@ -157,7 +159,7 @@ def test_top_needs_no_leader_and_does_not_count_itself():
     stage.hello()
     request_id = stage.request(TopRequest())
     assert stage.turn().to_apply == [TopQuery()]
-    stage.step_node(TopAnswer((MemberTraffic("node0", (report(stage),)),)))
+    stage.step_node(TopResult((MemberTraffic("node0", (report(stage),)),)))
     stage.turn()
     found = from_json(stage.answer(request_id).top)
     assert (found.members, found.total.calls, found.advice.command) == (("node0",), 0, "")

@@ -17,7 +17,7 @@ from zetcd.errors import (
     UnknownError,
 )
 from zetcd.gateway.audit.audit import Audit
-from zetcd.gateway.audit.backlog import Backlog
+from zetcd.gateway.audit.backlog import AuditBacklog
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.write_check import IDLE_SECONDS
 from zetcd.health.verdict.evidence import Cause
@@ -150,7 +150,7 @@ def test_a_full_store_is_found_without_raising_the_alarm():
 
 
 def test_a_required_audit_log_is_checked_without_a_line():
-    backlog, lines = Backlog(is_required=True), []
+    backlog, lines = AuditBacklog(is_required=True), []
     audit = Audit(
         "node0", read_share=1, random=lambda: 0.0, wall_seconds=lambda: 0.0, backlog=backlog
     )

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.health.aside import CATCHING_UP, STALLED, AsideRule, Progress, serves
+from zetcd.health.aside import (
+    CATCHING_UP,
+    STALLED,
+    MemberProgress,
+    StepAsidePolicy,
+    can_take_clients,
+)
 from zetcd.messages.health import MemberReport
 
 _STEP = 0.05
@@ -14,7 +20,7 @@ class Member:
     """A simulated member whose cluster commits ten entries per step."""
 
     def __init__(self) -> None:
-        self.rule = AsideRule(1.0)
+        self.rule = StepAsidePolicy(1.0)
         self.applied = self.cluster = 100
         self.run(1, speed=10)
 
@@ -24,7 +30,7 @@ class Member:
         for _ in range(round(seconds / _STEP)):
             self.cluster += 10
             self.applied = min(self.cluster, self.applied + speed)
-            progress = Progress(self.applied, self.cluster, self.cluster)
+            progress = MemberProgress(self.applied, self.cluster, self.cluster)
             self.rule.advance(progress._replace(**observed), _STEP)
             reasons.append(self.rule.reason)
         return reasons
@@ -33,9 +39,9 @@ class Member:
 def test_a_store_that_stands_still_steps_aside_after_three_seconds_until_it_has_caught_up():
     member = Member()
     assert not any(member.run(0.9, speed=0))
-    assert not member.rule.should_hand_over
+    assert not member.rule.should_transfer_leadership
     assert not any(member.run(0.3, speed=0))
-    assert member.rule.should_hand_over
+    assert member.rule.should_transfer_leadership
     assert not any(member.run(1.7, speed=0))
     assert member.run(0.3, speed=0)[-1] == STALLED
     assert all(member.run(60, speed=0))
@@ -98,10 +104,10 @@ def test_a_member_with_a_short_steady_delay_serves_again_but_does_not_lead():
     assert member.run(4, speed=0)[-1] == STALLED
     member.applied = member.cluster - 400
     assert not any(member.run(60, speed=10, waits_for_disk=True)[50:])
-    assert member.rule.should_hand_over
+    assert member.rule.should_transfer_leadership
 
 
 def test_a_member_that_lags_or_replays_is_no_alternative():
-    assert serves(MemberReport(1, "a", "0.4.0", applied=5))
-    assert not serves(MemberReport(1, "a", "0.4.0", applied=5, serves_from=6))
-    assert not serves(MemberReport(1, "a", "0.5.0", applied=5, is_lagging=True))
+    assert can_take_clients(MemberReport(1, "a", "0.4.0", applied=5))
+    assert not can_take_clients(MemberReport(1, "a", "0.4.0", applied=5, serves_from=6))
+    assert not can_take_clients(MemberReport(1, "a", "0.5.0", applied=5, is_lagging=True))

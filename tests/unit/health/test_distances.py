@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.health.distances import Distances
+from zetcd.health.distances import PeerTimings
 from zetcd.messages.health import Distance
 
 
 def measured(delays: list[tuple[float, float]], ahead: float) -> Distance:
     """Exchange reports using the given outbound and return delays. The other machine has a longer uptime."""
-    own, other, now = Distances(1), Distances(2), 5.0
+    own, other, now = PeerTimings(1), PeerTimings(2), 5.0
     for there, back in delays:
         other.received(1, own.times(now, now), now + there + 900, now + there + ahead)
         now += there + 0.4
         own.received(2, other.times(now + 900, now + ahead), now + back, now + back)
         now += back
-    (distance,) = own.measured()
+    (distance,) = own.measurements()
     return distance
 
 

@@ -8,53 +8,59 @@ from msgspec.structs import replace
 from tests.datadriven.health_text import NOW, described, view_of
 from zetcd.errors import RetryClass
 from zetcd.health import MemberState, Status, assess
-from zetcd.health.serving import Need, Obstacle, ServingState
+from zetcd.health.serving import Obstacle, Requirement, ServingState
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.messages.standby import Phase, StandbyRecord
 
 
 def standing_of(store_index: int | None = 5, **info) -> ServingState:
     standing = ServingState()
-    standing.note_raft(replace(LeaderInfo(2, 1, Role.FOLLOWER, serves_from=5), **info))
-    standing.note_store(store_index)
+    standing.record_raft(replace(LeaderInfo(2, 1, Role.FOLLOWER, serves_from=5), **info))
+    standing.record_store(store_index)
     return standing
 
 
 @pytest.mark.parametrize(
     ("standing", "allowed"),
     [
-        (standing_of(), set(Need)),
-        (standing_of(leader=0), set(Need) - {Need.QUORUM_NOW}),
-        (standing_of(4), {Need.STATUS, Need.FORWARDING, Need.VOTE}),
-        (standing_of(None), {Need.STATUS, Need.FORWARDING, Need.VOTE}),
-        (standing_of(serves_from=None, is_recovering=True), {Need.STATUS, Need.FORWARDING}),
-        (standing_of(is_learner=True), {Need.STATUS, Need.LOCAL, Need.READING, Need.QUORUM_NOW}),
-        (standing_of(contradiction="it has other entries"), {Need.STATUS}),
+        (standing_of(), set(Requirement)),
+        (standing_of(leader=0), set(Requirement) - {Requirement.QUORUM_NOW}),
+        (standing_of(4), {Requirement.STATUS, Requirement.FORWARDING, Requirement.VOTE}),
+        (standing_of(None), {Requirement.STATUS, Requirement.FORWARDING, Requirement.VOTE}),
+        (
+            standing_of(serves_from=None, is_recovering=True),
+            {Requirement.STATUS, Requirement.FORWARDING},
+        ),
+        (
+            standing_of(is_learner=True),
+            {Requirement.STATUS, Requirement.LOCAL, Requirement.READING, Requirement.QUORUM_NOW},
+        ),
+        (standing_of(contradiction="it has other entries"), {Requirement.STATUS}),
     ],
 )
-def test_what_a_member_may_answer(standing: ServingState, allowed: set[Need]) -> None:
-    assert {need for need in Need if standing.obstacle(need) is None} == allowed | {
-        Need.PRIMARY,
-        Need.CLIENTS,
+def test_what_a_member_may_answer(standing: ServingState, allowed: set[Requirement]) -> None:
+    assert {need for need in Requirement if standing.obstacle(need) is None} == allowed | {
+        Requirement.PRIMARY,
+        Requirement.CLIENTS,
     }
 
 
 def test_a_rebuilt_store_does_not_take_a_role_back() -> None:
     standing = standing_of()
-    standing.note_role(StandbyRecord(is_standby=True, phase=Phase.HELD), 8)
-    standing.note_role(StandbyRecord(), 7)
-    assert standing.obstacle(Need.PRIMARY) is Obstacle.HELD
-    standing.note_role(StandbyRecord(is_standby=True), 9)
-    assert standing.obstacle(Need.PRIMARY) is Obstacle.STANDBY
+    standing.record_role(StandbyRecord(is_standby=True, phase=Phase.HELD), 8)
+    standing.record_role(StandbyRecord(), 7)
+    assert standing.obstacle(Requirement.PRIMARY) is Obstacle.HELD
+    standing.record_role(StandbyRecord(is_standby=True), 9)
+    assert standing.obstacle(Requirement.PRIMARY) is Obstacle.STANDBY
 
 
 def test_neither_a_new_raft_nor_a_new_store_lowers_the_index() -> None:
     standing = standing_of(9)
-    standing.note_raft(LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None))
-    assert standing.obstacle(Need.LOCAL) is None
-    standing.note_raft(LeaderInfo(2, 0, Role.FOLLOWER, serves_from=3))
-    standing.note_store(8)
-    assert standing.obstacle(Need.LOCAL) is Obstacle.BEHIND
+    standing.record_raft(LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None))
+    assert standing.obstacle(Requirement.LOCAL) is None
+    standing.record_raft(LeaderInfo(2, 0, Role.FOLLOWER, serves_from=3))
+    standing.record_store(8)
+    assert standing.obstacle(Requirement.LOCAL) is Obstacle.BEHIND
 
 
 def test_only_the_refusals_of_learners_and_standbys_are_final() -> None:

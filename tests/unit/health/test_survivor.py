@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.health.survivor import LogRun, Source, StateCopy, plan_recovery, ranked
+from zetcd.health.survivor import LogRun, RecoverySource, StateCopy, plan_recovery, rank_survivors
 from zetcd.health.verdict import MemberHealth, MemberState
 from zetcd.health.verdict.survivors import survivor_step
 from zetcd.messages.recovery import Recoverable
@@ -27,7 +27,7 @@ from zetcd.messages.recovery import Recoverable
     ],
 )
 def test_only_entries_that_provably_follow_are_replayed(runs, index):
-    assert plan_recovery([StateCopy(10, 2, Source.STORE)], runs).recoverable.index == index
+    assert plan_recovery([StateCopy(10, 2, RecoverySource.STORE)], runs).recoverable.index == index
 
 
 def test_the_verdict_names_a_survivor_only_when_all_members_in_reach_have_reported():
@@ -45,10 +45,12 @@ def test_the_verdict_names_a_survivor_only_when_all_members_in_reach_have_report
 
 def test_a_copy_that_was_set_aside_is_used_only_if_it_reaches_further():
     log = LogRun(((1, 1),), 20)
-    for index, source in ((20, Source.LOG), (21, Source.STORE_SET_ASIDE)):
-        found = plan_recovery([StateCopy(index, 1, Source.STORE_SET_ASIDE)], [log], log_counts=True)
+    for index, source in ((20, RecoverySource.LOG), (21, RecoverySource.STORE_SET_ASIDE)):
+        found = plan_recovery(
+            [StateCopy(index, 1, RecoverySource.STORE_SET_ASIDE)], [log], log_counts=True
+        )
         assert found.recoverable.sources == (source,)
-        assert found.recoverable.is_intact == (source is Source.LOG)
+        assert found.recoverable.is_intact == (source is RecoverySource.LOG)
 
 
 @pytest.mark.parametrize(
@@ -65,7 +67,7 @@ def test_a_copy_that_was_set_aside_is_used_only_if_it_reaches_further():
     ],
 )
 def test_members_are_ranked(better, worse):
-    assert ranked({"empty": Recoverable(3, 1, 3), "worse": worse, "better": better}) == [
+    assert rank_survivors({"empty": Recoverable(3, 1, 3), "worse": worse, "better": better}) == [
         "better",
         "worse",
     ]

@@ -20,10 +20,10 @@ from zetcd.core.raft.membership import bootstrap_entries
 from zetcd.errors import DataDirMismatch, ExitCode, ForceRefused, NothingToRestore, WalCorruption
 from zetcd.messages.cluster import Member
 from zetcd.messages.kv import PutRequest
-from zetcd.messages.raft import ConfState, Life, LogEntry
+from zetcd.messages.raft import ConfState, LogEntry, LogIdentity
 from zetcd.offline.check import CheckOptions, CheckResult, check_member
 from zetcd.offline.check.log_check import LogContent, read_log
-from zetcd.offline.lone_member import BUMP_REVISION, LoneMember, make_lone
+from zetcd.offline.lone_member import BUMP_REVISION, ForcedCluster, force_single_member
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.runtime_directory import DataDirectory
 
@@ -44,7 +44,7 @@ def log_of(*members: Member) -> list[LogEntry]:
 
 def files_of(directory: Path, log: Sequence[LogEntry], commit: int = 10) -> MemberFiles:
     files = MemberFiles(directory)
-    files.write_log(log, commit=commit, life=Life(1))
+    files.write_log(log, commit=commit, life=LogIdentity(1))
     return files
 
 
@@ -69,7 +69,7 @@ def test_it_is_alone_with_everything_that_it_had(tmp_path: Path, applied: int) -
     files = files_of(tmp_path, log)
     if applied:
         files.write_store(log[:applied])
-    made = make_lone(files.paths)
+    made = force_single_member(files.paths)
     assert (made.cluster_id, made.member_id) == (CLUSTER_ID, MEMBER_ID)
     assert [each.id for each in made.removed] == [0xB2, 0xC3]
     if applied:
@@ -78,7 +78,7 @@ def test_it_is_alone_with_everything_that_it_had(tmp_path: Path, applied: int) -
     with closing(whole(files)) as content:
         assert [each for batch in content.entries(1, 20) for each in batch] == log
     before = files.segments()[-1].read_bytes()
-    assert make_lone(files.paths) == LoneMember(CLUSTER_ID, MEMBER_ID, ())
+    assert force_single_member(files.paths) == ForcedCluster(CLUSTER_ID, MEMBER_ID, ())
     assert files.segments()[-1].read_bytes() == before
 
 
@@ -104,14 +104,14 @@ def test_a_loss_of_power_leaves_it_as_it_was_or_alone(tmp_path: Path) -> None:
     files = files_of(tmp_path, log_of(*MEMBERS))
     path = files.segments()[-1]
     before = path.read_bytes()
-    make_lone(files.paths)
+    force_single_member(files.paths)
     after = path.read_bytes()
     changed = [place for place in range(len(after)) if after[place] != before[place]]
     for end in (changed[0] + 1, changed[len(changed) // 2], changed[-1]):
         path.write_bytes(after[:end] + before[end:])
         with closing(whole(files)) as content:
             assert content.index.last_index == 19
-        make_lone(files.paths)
+        force_single_member(files.paths)
         assert members_of(files) == ConfState((MEMBER_ID,))
 
 
@@ -120,7 +120,7 @@ def test_what_only_the_store_has_is_kept(tmp_path: Path) -> None:
     log = log_of(*MEMBERS)
     files = files_of(tmp_path, log[:15])
     files.write_store([*log[:14], *(entry(each, PutRequest(b"new"), term=2) for each in (15, 16))])
-    make_lone(files.paths)
+    force_single_member(files.paths)
     assert members_of(files) == ConfState((MEMBER_ID,))
     with closing(whole(files)) as content:
         assert (content.index.snapshot.index, content.index.snapshot.term) == (16, 2)
@@ -134,7 +134,7 @@ def refusal(files: MemberFiles, kind: type[Exception]) -> str:
     """Assert that the operation fails without modifying the log, and return the error message."""
     before = [each.read_bytes() for each in files.segments()]
     with pytest.raises(kind) as caught:
-        make_lone(files.paths)
+        force_single_member(files.paths)
     assert [each.read_bytes() for each in files.segments()] == before
     return str(caught.value)
 
@@ -155,12 +155,12 @@ def test_a_log_without_its_beginning_needs_a_checkpoint(tmp_path: Path) -> None:
     log = log_of(*MEMBERS)
     log += [entry(each, PutRequest(b"k", b"v" * 2000)) for each in range(20, 40)]
     files = MemberFiles(tmp_path)
-    files.write_log(log, commit=39, marks=[30], released=25, life=Life(1))
+    files.write_log(log, commit=39, marks=[30], released=25, life=LogIdentity(1))
     said = refusal(files, NothingToRestore)
     assert mentions(said, "missing", "A checkpoint at")
     assert str(files.paths.checkpoint_dir) in said
     files.write_checkpoint(log[:30])
-    make_lone(files.paths)
+    force_single_member(files.paths)
     assert members_of(files) == ConfState((MEMBER_ID,))
 
 
@@ -190,7 +190,7 @@ def test_members_that_could_serve_are_not_removed(tmp_path: Path) -> None:
         said = refusal(files, ForceRefused)
         assert f"other members are still running and would be removed: c ({url})" in said
         assert "stop them and try again" in said, "they may run without their data"
-    make_lone(files.paths)
+    force_single_member(files.paths)
 
 
 def test_the_command_says_what_it_did(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

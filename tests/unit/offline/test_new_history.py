@@ -20,7 +20,7 @@ from zetcd.errors import ExitCode, InvalidArgument
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.messages.raft import Greeting, History, HistoryOrigin, HistoryState
-from zetcd.offline.lone_member import make_lone
+from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.new_history import content_digest, dismiss
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history_state, write_history_state
@@ -69,7 +69,7 @@ def stored(files: MemberFiles) -> HistoryState:
 
 def test_a_forced_cluster_names_its_parent_and_where_it_left_it(tmp_path: Path) -> None:
     files = stopped(tmp_path, HistoryState(OWN))
-    make_lone(files.paths)
+    force_single_member(files.paths)
     forced = stored(files).history
     assert (forced.origin, forced.parent, forced.fork_index) == (HistoryOrigin.FORCED, 0xB, 19)
     assert forced.id not in (0, OWN.id)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of
-from zetcd.offline.overwritten import return_to_copy
+from zetcd.offline.overwritten import roll_back_to_copy
 
 
 def test_an_only_member_does_not_start_from_a_checkpoint_beyond_its_log(tmp_path):
@@ -11,7 +11,7 @@ def test_an_only_member_does_not_start_from_a_checkpoint_beyond_its_log(tmp_path
     files = files_of(tmp_path, log[:10])
     copied, later = files.write_checkpoint(log[:10]), files.write_checkpoint(log)
     for _ in range(2):
-        return_to_copy(files.paths)
+        roll_back_to_copy(files.paths)
         assert list(files.paths.checkpoint_dir.iterdir()) == [copied]
     (kept,) = files.paths.data_dir.glob("member/overwritten-*/*")
     assert kept.name == later.name
@@ -21,5 +21,5 @@ def test_a_member_that_a_leader_refills_keeps_such_a_checkpoint(tmp_path):
     log = log_of(*MEMBERS)
     files = files_of(tmp_path, log[:10])
     later = files.write_checkpoint(log)
-    return_to_copy(files.paths)
+    roll_back_to_copy(files.paths)
     assert later.exists()

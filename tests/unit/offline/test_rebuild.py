@@ -12,12 +12,12 @@ import pytest
 from tests.doubles.backend import MemoryBackend
 from tests.unit.offline.check.member_files import MAP_BYTES, MemberFiles, history
 from tests.wording import mentions
-from zetcd.commands.zetcdutl.files import opened
+from zetcd.commands.zetcdutl.files import open_snapshot
 from zetcd.commands.zetcdutl.main import run
 from zetcd.core.etcd_snapshot import Import, ImportOptions
 from zetcd.core.mvcc.state import load_state
 from zetcd.errors import ExitCode
-from zetcd.messages.raft import Life, LogEntry
+from zetcd.messages.raft import LogEntry, LogIdentity
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
@@ -47,7 +47,7 @@ def exported_revision(files: MemberFiles, *flags: str) -> int:
     assert run(["export", str(file), f"--data-dir={files.paths.data_dir}", *flags]) == ExitCode.OK
     assert [each.name for each in file.parent.iterdir()] == ["saved.db"]
     assert files.contents() == before
-    with opened(file, verifies=True, needs_digest=True) as reader:
+    with open_snapshot(file, verifies=True, needs_digest=True) as reader:
         importing = Import(reader, MemoryBackend(), ImportOptions())
         while (state := importing.step()) is None:
             pass
@@ -68,7 +68,7 @@ def test_the_log_has_what_the_store_lacks(
 ) -> None:
     files = MemberFiles(tmp_path / "member")
     # The last few entries are not known to be committed.
-    files.write_log(LOG, commit=LAST - 5, life=Life(1))
+    files.write_log(LOG, commit=LAST - 5, life=LogIdentity(1))
     files.write_store(LOG[:20] if case == "behind" else LOG)
     if case == "gone":
         shutil.rmtree(files.paths.store_dir)
@@ -152,8 +152,10 @@ def test_a_member_that_has_lost_its_data_exports_no_empty_file(
     assert not list(tmp_path.glob("out.db*"))
 
 
-@pytest.mark.parametrize("life", [Life(1), Life(1, is_mute=True, restored_revision=1)])
-def test_a_cluster_without_keys_is_exported(tmp_path: Path, life: Life) -> None:
+@pytest.mark.parametrize(
+    "life", [LogIdentity(1), LogIdentity(1, is_recovering=True, restored_revision=1)]
+)
+def test_a_cluster_without_keys_is_exported(tmp_path: Path, life: LogIdentity) -> None:
     files = MemberFiles(tmp_path / "member")
     files.write_log(LOG[:1], commit=1, life=life)
     assert exported_revision(files) == 1

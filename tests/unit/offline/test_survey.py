@@ -16,11 +16,11 @@ from tests.unit.offline.test_rebuild import exported_revision
 from zetcd.commands.zetcdutl.main import run
 from zetcd.core.raft.membership import bootstrap_entries
 from zetcd.errors import ExitCode, ForceRefused, WalCorruption
-from zetcd.health.survivor import Source
+from zetcd.health.survivor import RecoverySource
 from zetcd.messages.kv import PutRequest
-from zetcd.messages.raft import ConfState, Life
+from zetcd.messages.raft import ConfState, LogIdentity
 from zetcd.offline.check import CheckResult, check_member
-from zetcd.offline.lone_member import make_lone
+from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.stopped import defragment
 from zetcd.offline.survey import Survey
 from zetcd.runtime.files.damaged_files import set_aside, set_log_aside
@@ -60,7 +60,7 @@ def surveyed(files):
 
 
 def assert_forced_up_to(files, index):
-    assert make_lone(files.paths, bump=0, min_index=index).recovered.index == index
+    assert force_single_member(files.paths, bump=0, min_index=index).recovered.index == index
     assert members_of(files) == ConfState((MEMBER_ID,))
     assert surveyed(files).is_intact
     assert exported_revision(files) == revision_at(index)
@@ -69,23 +69,23 @@ def assert_forced_up_to(files, index):
 @pytest.mark.parametrize(
     ("base", "log"),
     [
-        (Source.STORE, Source.DAMAGED_LOG),
-        (Source.CHECKPOINT, Source.DAMAGED_LOG),
-        (Source.CHECKPOINT_SET_ASIDE, Source.LOG_SET_ASIDE),
-        (Source.STORE_SET_ASIDE, Source.LOG_SET_ASIDE),
+        (RecoverySource.STORE, RecoverySource.DAMAGED_LOG),
+        (RecoverySource.CHECKPOINT, RecoverySource.DAMAGED_LOG),
+        (RecoverySource.CHECKPOINT_SET_ASIDE, RecoverySource.LOG_SET_ASIDE),
+        (RecoverySource.STORE_SET_ASIDE, RecoverySource.LOG_SET_ASIDE),
     ],
 )
 def test_entries_after_the_damage_are_recovered(tmp_path, base, log):
     files = files_of(tmp_path, LOG, commit=LAST - 2)
     damage_entry(files, 10)
-    if log is Source.LOG_SET_ASIDE:
+    if log is RecoverySource.LOG_SET_ASIDE:
         files.replace_log(())
-    if base in (Source.STORE, Source.STORE_SET_ASIDE):
+    if base in (RecoverySource.STORE, RecoverySource.STORE_SET_ASIDE):
         files.write_store(LOG[:10])
         path = files.paths.store_dir / "data.mdb"
     else:
         path = files.write_checkpoint(LOG[:10])
-    if log is Source.LOG_SET_ASIDE:
+    if log is RecoverySource.LOG_SET_ASIDE:
         put_aside(files, path)
     found = surveyed(files)
     assert (found.index, found.sources, found.is_intact) == (LAST, (base, log), False)
@@ -111,7 +111,7 @@ def test_a_known_loss_must_be_accepted_and_a_larger_one_is_refused(tmp_path):
     assert (surveyed(files).index, surveyed(files).lost_entries) == (40, 20)
     assert "--min-index 40" in refusal(files, WalCorruption)
     with pytest.raises(ForceRefused):
-        make_lone(files.paths, min_index=41)
+        force_single_member(files.paths, min_index=41)
     assert_forced_up_to(files, 40)
 
 
@@ -128,10 +128,10 @@ def test_a_loss_of_unknown_size_must_be_accepted(tmp_path):
 def test_a_part_of_the_data_is_exported_only_on_request(tmp_path, damage):
     files, target = MemberFiles(tmp_path / "member"), tmp_path / "part.db"
     if damage == "checkpoint":
-        files.write_log(LOG, commit=LAST, marks=[50], released=45, life=Life(1))
+        files.write_log(LOG, commit=LAST, marks=[50], released=45, life=LogIdentity(1))
         files.write_checkpoint(LOG[:10])
     else:
-        files.write_log(LOG, commit=LAST, life=Life(1))
+        files.write_log(LOG, commit=LAST, life=LogIdentity(1))
         damage_entry(files, 11)
     if damage == "log set aside":
         files.replace_log(())
@@ -153,9 +153,9 @@ def test_a_single_member_gets_a_new_log(tmp_path):
     files = files_of(tmp_path, log, commit=LAST)
     files.write_checkpoint(log[:20])
     damage_entry(files, 10)
-    assert make_lone(files.paths, min_index=LAST).recovered.index == LAST
+    assert force_single_member(files.paths, min_index=LAST).recovered.index == LAST
     assert surveyed(files).is_intact
-    assert make_lone(files.paths).recovered is None
+    assert force_single_member(files.paths).recovered is None
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -174,7 +174,7 @@ def test_whatever_a_survey_shows_is_recovered(tmp_path, seed):
 
 def test_check_does_not_pass_a_store_that_cannot_catch_up(tmp_path):
     files = MemberFiles(tmp_path)
-    files.write_log(LOG, commit=LAST, marks=[50], released=45, life=Life(1))
+    files.write_log(LOG, commit=LAST, marks=[50], released=45, life=LogIdentity(1))
     files.write_store(())
     put_aside(files, files.write_checkpoint(LOG[:50]))
     assert part_of(check_member(files.paths), "store").verdict is CheckResult.CORRUPT

@@ -34,7 +34,7 @@ from zetcd.operator.spec import (
     Spec,
     template_of,
 )
-from zetcd.operator.world import Archive, Claim, MemberAnswer
+from zetcd.operator.world import Archive, Claim, MemberReport
 
 CRD = Path(__file__).parents[3] / "charts/zetcd-crds/templates/etcdclusters.yaml"
 NAMES = Names("main", "prod")
@@ -286,8 +286,8 @@ def test_metrics_give_the_archive_and_the_certificates_in_use():
         f'{expiry}{{listener="peer",file="cert-file"}} 5\n{expiry}{{listener="client",file="cert-file"}} 6\n'
         f'{expiry}{{listener="peer",file="trusted-ca-file"}} 1.8e9\n'
     )
-    wanted = MemberAnswer(archive=Archive(lag=3, gaps=1), leaf_expires=5, authority_expires=1.8e9)
-    assert read_metrics(MemberAnswer(), text) == wanted
+    wanted = MemberReport(archive=Archive(lag=3, gaps=1), leaf_expires=5, authority_expires=1.8e9)
+    assert read_metrics(MemberReport(), text) == wanted
 
 
 def handshake(tmp_path, server, client, host):
@@ -314,7 +314,7 @@ def test_certificates_work_across_a_change_of_authority_and_a_client_is_no_membe
 
     def authority(after):
         files = pki.new_authority(NAMES, now, after)
-        return files, pki.authority_of({"data": pki.encoded(files), "metadata": {}}).expires
+        return files, pki.authority_of({"data": pki.encode_files(files), "metadata": {}}).expires
 
     (old, first), side = (
         authority(0),
@@ -330,7 +330,7 @@ def test_certificates_work_across_a_change_of_authority_and_a_client_is_no_membe
     client = pki.new_bundle(
         WriteBundle("main-client", (first, second), True), NAMES, new, members, now
     )
-    bundle = pki.bundle_of({"data": pki.encoded(members), "metadata": {}}, is_of_members=True)
+    bundle = pki.bundle_of({"data": pki.encode_files(members), "metadata": {}}, is_of_members=True)
     assert (bundle.trusted, bundle.names) == ((first, second), hosts)
     for host in ("main.prod.svc", NAMES.host("main-7"), "10.0.0.7"):
         assert handshake(tmp_path, side(members), side(client), host) == "root"
@@ -340,7 +340,7 @@ def test_certificates_work_across_a_change_of_authority_and_a_client_is_no_membe
         handshake(tmp_path, peer, (*side(client)[:2], peer[2]), NAMES.host("main-7"))
     assert (
         pki.bundle_of(
-            {"data": pki.encoded(members | {"tls.key": client["tls.key"]})}, is_of_members=True
+            {"data": pki.encode_files(members | {"tls.key": client["tls.key"]})}, is_of_members=True
         )
         is None
     )

@@ -14,13 +14,13 @@ from zetcd.operator import manifests
 from zetcd.operator.actions import Adopt, CreateJob, CreatePod, OwnClaim, WriteBundle
 from zetcd.operator.decide import decide
 from zetcd.operator.effects import facts, pki
-from zetcd.operator.effects.act import Hands
+from zetcd.operator.effects.act import ActionExecutor
 from zetcd.operator.effects.admission import create_member_pod
 from zetcd.operator.effects.kube import KubeError
 from zetcd.operator.effects.observe import Observer
 from zetcd.operator.names import Names
 from zetcd.operator.spec import Restore, Source, Spec, template_of
-from zetcd.operator.world import Orphan, Waits
+from zetcd.operator.world import Orphan, Timeouts
 
 PROVIDED = {"mode": "Provided", "secrets": {"peer": "p", "server": "s", "client": "c"}}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -124,7 +124,7 @@ def test_both_services_get_the_address_families_and_no_pod_changes():
 def issued(hosts):
     """Return the contents of the member Secret and the client Secret."""
     authority = pki.new_authority(NAMES, time.time(), 0)
-    trusted = (pki.authority_of({"data": pki.encoded(authority), "metadata": {}}).expires,)
+    trusted = (pki.authority_of({"data": pki.encode_files(authority), "metadata": {}}).expires,)
     return [
         pki.new_bundle(WriteBundle(each, trusted, True, hosts), NAMES, authority, {}, time.time())
         for each in (NAMES.member_secret, NAMES.client_secret)
@@ -139,7 +139,7 @@ def test_certificates_have_the_full_names_and_addresses_of_ipv6(tmp_path):
     for host in (*full, "::1", "fd00::7"):
         assert handshake(tmp_path, *sides, host) == "root"
     # If the names did not round-trip, the certificates would be reissued on every reconcile pass.
-    secret = {"data": pki.encoded(members), "metadata": {}}
+    secret = {"data": pki.encode_files(members), "metadata": {}}
     assert pki.bundle_of(secret, is_of_members=True).names == hosts
 
 
@@ -173,7 +173,7 @@ def observed(new_client, wait):
         observer, owner = Observer(client, "prod", "main"), owner_of(spec)
         resource = {"metadata": {"name": "main", "namespace": "prod", "uid": owner.uid}}
         secrets = wait(observer.secrets(owner.names))
-        return wait(observer.objects(resource, spec, owner, secrets, Waits()))
+        return wait(observer.objects(resource, spec, owner, secrets, Timeouts()))
 
     return observe
 
@@ -187,7 +187,7 @@ def test_provided_certificates_are_checked_and_never_written(apiserver, observed
     spec = spec_with(tls=PROVIDED)
 
     def provide(hosts):
-        data = pki.encoded(issued(hosts)[0])
+        data = pki.encode_files(issued(hosts)[0])
         for name in "psc":
             apiserver.put({"kind": "Secret", "metadata": {"name": name}, "data": data})
 
@@ -226,7 +226,7 @@ def test_what_an_earlier_resource_has_left_ends_with_the_new_one(
     apiserver.put({"kind": "Service", "metadata": own, "spec": {}})
     world = observed(SPEC)
     assert [(each.kind, each.name) for each in world.orphans] == left
-    hands = Hands(new_client(), None, OWNER, world, version="", secrets={})
+    hands = ActionExecutor(new_client(), None, OWNER, world, version="", secrets={})
     resource = {"name": "main", "uid": OWNER.uid}
     for meanwhile in ({"deletionTimestamp": "2026-01-01T00:00:00Z"}, {"uid": "next"}):
         apiserver.put({"kind": "EtcdCluster", "metadata": resource | meanwhile})

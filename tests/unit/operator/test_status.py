@@ -5,14 +5,14 @@ import pytest
 from tests.compatibility.operator_record import RECORD
 from zetcd.operator.actions import Save, State
 from zetcd.operator.effects import facts
-from zetcd.operator.effects.act import Hands, write_status
+from zetcd.operator.effects.act import ActionExecutor, write_status
 from zetcd.operator.effects.kube import KubeError
 from zetcd.operator.manifests import Owner
 from zetcd.operator.names import Names
 from zetcd.operator.report import bare_status, with_failure
-from zetcd.operator.world import World
+from zetcd.operator.world import ObservedState
 
-WORLD = World(now=1, name="main", namespace="prod", uid="uid", spec=RECORD.accepted)
+WORLD = ObservedState(now=1, name="main", namespace="prod", uid="uid", spec=RECORD.accepted)
 STATUS = bare_status(State.STUCK, "", None)
 
 
@@ -32,7 +32,9 @@ def save(kube, resource):
         Owner(Names("main", "prod"), "uid", ""),
         resource["metadata"]["resourceVersion"],
     )
-    return Hands(kube, None, owner, WORLD, version=version, secrets={}).perform(Save(RECORD))
+    return ActionExecutor(kube, None, owner, WORLD, version=version, secrets={}).perform(
+        Save(RECORD)
+    )
 
 
 def test_a_report_leaves_a_record_that_was_saved_in_the_same_pass(kube, wait):

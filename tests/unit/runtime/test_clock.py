@@ -16,11 +16,11 @@ def test_the_system_clock_never_goes_back() -> None:
 
 def test_only_work_counts_as_work() -> None:
     clock: Clock = SystemClock()
-    began, worked = clock.now(), clock.worked()
-    while clock.worked() - worked < 0.01:
+    began, worked = clock.now(), clock.cpu_seconds()
+    while clock.cpu_seconds() - worked < 0.01:
         pass
     assert clock.now() - began >= 0.0099
-    assert ManualClock(5.0).worked() == 0.0
+    assert ManualClock(5.0).cpu_seconds() == 0.0
 
 
 def test_a_manual_clock_moves_only_when_told_to() -> None:

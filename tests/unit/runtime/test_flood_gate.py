@@ -35,27 +35,27 @@ def test_new_connections_wait_and_others_are_served(end):
         socket.create_connection(listener.getsockname()) as earlier,
         listener.accept()[0] as accepted,
     ):
-        gate.note_read(FULL, FULL)
-        gate.note_read(FULL, FULL)
+        gate.record_read(FULL, FULL)
+        gate.record_read(FULL, FULL)
         assert is_accepted(listener, 60)
         with grown(64 * MIB) as memory:
             try:
-                gate.note_read(FULL, FULL)
+                gate.record_read(FULL, FULL)
                 assert not is_accepted(listener, 0.05)
                 earlier.sendall(b"x")
                 assert accepted.recv(1) == b"x"
                 if end == "memory is free":
                     memory.close()
-                gate.note_read(FULL if memory.closed else 1, FULL)
+                gate.record_read(FULL if memory.closed else 1, FULL)
                 assert is_accepted(listener, 60)
             finally:
-                gate.note_read(0, FULL)
+                gate.record_read(0, FULL)
 
 
 def test_growth_is_no_flood_if_the_socket_was_empty_meanwhile():
     gate = FloodGate(16 * MIB)
-    gate.note_read(FULL, FULL)
+    gate.record_read(FULL, FULL)
     with grown(64 * MIB):
-        gate.note_read(1, FULL)
-        gate.note_read(FULL, FULL)
+        gate.record_read(1, FULL)
+        gate.record_read(FULL, FULL)
         assert not gate.is_closed

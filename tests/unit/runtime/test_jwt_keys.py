@@ -89,7 +89,7 @@ class Files:
         new.replace(file)
         self.now += 1
         for tokens in self._made:
-            tokens.follow_files()
+            tokens.reload_if_changed()
 
 
 @pytest.fixture

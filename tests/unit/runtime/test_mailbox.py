@@ -23,7 +23,7 @@ from zetcd.runtime.mailbox import (
     OUTBOX_MESSAGES_MAX,
     Address,
     Mailbox,
-    Received,
+    ReceivedMessage,
     ZmqMailbox,
     socket_path,
 )
@@ -119,9 +119,9 @@ def wait_until(is_done, box):
     )
 
 
-def receive(box: Mailbox, count: int) -> list[Received]:
+def receive(box: Mailbox, count: int) -> list[ReceivedMessage]:
     """Return the next ``count`` messages."""
-    received: list[Received] = []
+    received: list[ReceivedMessage] = []
 
     def is_done() -> bool:
         received.extend(box.receive(count - len(received)))
@@ -131,9 +131,9 @@ def receive(box: Mailbox, count: int) -> list[Received]:
     return received
 
 
-def introduce(one: Mailbox, other: Mailbox) -> list[Received]:
+def introduce(one: Mailbox, other: Mailbox) -> list[ReceivedMessage]:
     """Wait until both mailboxes have completed the handshake, and return the messages received."""
-    received: list[Received] = []
+    received: list[ReceivedMessage] = []
 
     def is_done() -> bool:
         received.extend((*one.receive(9), *other.receive(9)))
@@ -143,7 +143,7 @@ def introduce(one: Mailbox, other: Mailbox) -> list[Received]:
     return received
 
 
-def ids(received: list[Received]) -> list[int]:
+def ids(received: list[ReceivedMessage]) -> list[int]:
     return [each.message.request_id for each in received if isinstance(each.message, ReadIndex)]
 
 
@@ -160,7 +160,7 @@ def test_neighbours_learn_of_each_other_whoever_starts_first(node: ZmqNode | Mem
     wal = node.start(WAL, 5, RAFT)
     hellos = introduce(raft, wal)
     # Each side receives exactly one Hello, even though more than one is sent.
-    assert sorted(hellos) == [Received(RAFT, 4, Hello()), Received(WAL, 5, Hello())]
+    assert sorted(hellos) == [ReceivedMessage(RAFT, 4, Hello()), ReceivedMessage(WAL, 5, Hello())]
     assert (raft.incarnation_of(WAL), wal.incarnation_of(RAFT)) == (5, 4)
     assert raft.send(WAL, ReadIndex(1))
     assert receive(wal, 1)[0].message == ReadIndex(1)
@@ -228,7 +228,7 @@ def test_a_new_incarnation_gets_nothing_that_was_meant_for_the_old(
     new = node.start(WAL, 3, RAFT)
     # Messages sent to the old incarnation before its death is detected are lost.
     raft.send(WAL, ReadIndex(2))
-    assert receive(raft, 1) == [Received(WAL, 3, Hello())]
+    assert receive(raft, 1) == [ReceivedMessage(WAL, 3, Hello())]
     assert raft.send(WAL, ReadIndex(3))
     received = receive(new, 2)
     assert [type(each.message) for each in received] == [Hello, ReadIndex]
@@ -240,12 +240,12 @@ def test_a_restarted_sender_is_heard_at_once(node: ZmqNode | MemoryNode) -> None
     introduce(raft, wal)
     node.kill(raft)
     new = node.start(RAFT, 3, WAL)
-    assert receive(wal, 1) == [Received(RAFT, 3, Hello())]
-    assert receive(new, 1) == [Received(WAL, 2, Hello())]
+    assert receive(wal, 1) == [ReceivedMessage(RAFT, 3, Hello())]
+    assert receive(new, 1) == [ReceivedMessage(WAL, 2, Hello())]
     assert new.send(WAL, ReadIndex(5))
     assert wal.send(RAFT, ReadIndex(6))
-    assert receive(wal, 1) == [Received(RAFT, 3, ReadIndex(5))]
-    assert receive(new, 1) == [Received(WAL, 2, ReadIndex(6))]
+    assert receive(wal, 1) == [ReceivedMessage(RAFT, 3, ReadIndex(5))]
+    assert receive(new, 1) == [ReceivedMessage(WAL, 2, ReadIndex(6))]
 
 
 def test_an_actor_that_is_no_neighbour_has_no_incarnation(node: ZmqNode | MemoryNode) -> None:
@@ -310,7 +310,7 @@ def test_a_full_outbox_refuses_and_what_was_taken_arrives(zmq_node: ZmqNode) -> 
     taken = fill(raft)
     assert raft.has_backlog()
     assert raft.backlog(WAL) == OUTBOX_MESSAGES_MAX
-    received: list[Received] = []
+    received: list[ReceivedMessage] = []
 
     def is_done() -> bool:
         raft.flush()
@@ -328,11 +328,11 @@ def test_what_waits_for_a_dead_incarnation_is_forgotten(zmq_node: ZmqNode) -> No
     fill(raft)
     zmq_node.kill(wal)
     new = zmq_node.start(WAL, 3, RAFT)
-    assert receive(raft, 1) == [Received(WAL, 3, Hello())]
+    assert receive(raft, 1) == [ReceivedMessage(WAL, 3, Hello())]
     # Only the Hello may still be queued, waiting for the pipe to drain.
     assert raft.backlog(WAL) <= 1
     assert raft.send(WAL, ReadIndex(7))
-    received: list[Received] = []
+    received: list[ReceivedMessage] = []
 
     def is_done() -> bool:
         raft.flush()

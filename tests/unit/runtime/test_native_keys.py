@@ -44,7 +44,7 @@ class Port:
         pair = KeyPair.new(name)
         with self.clients_file.open("a") as file:
             file.write(f"curve-public {pair.public.decode()} {name}\n")
-        self.keys.follow_files()
+        self.keys.reload_if_changed()
         return pair
 
     def connect(self, pair: KeyPair | None, server: bytes = b"") -> zmq.Socket[bytes]:
@@ -122,39 +122,39 @@ def test_files_are_followed_and_damage_changes_nothing(tmp_path: Path) -> None:
         assert keys.user_of(alice.public) == "alice"
         port.clients_file.write_text("curve-public half")
         with structlog.testing.capture_logs() as logs:
-            keys.follow_files()
+            keys.reload_if_changed()
         assert keys.user_of(alice.public) == "alice"
         assert "clients: line 1 is not" in logs[0]["error"]
         port.clients_file.write_text("")
-        keys.follow_files()
+        keys.reload_if_changed()
         assert keys.user_of(alice.public) == "alice"
-        assert keys.take_withdrawn() == set()
-        keys.follow_files()
+        assert keys.take_revoked() == set()
+        keys.reload_if_changed()
         assert keys.user_of(alice.public) is None
-        assert keys.take_withdrawn() == {alice.public}
-        assert keys.take_withdrawn() == set()
+        assert keys.take_revoked() == {alice.public}
+        assert keys.take_revoked() == set()
 
 
 def test_a_file_that_is_read_while_it_is_rewritten_withdraws_only_the_removed_key(tmp_path):
     with opened(tmp_path) as port:
         alice, bob = port.allow("alice"), port.allow("bob")
         with port.clients_file.open("w") as file:
-            port.keys.follow_files()
+            port.keys.reload_if_changed()
             assert port.keys.user_of(bob.public) == "bob"
             file.write(f"curve-public {bob.public.decode()} bob\n")
-        port.keys.follow_files()
-        assert port.keys.take_withdrawn() == {alice.public}
+        port.keys.reload_if_changed()
+        assert port.keys.take_revoked() == {alice.public}
 
 
 def test_a_rewrite_that_leaves_the_file_invalid_withdraws_no_key(tmp_path):
     with opened(tmp_path) as port:
         alice = port.allow("alice")
         with port.clients_file.open("w") as file:
-            port.keys.follow_files()
+            port.keys.reload_if_changed()
             file.write("not a key\n")
-        port.keys.follow_files()
-        port.keys.follow_files()
-        assert port.keys.take_withdrawn() == set()
+        port.keys.reload_if_changed()
+        port.keys.reload_if_changed()
+        assert port.keys.take_revoked() == set()
         assert port.keys.user_of(alice.public) == "alice"
 
 
@@ -164,8 +164,8 @@ def test_a_key_that_is_withdrawn_after_the_handshake_opens_no_session(tmp_path: 
         client = port.connect(alice)
         receive(port.socket)
         port.clients_file.write_text(f"curve-public {bob.public.decode()} bob\n")
-        port.keys.follow_files()
-        port.keys.follow_files()
+        port.keys.reload_if_changed()
+        port.keys.reload_if_changed()
         # A second HELLO starts a new session.
         client.send(HELLO)
         client.send(PING)
@@ -180,7 +180,7 @@ def test_a_new_key_of_the_member_is_noticed(tmp_path: Path) -> None:
     texts = {"half": False, secret.read_text() + "\n": False, newer.read_text(): True}
     for text, is_outdated in texts.items():
         secret.write_text(text)
-        keys.follow_files()
+        keys.reload_if_changed()
         assert keys.is_outdated == is_outdated
 
 

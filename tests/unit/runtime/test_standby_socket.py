@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from zetcd.config import load_config
-from zetcd.config.loading import spare_runtime_dir
+from zetcd.config.loading import fallback_runtime_dir
 from zetcd.runtime.standby_socket import SOCKET_NAME, socket_path
 
 
@@ -19,7 +19,7 @@ def test_the_spare_directory_counts_only_if_it_is_private(tmp_path, monkeypatch,
     file = tmp_path / "config.toml"
     file.write_text('data-dir = "/var/lib/zetcd/data"\n')
     config = load_config(file)
-    spare = spare_runtime_dir(config)
+    spare = fallback_runtime_dir(config)
     made = tmp_path / "elsewhere" if fault == "a link" else spare
     made.mkdir()
     made.chmod(0o777 if fault == "open to others" else 0o700)

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from tests.unit.setup.test_files import host, init, state, verifies, zetcd  # noqa: F401 - fixtures
-from zetcd.backup.continuity import NotYet
+from zetcd.backup.continuity import MemberNotReady
 from zetcd.backup.recoverable import mounted_archive, why_unrestorable
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
-from zetcd.commands.backup.options import Source
+from zetcd.commands.backup.options import ArchiveSource
 from zetcd.config import config_from_table
 from zetcd.config.installation import archive_target, setup_directory
 from zetcd.config.shared import changed_settings
@@ -71,8 +71,8 @@ def test_nothing_is_written_to_a_bare_mount_point(host, tmp_path):
     assert store.put("a/before", [b""])
     archive.rename(tmp_path / "disk")
     archive.mkdir()
-    for use in (lambda: store.put("a/b", [b""]), lambda: store.check("a/b"), store.listed):
-        with pytest.raises(NotYet):
+    for use in (lambda: store.put("a/b", [b""]), lambda: store.check("a/b"), store.list_objects):
+        with pytest.raises(MemberNotReady):
             use()
     for step in ("begin", "archive"):
         assert zetcd("rotate", step, "--dir", host.directory).exit_code == 7
@@ -91,7 +91,9 @@ def test_a_moved_archive_has_the_keys_and_each_old_one_names_its_successor(host,
     shutil.copytree(second, third)
     move(host, third)
     store = DirectoryStore(third)
-    kept = recovery.withdraw(store, recovery.deposits(store)[-1], host.recovery_file)
+    kept = recovery.read_archived_secret(
+        store, recovery.list_archived_secrets(store)[-1], host.recovery_file
+    )
     assert kept.disk_keys == state(host)[0].disk_keys
     assert f"--archive '{second}'" in restore(host).output
     assert f"--archive {third}" in restore(host, "--archive", second).output
@@ -176,7 +178,7 @@ def test_a_recovery_file_in_a_pipe_selects_the_archived_keys(host):
     with os.fdopen(reading):
         os.write(writing, host.recovery_file.read_bytes())
         os.close(writing)
-        source = Source(secret.archive.url, identity=Path(f"/dev/fd/{reading}"))
+        source = ArchiveSource(secret.archive.url, identity=Path(f"/dev/fd/{reading}"))
         archive = StoredArchive(source.store(), secret.cluster_id, source.keys())
         assert source.use_archived_keys(archive) == secret.archive.url
     assert Path(archive.keys.disk_key_file).read_text().split() == list(secret.disk_keys)

@@ -13,7 +13,7 @@ import pytest
 
 from zetcd.commands.etcd.command_line import UsageError
 from zetcd.commands.standby.etcd_process import read_settings
-from zetcd.config.loading import founder_from_table
+from zetcd.config.loading import bootstrap_config_from_table
 from zetcd.setup import units
 from zetcd.setup.host import Host
 from zetcd.setup.report import SetupError
@@ -28,7 +28,7 @@ PUBLIC, HIDDEN = "https://0.0.0.0:2379", "https://127.0.0.1:12379"
 
 def etcd(*urls, port=2379):
     table = {"listen-client-urls": list(urls), "advertise-client-urls": ["https://a:2379"]}
-    return LocalEtcd(1, table, founder_from_table(table), ports=frozenset({port}))
+    return LocalEtcd(1, table, bootstrap_config_from_table(table), ports=frozenset({port}))
 
 
 def test_settings_of_another_version_are_listed_without_their_values():
@@ -78,11 +78,11 @@ def test_the_member_takes_the_port_only_after_etcd_has_left_it():
     for url in ("https://0.0.0.0:12379", "http://127.0.0.1:12379"):
         with pytest.raises(SetupError):
             before.pass_to(etcd(url, port=12379))
-    beside = layout.placed({"max-txn-ops": 9}, before, "")
+    beside = layout.with_client_urls({"max-txn-ops": 9}, before, "")
     assert beside["advertise-client-urls"] == ["https://a:2479"]
-    in_front = layout.placed(beside, before, before.pass_to(etcd(HIDDEN, port=12379)))
+    in_front = layout.with_client_urls(beside, before, before.pass_to(etcd(HIDDEN, port=12379)))
     assert (in_front["listen-client-urls"], in_front["max-txn-ops"]) == ([PUBLIC], 9)
-    assert layout.placed(in_front, before, "") == beside
+    assert layout.with_client_urls(in_front, before, "") == beside
 
 
 @pytest.mark.parametrize(

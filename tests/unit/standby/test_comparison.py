@@ -8,7 +8,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from zetcd.client.web import TlsOptions, parse_web_address
-from zetcd.config.loading import founder_from_table
+from zetcd.config.loading import bootstrap_config_from_table
 from zetcd.standby import comparison, probes
 
 TLS = "client-transport-security"
@@ -16,7 +16,7 @@ GUARDED = {"listen-client-urls": ["https://127.0.0.1:2379"], TLS: {"client-cert-
 
 
 def config(table):
-    return founder_from_table(GUARDED | table)
+    return bootstrap_config_from_table(GUARDED | table)
 
 
 def codes(differences):
@@ -38,9 +38,9 @@ def codes(differences):
 )
 def test_a_setting_that_only_one_side_has(key, value, blocks, is_harmless_in_the_member):
     plain, changed = config({}), config({key: value})
-    assert codes(comparison.of_settings(plain, changed)) == {key: blocks}
-    assert codes(comparison.of_settings(changed, changed)) == {}
-    assert (not codes(comparison.of_settings(changed, plain))) == is_harmless_in_the_member
+    assert codes(comparison.setting_differences(plain, changed)) == {key: blocks}
+    assert codes(comparison.setting_differences(changed, changed)) == {}
+    assert (not codes(comparison.setting_differences(changed, plain))) == is_harmless_in_the_member
 
 
 @pytest.mark.parametrize(("copy", "found"), [("new", []), ("old", [True]), (None, [False])])
@@ -49,7 +49,7 @@ def test_revocation_lists_are_compared_by_content(tmp_path, copy, found):
     if copy:
         (tmp_path / "own").write_text(copy)
     own, etcd = (config({TLS: {"client-crl-file": str(tmp_path / e)}}) for e in ("own", "etcd"))
-    assert [each.blocks for each in comparison.of_settings(own, etcd)] == found
+    assert [each.blocks for each in comparison.setting_differences(own, etcd)] == found
 
 
 @pytest.mark.parametrize(
@@ -63,7 +63,7 @@ def test_revocation_lists_are_compared_by_content(tmp_path, copy, found):
 def test_another_listener_of_etcd(url, code):
     own = config({"standby": {"pass-to": "127.0.0.1:12379"}})
     etcd = config({"listen-client-urls": ["https://127.0.0.1:12379", url]})
-    assert codes(comparison.of_listeners(own, etcd)) == {code: True}
+    assert codes(comparison.listener_differences(own, etcd)) == {code: True}
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 
 from zetcd.messages.cluster import Member
 from zetcd.messages.standby import Outcome, Phase, StandbyRecord, StandbyStatus
-from zetcd.standby.cutover import Attempt, SourceState, Step, begin, settle
+from zetcd.standby.cutover import Attempt, CutoverStep, SourceState, begin, settle
 
 
 def status(outcome=Outcome.DONE, **record):
@@ -18,9 +18,9 @@ def status(outcome=Outcome.DONE, **record):
 
 
 def test_an_attempt_names_the_member_that_does_not_confirm():
-    waiting = Attempt(1, 7, Step.CONFIRM).after(status(confirmed=(1,)))
-    assert (waiting.step, waiting.reason) == (Step.CONFIRM, "no confirmation from b")
-    assert waiting.after(status(confirmed=(1, 2))).step is Step.FENCE
+    waiting = Attempt(1, 7, CutoverStep.CONFIRM).after(status(confirmed=(1,)))
+    assert (waiting.step, waiting.reason) == (CutoverStep.CONFIRM, "no confirmation from b")
+    assert waiting.after(status(confirmed=(1, 2))).step is CutoverStep.FENCE
 
 
 @pytest.mark.parametrize(
@@ -28,7 +28,7 @@ def test_an_attempt_names_the_member_that_does_not_confirm():
 )
 def test_only_a_refused_hold_is_left_to_another_command(outcome, is_second):
     ended = Attempt(1, 7).after(status(outcome))
-    assert (ended.step, ended.is_second) == (Step.END, is_second)
+    assert (ended.step, ended.is_second) == (CutoverStep.END, is_second)
 
 
 @pytest.mark.parametrize(
@@ -40,8 +40,8 @@ def test_only_a_refused_hold_is_left_to_another_command(outcome, is_second):
     ],
 )
 def test_a_source_that_is_not_as_it_was_fenced_ends_the_attempt(state, reason):
-    ended = Attempt(1, 7, Step.VERIFY, last=9).after(state)
-    assert ended.step is Step.END
+    ended = Attempt(1, 7, CutoverStep.VERIFY, last=9).after(state)
+    assert ended.step is CutoverStep.END
     assert reason in ended.reason
 
 

@@ -10,18 +10,18 @@ from tests.unit.standby.test_cutover import status
 from zetcd.config import Config
 from zetcd.messages.standby import Phase
 from zetcd.runtime.standby_socket import MemberSocket
-from zetcd.standby.fence import Fence, settle_once
-from zetcd.standby.source import Source, SourceError, SourceOptions
+from zetcd.standby.fence import SourceFence, settle_once
+from zetcd.standby.source import SourceClient, SourceError, SourceOptions
 
 
 def test_a_source_that_does_not_answer_in_time_gets_more_of_it():
     abandoned = status(phase=Phase.ABANDONED)
     with (
         socket.create_server(("127.0.0.1", 0)) as silent,
-        Source(SourceOptions((f"http://127.0.0.1:{silent.getsockname()[1]}",))) as source,
+        SourceClient(SourceOptions((f"http://127.0.0.1:{silent.getsockname()[1]}",))) as source,
     ):
-        fence = Fence(source, abandoned)
-        fence.patience = 0.01
+        fence = SourceFence(source, abandoned)
+        fence.timeout = 0.01
         for seconds in (0.01, 0.02, 0.04):
             with pytest.raises(SourceError, match=f"no response within {seconds} s"):
                 settle_once(fence, MemberSocket(Config()), abandoned)

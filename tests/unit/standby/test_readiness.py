@@ -7,7 +7,7 @@ import pytest
 from tests.certificates import Authority
 from zetcd.client.web import TlsOptions, parse_web_address
 from zetcd.config import Config, TransportSecurity
-from zetcd.standby.readiness import Entrances
+from zetcd.standby.readiness import EtcdEndpoints
 from zetcd.standby.source import SourceOptions
 
 URL = "https://127.0.0.1:2379"
@@ -36,6 +36,8 @@ def test_the_member_must_admit_the_clients_of_etcd(
     )
     own = {"cert_file": str(client.certificate), "key_file": str(client.key)}
     tls = TlsOptions(ca_file=str(authority.file), **(own if has_certificate else {}))
-    entrances = Entrances(Config(client_transport_security=security), SourceOptions((URL,), tls))
+    entrances = EtcdEndpoints(
+        Config(client_transport_security=security), SourceOptions((URL,), tls)
+    )
     problems = list(entrances.check_certificates(parse_web_address(URL)))
     assert ["would also reject clients" in each for each in problems] == [True] * is_refused

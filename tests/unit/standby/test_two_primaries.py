@@ -6,15 +6,15 @@ import pytest
 
 from zetcd.core.standby import FORCED_REVISIONS as BILLION
 from zetcd.messages.standby import Conflict, StandbyRecord
-from zetcd.standby.two_primaries import Side, conflict_between, own_step_down, step_down
+from zetcd.standby.two_primaries import ClusterState, conflict_between, own_step_down, step_down
 
 EAST, WEST = 1, 2
-PRIMARY = Side(EAST, StandbyRecord(), 50)
+PRIMARY = ClusterState(EAST, StandbyRecord(), 50)
 
 
 def promoted(own, peer, revision, attempt=None):
     attempt = revision + BILLION if attempt is None else attempt
-    return Side(
+    return ClusterState(
         own,
         StandbyRecord(False, peer, attempt, revision=revision, is_forced=True),
         revision + BILLION,
@@ -32,7 +32,7 @@ PAIRS = {
         REPLACEMENT,
         None,
     ),
-    "empty disks": (PRIMARY, Side(WEST, StandbyRecord(), 1), None),
+    "empty disks": (PRIMARY, ClusterState(WEST, StandbyRecord(), 1), None),
     "standby of another cluster": (PRIMARY, promoted(WEST, 3, 40), None),
     "restored from the new primary": (PRIMARY._replace(revision=BILLION + 40), REPLACEMENT, None),
     "both promoted": (promoted(EAST, WEST, 50), REPLACEMENT, None),
@@ -57,5 +57,5 @@ def test_a_cluster_with_users_believes_only_a_verified_claim(is_verified):
     ("revision", "conflict"), [(50, Conflict.REPLACED), (BILLION + 40, Conflict.NONE)]
 )
 def test_a_stopped_primary_conflicts_until_it_is_seeded_again(revision, conflict):
-    standby = Side(EAST, StandbyRecord(is_standby=True, peer=WEST), revision)
+    standby = ClusterState(EAST, StandbyRecord(is_standby=True, peer=WEST), revision)
     assert conflict_between(standby, REPLACEMENT) is conflict

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.core.archive.summary import Summary
+from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.health.verdict.evidence import Cause
 from zetcd.messages.health import ArchiveCondition, ReplicatorReport, StandbyCondition, WriteFailure
 from zetcd.messages.state import (
     GatewayActorState,
 )
-from zetcd.supervision.evidence import ArchiverWatch, GatewayFailures, ReplicatorWatch
+from zetcd.supervision.evidence import ArchiverMonitor, GatewayFailures, ReplicatorMonitor
 
 CURRENT = ArchiveCondition()
 
@@ -18,43 +18,43 @@ CURRENT = ArchiveCondition()
 def test_a_gateway_counts_as_down_only_if_it_has_served_and_does_not_return():
     failures = GatewayFailures()
     for now, state in ((0, None), (60, None), (61, GatewayActorState()), (63, None)):
-        assert failures.of({"gateway-0": state}, now) == ()
-    assert [each.cause for each in failures.of({"gateway-0": None}, 66)] == [Cause.LISTENER]
+        assert failures.collect({"gateway-0": state}, now) == ()
+    assert [each.cause for each in failures.collect({"gateway-0": None}, 66)] == [Cause.LISTENER]
     failure = WriteFailure("gateway-0", Cause.AUDIT)
-    found = failures.of({"gateway-0": GatewayActorState(write_failure=failure)}, 67)
+    found = failures.collect({"gateway-0": GatewayActorState(write_failure=failure)}, 67)
     assert found == (failure,)
 
 
 def after(watch, seconds, lag=0.0, every=0.0):
     for now in range(seconds + 1):
         if every:
-            watch.polled(every, now)
+            watch.record_poll(every, now)
         found = watch.condition(lag, now)
     return found
 
 
 def test_a_member_without_an_archive_has_no_condition():
-    assert after(ArchiverWatch(lambda: None), 60, lag=None) is None
+    assert after(ArchiverMonitor(lambda: None), 60, lag=None) is None
 
 
 def test_a_dead_archiver_is_noticed_without_writes_and_after_a_restart():
-    watch = ArchiverWatch(lambda: Summary(every_seconds=10))
+    watch = ArchiverMonitor(lambda: ArchiveSummary(every_seconds=10))
     assert after(watch, 19) == CURRENT
     assert watch.condition(0, 20) == ArchiveCondition(silent_seconds=20)
-    watch.polled(10, 21)
+    watch.record_poll(10, 21)
     assert watch.condition(0, 21) == CURRENT
 
 
 def test_a_failed_proof_is_reported_until_one_passes():
-    summaries = [Summary(proof_time=5)]
-    watch = ArchiverWatch(lambda: summaries[-1])
+    summaries = [ArchiveSummary(proof_time=5)]
+    watch = ArchiverMonitor(lambda: summaries[-1])
     assert after(watch, 1, every=10).has_failed_proof
-    summaries.append(Summary(proof_time=6, proved_revision=9))
+    summaries.append(ArchiveSummary(proof_time=6, proved_revision=9))
     assert watch.condition(0, 2) == CURRENT
 
 
 def test_a_pause_of_the_member_is_not_taken_for_one_of_the_archiver():
-    watch = ArchiverWatch(lambda: None)
+    watch = ArchiverMonitor(lambda: None)
     assert after(watch, 3, every=10) == watch.condition(0, 100) == CURRENT
 
 
@@ -62,21 +62,21 @@ def test_a_pause_of_the_member_is_not_taken_for_one_of_the_archiver():
     ("summary", "every", "in_time", "late"),
     [
         (None, 10, 29, 30),
-        (Summary(every_seconds=10), 600, 600, 700),
-        (Summary(every_seconds=0), 0, 25 * 3600, 27 * 3600),
-        (Summary(), 0, 300, 400),
+        (ArchiveSummary(every_seconds=10), 600, 600, 700),
+        (ArchiveSummary(every_seconds=0), 0, 25 * 3600, 27 * 3600),
+        (ArchiveSummary(), 0, 300, 400),
     ],
     ids=["never written", "slow by choice", "once a day", "earlier version"],
 )
 def test_how_long_a_change_may_wait_follows_the_archiver(summary, every, in_time, late):
-    assert after(ArchiverWatch(lambda: summary), 60, in_time, every) == CURRENT
-    assert after(ArchiverWatch(lambda: summary), 60, late, every) == ArchiveCondition(late)
+    assert after(ArchiverMonitor(lambda: summary), 60, in_time, every) == CURRENT
+    assert after(ArchiverMonitor(lambda: summary), 60, late, every) == ArchiveCondition(late)
 
 
 def test_a_replicator_that_falls_silent_counts_as_absent_and_its_lag_grows():
-    watch = ReplicatorWatch()
+    watch = ReplicatorMonitor()
     assert watch.condition("open", 0).replicator.obstacle == "standby-no-replicator"
-    watch.reported(ReplicatorReport(30), 1)
+    watch.record_report(ReplicatorReport(30), 1)
     assert watch.condition("held", 10) == StandbyCondition("held", ReplicatorReport(30))
     assert watch.condition("open", 21).replicator == ReplicatorReport(
         20_030, "standby-no-replicator"

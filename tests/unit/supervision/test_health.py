@@ -6,7 +6,7 @@ from tests.datadriven.health_text import NOW, described, view_of
 from zetcd.config import config_from_table
 from zetcd.health import Status, Writes
 from zetcd.messages.cluster import AlarmAction, AlarmMember, AlarmRequest, AlarmType
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.messages.state import (
     ActorStates,
     ApplyActorState,
@@ -26,7 +26,7 @@ def health():
 def test_a_silent_raft_makes_the_verdict_unknown():
     node = health()
     assert node.verdict(0, NOW).status is Status.UNKNOWN
-    node.viewed(VIEW, ActorStates(), {}, 10)
+    node.record_view(VIEW, ActorStates(), {}, 10)
     assert node.verdict(11, NOW).status is Status.HEALTHY
     assert "unresponsive for 9 s" in node.verdict(19, NOW).summary
 
@@ -37,13 +37,13 @@ def test_alarms_and_certificates_come_from_the_actors_states():
         apply=ApplyActorState(alarms=(AlarmMember(0xA1, AlarmType.NOSPACE),)),
         peer_tls=PeerTlsActorState((CertificateFile("peer", "cert-file", NOW),)),
     )
-    condition = node.viewed(VIEW, states, {}, 0)
+    condition = node.record_view(VIEW, states, {}, 0)
     assert condition.alarms == (AlarmMember(0xA1, AlarmType.NOSPACE),)
     assert condition.certificates == (("peer cert-file", NOW),)
     verdict = node.verdict(0, NOW)
     assert verdict.writes is Writes.REFUSED
-    assert Figure("zetcd_cluster_status", 1, ("unavailable",)) in verdict_metrics(verdict)
-    assert Figure("zetcd_cluster_writable", 0) in verdict_metrics(verdict)
+    assert MetricSample("zetcd_cluster_status", 1, ("unavailable",)) in verdict_metrics(verdict)
+    assert MetricSample("zetcd_cluster_writable", 0) in verdict_metrics(verdict)
 
 
 def test_only_a_member_with_the_setting_disarms_nospace():
@@ -54,7 +54,7 @@ def test_only_a_member_with_the_setting_disarms_nospace():
     def requests(node):
         found = []
         for now in range(8):
-            node.viewed(VIEW, states, {}, now)
+            node.record_view(VIEW, states, {}, now)
             found += node.disarms(now)
         return found
 
@@ -69,7 +69,7 @@ def test_restarts_and_slow_fsyncs_are_forgotten_in_time():
 
     def at(now, restarts, seconds, count):
         wal = WalActorState(fsync_count=count, fsync_seconds=seconds)
-        condition = node.viewed(VIEW, ActorStates(wal=wal), {"apply-0": restarts}, now)
+        condition = node.record_view(VIEW, ActorStates(wal=wal), {"apply-0": restarts}, now)
         return condition.restarts, condition.fsync_ms
 
     assert at(0, 0, 0, 0) == ((), 0)

@@ -12,11 +12,11 @@ import structlog
 
 from zetcd.config import Config, parse_config
 from zetcd.config.tree import MemberIdentity
-from zetcd.core.membership import Found
+from zetcd.core.membership import JoinIdentity
 from zetcd.errors import CannotJoin, ConfigError, WalCorruption
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import LogOptions, open_log
-from zetcd.supervision.identity import identified, log_identity
+from zetcd.supervision.identity import log_identity, resolve_identity
 
 
 @pytest.fixture
@@ -40,7 +40,7 @@ def write_log(config: Config, identity: MemberIdentity) -> None:
     open_log(OSFileSystem(), config.wal_dir, options).close()
 
 
-def refuse_to_ask(_config: Config) -> Found:
+def refuse_to_ask(_config: Config) -> JoinIdentity:
     raise AssertionError("nobody is to be asked")
 
 
@@ -50,9 +50,9 @@ def founder(joining: Config) -> Config:
 
 
 def test_a_founder_is_who_its_configuration_says(founder: Config, stop: tuple[int, int]) -> None:
-    assert identified(founder, stop[0], refuse_to_ask) is founder
+    assert resolve_identity(founder, stop[0], refuse_to_ask) is founder
     write_log(founder, MemberIdentity(founder.cluster_id(), founder.member_id()))
-    assert identified(founder, stop[0], refuse_to_ask) is founder
+    assert resolve_identity(founder, stop[0], refuse_to_ask) is founder
 
 
 def test_a_founder_with_a_log_is_who_the_log_says_and_warns(
@@ -60,7 +60,7 @@ def test_a_founder_with_a_log_is_who_the_log_says_and_warns(
 ) -> None:
     write_log(founder, MemberIdentity(0xC, 0xA))
     with structlog.testing.capture_logs() as logged:
-        known = identified(founder, stop[0], refuse_to_ask)
+        known = resolve_identity(founder, stop[0], refuse_to_ask)
     assert known == replace(founder, identity=MemberIdentity(0xC, 0xA))
     assert [(each["log_level"], each["member_id"]) for each in logged] == [
         ("warning", "000000000000000a")
@@ -73,48 +73,48 @@ def test_a_log_that_cannot_be_read_is_left_to_whoever_opens_it(
     write_log(founder, MemberIdentity(0xC, 0xA))
     (segment,) = Path(founder.wal_dir).glob("*.wal")
     segment.write_bytes(b"")
-    assert identified(founder, stop[0], refuse_to_ask) is founder
+    assert resolve_identity(founder, stop[0], refuse_to_ask) is founder
 
 
 def test_a_log_knows_whose_it_is_whatever_is_configured(
     joining: Config, stop: tuple[int, int]
 ) -> None:
     write_log(joining, MemberIdentity(0xC, 0xA))
-    known = identified(joining, stop[0], refuse_to_ask)
+    known = resolve_identity(joining, stop[0], refuse_to_ask)
     assert known is not None
     assert (known.cluster_id(), known.member_id()) == (0xC, 0xA)
     assert replace(known, identity=None) == joining
 
 
 def test_without_a_log_the_members_are_asked(joining: Config, stop: tuple[int, int]) -> None:
-    known = identified(joining, stop[0], lambda config: Found(0xC, len(config.name)))
+    known = resolve_identity(joining, stop[0], lambda config: JoinIdentity(0xC, len(config.name)))
     assert known is not None
     assert known.identity == MemberIdentity(0xC, 7)
 
 
 def test_what_the_members_refuse_is_refused_here(joining: Config, stop: tuple[int, int]) -> None:
-    def ask(config: Config) -> Found:
+    def ask(config: Config) -> JoinIdentity:
         raise CannotJoin(f"{config.name} is not one of us")
 
     with pytest.raises(CannotJoin, match="default is not one of us"):
-        identified(joining, stop[0], ask)
+        resolve_identity(joining, stop[0], ask)
 
 
 def test_a_child_that_dies_is_no_answer(joining: Config, stop: tuple[int, int]) -> None:
-    def ask(_config: Config) -> Found:
+    def ask(_config: Config) -> JoinIdentity:
         os._exit(3)
 
     with pytest.raises(CannotJoin, match="exited unexpectedly"):
-        identified(joining, stop[0], ask)
+        resolve_identity(joining, stop[0], ask)
 
 
 def test_a_signal_ends_the_asking(joining: Config, stop: tuple[int, int]) -> None:
-    def ask(_config: Config) -> Found:
+    def ask(_config: Config) -> JoinIdentity:
         os.write(stop[1], b"\x0f")
         os.read(os.pipe()[0], 1)
         raise AssertionError("it waits for ever")
 
-    assert identified(joining, stop[0], ask) is None
+    assert resolve_identity(joining, stop[0], ask) is None
 
 
 def test_no_log_is_nobodys(tmp_path: Path) -> None:
@@ -141,7 +141,7 @@ def test_a_founder_may_write_its_url_with_a_name(
         f'data-dir = "{tmp_path}/data"\ninitial-cluster = "default=http://{host}:2380"\n'
         f'initial-advertise-peer-urls = ["http://{other}:2380"]\n'
     )
-    assert identified(config, stop[0], refuse_to_ask) is config
+    assert resolve_identity(config, stop[0], refuse_to_ask) is config
     # All members derive the same ids from their shared configuration.
     assert config.member_id() in {each.id for each in config.initial_members()}
 
@@ -154,13 +154,13 @@ def test_a_founder_whose_url_leads_elsewhere_is_refused(
         'initial-advertise-peer-urls = ["http://10.0.0.7:2380"]\n'
     )
     with pytest.raises(ConfigError, match="does not match initial-advertise-peer-urls"):
-        identified(config, stop[0], refuse_to_ask)
+        resolve_identity(config, stop[0], refuse_to_ask)
 
 
 def test_whoever_has_somebody_to_join_asks_also_when_it_says_new(
     tmp_path: Path, stop: tuple[int, int]
 ) -> None:
     config = parse_config(f'data-dir = "{tmp_path}/data"\njoin = ["http://10.0.0.7:2380"]\n')
-    known = identified(config, stop[0], lambda _: Found(0xC, 7))
+    known = resolve_identity(config, stop[0], lambda _: JoinIdentity(0xC, 7))
     assert known is not None
     assert known.member_id() == 7

@@ -13,7 +13,7 @@ from zetcd.messages.state import (
 )
 from zetcd.runtime.files.archive_hold import waited_seconds
 from zetcd.runtime.tls.certificate_files import certificate_files
-from zetcd.supervision.memory import AuthorityWatch, ClusterArchive
+from zetcd.supervision.memory import AuthorityMonitor, ClusterArchive
 
 UNARCHIVED = WalActorState()
 ARCHIVING = NodeCondition(archive=ArchiveCondition(), archive_record=ArchiveRecord(1, 7, 1000))
@@ -84,10 +84,10 @@ def test_a_certificate_that_leaves_its_authority_is_noticed(tmp_path, story, war
     """Each step specifies the signing CA and the trusted CAs."""
     known = {each: Authority(tmp_path / each) for each in "ab"}
     known |= {"c": Authority(tmp_path, "other"), "i": Authority(tmp_path, "middle", known["a"])}
-    watch, seen = settled(AuthorityWatch(tmp_path)), ""
+    watch, seen = settled(AuthorityMonitor(tmp_path)), ""
     for step in story.split():
         if step == "restart":
-            watch = settled(AuthorityWatch(tmp_path))
+            watch = settled(AuthorityMonitor(tmp_path))
             continue
         signer, trusted = step.split(":")
         own, bundle = known[signer].issue("member").certificate, tmp_path / "bundle.pem"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from zetcd.core.archive.summary import Summary
+from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.supervision.overview import archive_id
 
 
@@ -16,5 +16,5 @@ from zetcd.supervision.overview import archive_id
     ],
 )
 def test_members_that_share_an_archive_name_the_same_id(one, other, is_same):
-    ids = [archive_id(Summary(start, destination=place)) for place, start in (one, other)]
+    ids = [archive_id(ArchiveSummary(start, destination=place)) for place, start in (one, other)]
     assert (ids[0] == ids[1]) == is_same

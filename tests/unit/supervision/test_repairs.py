@@ -13,7 +13,7 @@ import pytest
 from tests.waiting import wait_until
 from zetcd.config import Config
 from zetcd.core.apply import Identity, initialise
-from zetcd.core.repair.policy import Found, Seen
+from zetcd.core.repair.policy import DamageReport, ObservedState
 from zetcd.messages.damage import DamageFound, LogDamage, Part
 from zetcd.messages.raft import EntryType, HardState, LogEntry
 from zetcd.messages.storage import StorageAppend
@@ -21,15 +21,15 @@ from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 from zetcd.runtime.lmdb.checkpoint import LmdbSource, store_maker
-from zetcd.supervision.repairs import Machine, Repairs
+from zetcd.supervision.repairs import Repairs, SystemCalls
 
-WELL = Seen(applied=9, other_voters=0, serves_from=9, log_counts=True)
-STORE = Found(DamageFound(Part.STORE, "a record has no entry"))
+WELL = ObservedState(applied=9, other_voters=0, serves_from=9, log_counts=True)
+STORE = DamageReport(DamageFound(Part.STORE, "a record has no entry"))
 NOBODY = frozenset()
 
 
 class FullDisk(OSFileSystem):
-    def room(self, path):
+    def free_bytes(self, path):
         return 0
 
 
@@ -50,7 +50,7 @@ def config(tmp_path: Path) -> Config:
     return config
 
 
-def settle(repairs: Repairs, seen: Seen, now: float = 0.0) -> str:
+def settle(repairs: Repairs, seen: ObservedState, now: float = 0.0) -> str:
     """Run all jobs that are due, and return the reason that the member must stop, if any."""
 
     def is_idle():
@@ -93,12 +93,12 @@ def test_a_store_is_given_up_only_for_a_verified_source(config, disk, is_certain
         options = LogOptions(config.cluster_id(), config.member_id(), segment_bytes=4096)
         with closing(open_log(OSFileSystem(), config.wal_dir, options)) as log:
             log.append([StorageAppend((LogEntry(EntryType.NORMAL, 1, 1, b""),), HardState(1))])
-    repairs = Repairs(config, Machine(disk()))
+    repairs = Repairs(config, SystemCalls(disk()))
     repairs.report(STORE._replace(is_certain=is_certain))
-    assert not settle(repairs, Seen(has_peer_source=source == "peer"))
+    assert not settle(repairs, ObservedState(has_peer_source=source == "peer"))
     assert stores(config) == places
     must_wait = is_certain and places == ["db"]
-    assert bool(Repairs(config).policy.held()) is must_wait, "also after a restart"
+    assert bool(Repairs(config).policy.held_actors()) is must_wait, "also after a restart"
 
 
 def test_a_stalled_disk_holds_up_the_move_but_not_the_caller(config):
@@ -111,20 +111,22 @@ def test_a_stalled_disk_holds_up_the_move_but_not_the_caller(config):
                 assert answers.wait(60)
             super().rename(old_path, new_path)
 
-    repairs = Repairs(config, Machine(StalledDisk()))
+    repairs = Repairs(config, SystemCalls(StalledDisk()))
     repairs.report(STORE)
-    wait_until(lambda: repairs.advance(Seen(), NOBODY, 0.0) or has_stalled.is_set(), "it stalls")
-    assert not repairs.advance(Seen(), NOBODY, 0.0)
-    assert repairs.policy.held()
+    wait_until(
+        lambda: repairs.advance(ObservedState(), NOBODY, 0.0) or has_stalled.is_set(), "it stalls"
+    )
+    assert not repairs.advance(ObservedState(), NOBODY, 0.0)
+    assert repairs.policy.held_actors()
     answers.set()
-    settle(repairs, Seen())
-    assert (repairs.policy.held(), stores(config)) == (NOBODY, ["damaged"])
+    settle(repairs, ObservedState())
+    assert (repairs.policy.held_actors(), stores(config)) == (NOBODY, ["damaged"])
 
 
 @pytest.mark.parametrize(
     "seen",
     [
-        Seen(),
+        ObservedState(),
         WELL._replace(applied=8),
         WELL._replace(log_counts=False),
         WELL._replace(wants_snapshot=True),
@@ -158,7 +160,7 @@ def test_pages_are_set_aside_only_if_they_bring_the_damage_back(
         assert checkpoint.exists()
         settle(repairs, WELL._replace(other_voters=other_voters, is_scrubbed=is_scrubbed))
         repairs.report(STORE)
-        assert not settle(repairs, Seen())
+        assert not settle(repairs, ObservedState())
     assert checkpoint.exists() is stays
     assert len(list(Path(config.data_dir).rglob("*.checkpoint"))) == 1
 
@@ -170,7 +172,7 @@ def test_a_founder_knows_of_later_members_without_its_log_and_its_store(
 ):
     for count in (1, other_voters):
         settle(Repairs(config), WELL._replace(other_voters=count))
-    seen = Seen(applied, other_voters=0, log_damage=LogDamage(is_usable=False))
+    seen = ObservedState(applied, other_voters=0, log_damage=LogDamage(is_usable=False))
     assert bool(settle(Repairs(config), seen)) is (other_voters == 0)
 
 
@@ -179,7 +181,7 @@ def test_a_checkpoint_is_moved_only_if_it_is_damaged_and_is_repaired_by_another(
     for now, is_damaged in enumerate((False, True)):
         if is_damaged:
             os.truncate(checkpoint, 10)
-        repairs.report(Found(DamageFound(Part.CHECKPOINT, "cut", checkpoint.name)))
+        repairs.report(DamageReport(DamageFound(Part.CHECKPOINT, "cut", checkpoint.name)))
         settle(repairs, WELL, now)
         assert checkpoint.exists() is not is_damaged
         assert repairs.policy.is_open(Part.CHECKPOINT) is is_damaged

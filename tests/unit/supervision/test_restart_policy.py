@@ -55,7 +55,7 @@ class Node:
 
     def report(self, *keys: ActorKey) -> None:
         for key in keys:
-            self.policy.reported(key, self.now, is_ready=True)
+            self.policy.record_report(key, self.now, is_ready=True)
         self.policy.check()
 
     def exit(self, key: ActorKey, code: int) -> Actions:
@@ -71,9 +71,9 @@ class Node:
             self.now = min(end, self.now + 0.5)
             alive = (Phase.STARTING, Phase.RUNNING)
             self.report(*(k for k in ALL if k not in silent and self.policy.phase(k) in alive))
-            for key in self.policy.suspects(self.now):
+            for key in self.policy.overdue_actors(self.now):
                 seen = self.kernel.get(key, lambda _: Activity(b"S"))
-                self.policy.observed(key, seen(self.now), self.now)
+                self.policy.record_activity(key, seen(self.now), self.now)
             self.policy.handle_timer(self.now)
             more = self.ready()
             found = Actions(
@@ -310,14 +310,14 @@ def test_a_wal_that_waits_for_a_slow_disk_is_not_taken_for_stuck_too_soon(node: 
 
 
 def test_a_stopped_wal_is_not_taken_for_one_that_waits_for_its_disk(node: Node) -> None:
-    assert node.policy.suspects(node.now) == ()
+    assert node.policy.overdue_actors(node.now) == ()
     node.kernel[WAL] = lambda _: Activity(b"T")
     assert node.wait(5.0, silent=(WAL,)) == Actions()
-    assert node.policy.suspects(node.now) == (WAL,)
+    assert node.policy.overdue_actors(node.now) == (WAL,)
     assert node.wait(0.5, silent=(WAL,)).kill == (RAFT, WAL)
     assert mentions(node.policy.kill_reason(WAL), "signal", "5.5 s")
     assert node.policy.kill_reason(RAFT) == "restarting together with wal-0"
-    assert node.policy.suspects(node.now) == ()
+    assert node.policy.overdue_actors(node.now) == ()
 
 
 def test_a_pause_of_the_supervisor_is_nobodys_silence(node: Node) -> None:
@@ -340,7 +340,7 @@ def test_an_actor_that_waits_for_a_quorum_is_not_failed(node: Node) -> None:
     for _ in range(200):
         node.now += 0.5
         for key in ALL:
-            node.policy.reported(key, node.now, is_ready=False)
+            node.policy.record_report(key, node.now, is_ready=False)
         node.policy.handle_timer(node.now)
         assert node.ready() == Actions()
 
@@ -363,5 +363,5 @@ def test_a_start_may_compute_as_long_as_it_makes_progress():
     node.kernel[APPLY] = lambda now: Activity(b"R", cpu_seconds=now)
     for _ in range(3):
         assert node.wait(CONFIG.start_seconds_max - 1, silent=(APPLY,)) == Actions()
-        node.policy.progressed(APPLY)
+        node.policy.record_progress(APPLY)
     assert node.wait(CONFIG.start_seconds_max + 1, silent=(APPLY,)).stop is not None

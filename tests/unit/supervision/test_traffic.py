@@ -6,7 +6,7 @@ from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode
 from zetcd.messages.health import ClusterView, MemberReport, NodeCondition
 from zetcd.messages.node import ActorRole
-from zetcd.messages.top import GatewayTraffic, MemberTraffic, TopAnswer, TrafficQuery
+from zetcd.messages.top import GatewayTraffic, MemberTraffic, TopResult, TrafficQuery
 from zetcd.runtime.mailbox import Address
 from zetcd.supervision.traffic import NodeTraffic
 
@@ -25,29 +25,29 @@ def view(**condition):
 
 
 def answers(node, now):
-    return [each.members for _, each in node.take(now) if isinstance(each, TopAnswer)]
+    return [each.members for _, each in node.take(now) if isinstance(each, TopResult)]
 
 
 def test_gateways_are_asked_only_while_a_member_wants_to_know():
     node = NodeTraffic("a", GATEWAYS)
-    assert (node.viewed(view(), 0), node.take(0)) == ((False, b""), [])
-    assert node.viewed(view(wants_traffic=True), 1) == (False, b"")
+    assert (node.record_view(view(), 0), node.take(0)) == ((False, b""), [])
+    assert node.record_view(view(wants_traffic=True), 1) == (False, b"")
     assert node.take(1) == [(each, TrafficQuery(128)) for each in GATEWAYS]
     for each in GATEWAYS:
-        node.reported(each, TRAFFIC, 1)
+        node.record_report(each, TRAFFIC, 1)
     own = encode(MemberTraffic("a", (TRAFFIC, TRAFFIC)))
-    assert node.viewed(view(wants_traffic=True), 2) == (False, own)
-    assert (node.viewed(view(), 5), node.take(5)) == ((False, b""), [])
+    assert node.record_view(view(wants_traffic=True), 2) == (False, own)
+    assert (node.record_view(view(), 5), node.take(5)) == ((False, b""), [])
 
 
 def test_the_answer_waits_only_for_members_that_can_answer():
     node = NodeTraffic("a", GATEWAYS[:1])
-    node.asked(NATIVE, 0)
-    assert node.viewed(view(), 0) == (True, b"")
-    node.reported(NATIVE, TRAFFIC, 0)
+    node.record_request(NATIVE, 0)
+    assert node.record_view(view(), 0) == (True, b"")
+    node.record_report(NATIVE, TRAFFIC, 0)
     assert answers(node, 0) == []
     other = MemberTraffic("b", (TRAFFIC,))
-    node.viewed(view(traffic=encode(other)), 1)
+    node.record_view(view(traffic=encode(other)), 1)
     assert answers(node, 1) == [
         (
             MemberTraffic("a", (TRAFFIC,)),
@@ -60,9 +60,9 @@ def test_the_answer_waits_only_for_members_that_can_answer():
 
 def test_a_silent_gateway_and_a_silent_member_are_named_in_the_end():
     node = NodeTraffic("a", GATEWAYS)
-    node.asked(NATIVE, 0)
+    node.record_request(NATIVE, 0)
     assert answers(node, 0) == []
-    node.reported(NATIVE, TRAFFIC, 0)
-    node.viewed(view(), 4)
+    node.record_report(NATIVE, TRAFFIC, 0)
+    node.record_view(view(), 4)
     ((own, other, *_),) = answers(node, 4)
     assert (own, other) == (MemberTraffic("a", (TRAFFIC,), (str(ETCD),)), MemberTraffic("b"))

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from zetcd.actors.actor import GATEWAY_ROLES, SNAPSHOT, WATCH, gateway_addresses
 from zetcd.common.scalars import Index
 from zetcd.config import Config
-from zetcd.core.apply import Applier, ApplyOutput, ResultsDue
+from zetcd.core.apply import Applier, ApplyOutput, PendingResults
 from zetcd.errors import RequestTooManyRequests
 from zetcd.messages.base import Message
 from zetcd.messages.digest import DigestQuery
@@ -22,7 +22,7 @@ from zetcd.messages.node import (
 from zetcd.runtime.mailbox import Address, Mailbox
 
 
-class Answers:
+class PendingResponses:
     """Tracks the responses that the apply actor has yet to send to other processes."""
 
     def __init__(self, config: Config, mailbox: Mailbox, applier: Applier) -> None:
@@ -32,7 +32,7 @@ class Answers:
         #: An (index, gateway) pair for each gateway that is waiting for an index to be applied.
         self.waits: list[tuple[Index, Address]] = []
         #: Results that are deferred until the compacted history has been physically removed.
-        self._held: list[ResultsDue] = []
+        self._deferred: list[PendingResults] = []
         #: A (gateway, request id) pair for each request that is waiting for defragmentation to finish.
         self.defragment_waits: list[tuple[Address, int]] = []
         #: Whether this member has any watchers. If so, every change is sent to the watch actor.
@@ -55,7 +55,7 @@ class Answers:
 
     def digest(self, query: DigestQuery) -> None:
         """Send the store's digest at a given index to the snapshot actor, which forwards it to the leader."""
-        self._mailbox.send(SNAPSHOT, self._applier.digest.answer(query))
+        self._mailbox.send(SNAPSHOT, self._applier.digest.respond(query))
 
     def committed(self, output: ApplyOutput) -> bool:
         """Send a transaction's events and results.
@@ -67,7 +67,7 @@ class Answers:
         has_held = False
         for due in output.results:
             if due.compact_revision > self._applier.state.compact_finished_revision:
-                self._held.append(due)
+                self._deferred.append(due)
                 has_held = True
             else:
                 self._send_results(due)
@@ -80,7 +80,7 @@ class Answers:
         )
         self._mailbox.send(WATCH, batch)
 
-    def _send_results(self, due: ResultsDue) -> None:
+    def _send_results(self, due: PendingResults) -> None:
         """Send the results to the gateway that proposed the batch. Other actors read their results from the store."""
         if due.origin.role in GATEWAY_ROLES:
             self.send_to_origin(due.origin, due.results)
@@ -92,11 +92,11 @@ class Answers:
         if is_of_this_start and self._mailbox.incarnation_of(to) == origin.incarnation:
             self._mailbox.send(to, message)
 
-    def tell_gateways(self, message: Message) -> None:
+    def notify_gateways(self, message: Message) -> None:
         for each in gateway_addresses(self._config):
             self._mailbox.send(each, message)
 
-    def answer_waits(self) -> None:
+    def notify_waiters(self) -> None:
         """Notify the gateways that are waiting for an index that has now been applied."""
         applied = self._applier.state.consistent_index
         still: list[tuple[Index, Address]] = []
@@ -109,7 +109,7 @@ class Answers:
 
     def compacted(self) -> None:
         """Send the results that were deferred until the compaction finished."""
-        held, self._held = self._held, []
+        held, self._deferred = self._deferred, []
         for due in held:
             self._send_results(due)
 

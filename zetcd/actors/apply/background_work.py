@@ -1,7 +1,7 @@
 """Runs compaction, defragmentation and key counting in slices, between the apply actor's batches.
 
 Background work normally yields to writes and is throttled under CPU pressure. If it falls too far behind, writes have
-to wait for it (see `holds_writers_back`). Otherwise, history would accumulate faster than it can be removed, and the
+to wait for it (see `blocks_writes`). Otherwise, history would accumulate faster than it can be removed, and the
 store would eventually reach its quota and reject all writes.
 """
 
@@ -13,7 +13,7 @@ from typing import Final, Protocol
 import structlog
 
 from zetcd.actors.apply.metrics import ApplyMetrics
-from zetcd.actors.apply.pace import Pace
+from zetcd.actors.apply.pace import SlicePacer
 from zetcd.actors.cpu_pressure import CpuPressure
 from zetcd.config import Config
 from zetcd.config.rules import duration_text
@@ -30,7 +30,7 @@ from zetcd.runtime.lmdb.defragmentation import SLICE_PAIRS_MAX
 _REMOVED_MIN: Final = 32
 #: The maximum number of deletions per batch that count toward the compaction backlog. Each deleted key has already been
 #: counted once, when it was written.
-_DELETES_OWED_MAX: Final = 4_096
+_DELETES_BACKLOG_MAX: Final = 4_096
 #: The pause between slices while counting keys. Counting a million keys takes a few seconds.
 _KEY_COUNT_INTERVAL_SECONDS: Final = 0.01
 #: How often to log progress while counting the keys in a large store.
@@ -97,8 +97,10 @@ class BackgroundWork:
         self._on_compacted = on_compacted
         self._on_defragmented = on_defragmented
         self._records_max = config.compaction_batch_limit
-        self.compaction_pace = Pace(config.compaction_batch_limit, config.compaction_sleep_interval)
-        self.copy_pace = Pace(SLICE_PAIRS_MAX)
+        self.compaction_pace = SlicePacer(
+            config.compaction_batch_limit, config.compaction_sleep_interval
+        )
+        self.copy_pace = SlicePacer(SLICE_PAIRS_MAX)
         self._cpu_pressure = CpuPressure(clock)
         #: The number of changes removed by the previous compaction slice.
         self._removed_last = 0
@@ -112,21 +114,21 @@ class BackgroundWork:
         self._next_key_count_log = 0.0
 
     @property
-    def holds_writers_back(self) -> bool:
+    def blocks_writes(self) -> bool:
         """Whether a task is so far behind that `advance` must run before the next batch."""
         return self.compaction_pace.is_behind or self.copy_pace.is_behind
 
-    def did_batch(self, counts: ApplyCounts, size: int) -> None:
+    def record_batch(self, counts: ApplyCounts, size: int) -> None:
         """Add a batch's changes to the backlog of any running compaction or defragmentation.
 
         ``size`` is the size of the batch in bytes.
         """
-        changes = counts.events - max(0, counts.deletes - _DELETES_OWED_MAX)
+        changes = counts.events - max(0, counts.deletes - _DELETES_BACKLOG_MAX)
         if self._applier.is_compacting:
-            self.compaction_pace.did_batch(changes, size)
+            self.compaction_pace.record_batch(changes, size)
         if self._backend.is_defragmenting:
             # Each change adds two rows that must be copied: the record itself and its index entry.
-            self.copy_pace.did_batch(2 * changes, size)
+            self.copy_pace.record_batch(2 * changes, size)
 
     def advance(self, now: float) -> None:
         """Run one slice of each task that is due."""
@@ -145,11 +147,11 @@ class BackgroundWork:
         A reader whose history is no longer retained has to start over.
         """
         applier = self._applier
-        if self._backend.is_defragmenting or applier.alarms.listed(AlarmType.NOSPACE):
+        if self._backend.is_defragmenting or applier.alarms.list_alarms(AlarmType.NOSPACE):
             applier.hold_history(None)
         elif applier.is_compacting:
             # The reader is waiting for the compaction to finish.
-            self.compaction_pace.hurry_from(now)
+            self.compaction_pace.stop_pausing_at(now)
 
     def wake_at(self) -> float:
         due = self._next_key_count if self._applier.key_counts.has_step else _NEVER
@@ -174,17 +176,17 @@ class BackgroundWork:
         assert failure
         self._end_defragmentation(failure)
 
-    def _compact(self, pace: Pace, now: float) -> None:
+    def _compact(self, pace: SlicePacer, now: float) -> None:
         """Remove a slice of old history."""
         self._compaction_began = min(self._compaction_began, now)
-        if self._applier.alarms.listed(AlarmType.NOSPACE):
+        if self._applier.alarms.list_alarms(AlarmType.NOSPACE):
             # Writes are rejected until compaction frees up space, so do not pause between slices.
-            pace.hurry_from(now)
-        began = self._clock.worked()
+            pace.stop_pausing_at(now)
+        began = self._clock.cpu_seconds()
         records_max = min(pace.size, self._records_max)
         step = self._applier.compact_step(records_max, 2 * self._removed_last + _REMOVED_MIN)
         self._removed_last, pace.size = step.removed, max(1, step.records)
-        self._did_slice("compaction", pace, began)
+        self._record_slice("compaction", pace, began)
         self._metrics.removed_records += step.removed
         if step.is_finished:
             self.compaction_pace.finished()
@@ -200,15 +202,15 @@ class BackgroundWork:
             # Compactions requested later do not delay the copy.
             self._compact(self.copy_pace, now)
             return
-        began = self._clock.worked()
+        began = self._clock.cpu_seconds()
         failure = self._backend.defragment_step(self.copy_pace.size)
-        self._did_slice("defragmentation", self.copy_pace, began)
+        self._record_slice("defragmentation", self.copy_pace, began)
         if failure is not None:
             self._end_defragmentation(failure)
 
     def _end_defragmentation(self, failure: str) -> None:
         self.copy_pace.finished()
-        self._metrics.defragmentations_given_up += bool(failure)
+        self._metrics.defragmentations_aborted += bool(failure)
         self._metrics.defragmentation_ended(self._clock.now(), is_success=not failure)
         size = self._backend.size()
         log = structlog.get_logger().bind(bytes=size.file_bytes, failure=failure)
@@ -218,11 +220,11 @@ class BackgroundWork:
             log.info("defragmented")
         self._on_defragmented(failure)
 
-    def _did_slice(self, task: str, pace: Pace, began: float) -> None:
+    def _record_slice(self, task: str, pace: SlicePacer, began: float) -> None:
         """Schedule the next slice. ``began`` is the thread's CPU time when the previous slice started."""
-        seconds = self._clock.worked() - began
-        pace.did_slice(self._clock.now(), seconds, self._cpu_pressure.pause_ratio())
-        self._metrics.did_slice(task, seconds)
+        seconds = self._clock.cpu_seconds() - began
+        pace.record_slice(self._clock.now(), seconds, self._cpu_pressure.pause_ratio())
+        self._metrics.record_slice(task, seconds)
 
     def _count_keys(self, now: float) -> None:
         """Count the next slice of keys, either to build the initial counts or to split an oversized block."""

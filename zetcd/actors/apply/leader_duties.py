@@ -20,7 +20,7 @@ from zetcd.runtime.mailbox import Mailbox
 _TOKEN_KEY_BYTES: Final = 32
 
 
-class LeaderDuties:
+class LeaderTasks:
     """Connects this node's lessor to the raft actor and the gateways."""
 
     def __init__(
@@ -60,14 +60,14 @@ class LeaderDuties:
             # Extend the leases, because no client could renew them while there was no leader.
             lessor.promote(now, self._config.election_timeout / 1000)
 
-    def answer(self, now: float, backlog: Backlog | None = None) -> None:
+    def respond(self, now: float, backlog: Backlog | None = None) -> None:
         """Respond to the lease queries that are ready.
 
         ``backlog`` describes the work that is queued behind a long-running entry.
         """
         ready = self.queries.ready(self.info, now, backlog)
-        for answer in ready.answers:
-            self._mailbox.send(RAFT, answer)
+        for response in ready.responses:
+            self._mailbox.send(RAFT, response)
         if ready.checkpoints:
             self._proposer.propose(LeaseCheckpointRequest(ready.checkpoints, self.info.term))
 
@@ -86,5 +86,5 @@ class LeaderDuties:
         )
         for request in proposals:
             self._proposer.propose(request)
-        if self.info.role is Role.LEADER and applier.lacks_token_key:
+        if self.info.role is Role.LEADER and applier.needs_token_key:
             self._proposer.propose(AuthEnableRequest(os.urandom(_TOKEN_KEY_BYTES)))

@@ -8,7 +8,7 @@ from typing import Final
 import structlog
 
 from zetcd.config import Config
-from zetcd.core.apply.output import AuthChanging
+from zetcd.core.apply.output import AuthChangeEvent
 from zetcd.core.mvcc.backend import Backend
 from zetcd.messages.auth import (
     AuthDisableRequest,
@@ -28,7 +28,7 @@ from zetcd.messages.cluster import AlarmMember, AlarmType
 from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest, LimitSetRequest
 from zetcd.messages.request_text import request_text
 
-_WORDS: Final[dict[type[Message], str]] = {
+_EVENT_NAMES: Final[dict[type[Message], str]] = {
     AuthEnableRequest: "enabled authentication",
     AuthDisableRequest: "disabled authentication",
     UserAddRequest: "added a user",
@@ -55,7 +55,7 @@ class AlarmLog:
         self._backend = backend
         self._alarms = alarms
 
-    def note(self, alarms: tuple[AlarmMember, ...]) -> None:
+    def log_changes(self, alarms: tuple[AlarmMember, ...]) -> None:
         """Log any alarms that were raised or disarmed, using the same messages as etcd."""
         if alarms == self._alarms:
             return
@@ -63,12 +63,12 @@ class AlarmLog:
         before, self._alarms = self._alarms, alarms
         for each in alarms:
             if each not in before:
-                log.warning("alarm raised", **_fields(each), **self._room(each))
+                log.warning("alarm raised", **_fields(each), **self._space_fields(each))
         for each in before:
             if each not in alarms:
                 log.info("alarm disarmed", **_fields(each))
 
-    def _room(self, alarm: AlarmMember) -> dict[str, int]:
+    def _space_fields(self, alarm: AlarmMember) -> dict[str, int]:
         """Return the store's quota and usage for a NOSPACE alarm, or an empty dict for any other alarm."""
         if alarm.alarm is not AlarmType.NOSPACE:
             return {}
@@ -84,8 +84,8 @@ def _fields(alarm: AlarmMember) -> dict[str, str]:
     return {"alarm": alarm.alarm.name, "from": f"{alarm.member_id:x}"}
 
 
-def say_auth_changes(changes: Sequence[AuthChanging]) -> None:
+def log_auth_changes(changes: Sequence[AuthChangeEvent]) -> None:
     """Log each change to users, roles and limits, omitting any secrets."""
     log = structlog.get_logger()
     for each in changes:
-        log.info(_WORDS[type(each.request)], request=request_text(each.request), by=each.by)
+        log.info(_EVENT_NAMES[type(each.request)], request=request_text(each.request), by=each.by)

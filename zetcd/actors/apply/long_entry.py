@@ -12,7 +12,7 @@ from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.common.scalars import Index
 from zetcd.core.apply import Applier
 from zetcd.core.apply.backlog import Backlog
-from zetcd.core.apply.encrypted_entries import decrypted
+from zetcd.core.apply.encrypted_entries import decrypt_entries
 from zetcd.messages.raft import LogEntry
 
 #: An entry is considered long-running once it has paused this many times. A normal batch pauses at most once.
@@ -74,7 +74,7 @@ class LongEntry:
         if self.pauses == _LONG_PAUSES:
             self._mark_entry()
         if self.seconds > self._timeout_seconds:
-            self._applier.give_up_responses()
+            self._applier.discard_responses()
         if now >= self._next_log:
             self._next_log = now + _LOG_SECONDS
             structlog.get_logger().warning(
@@ -92,7 +92,7 @@ class LongEntry:
             self._backlog.add([it for it in self.entries if it.index >= self._applier.executing])
         last = self._backlog.last_index
         if queued and queued[-1].index > last:
-            self._backlog.add(decrypted([it for it in queued if it.index > last], self._keys))
+            self._backlog.add(decrypt_entries([it for it in queued if it.index > last], self._keys))
         return self._backlog
 
     def failed(self, error: Exception) -> None:

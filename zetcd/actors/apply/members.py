@@ -120,7 +120,7 @@ class Members:
             needs = Requirement(log_version, first_release_with(log_version))
             self._proposer.propose(self._upgrade, needs)
 
-    def note_running(self, running: RunningVersions) -> None:
+    def record_versions(self, running: RunningVersions) -> None:
         """Record which version each member is running, and propose updates if the published versions are stale."""
         applier, before, self._running = self._applier, self.table(), running.versions
         if self.table() != before:
@@ -131,10 +131,10 @@ class Members:
     def changed(self, *, is_caught_up: bool) -> None:
         """Recheck this member's published details and the shared encryption key after the member table changes."""
         applier = self._applier
-        own = applier.abilities_of(self.publication.wanted.id)
+        own = applier.capabilities_of(self.publication.wanted.id)
         self.publication.members_changed(applier.members, applier.outdated, own.encryption_keys)
         if self._encryption is not None:
-            self._encryption.follow(applier.keys_of_others, is_caught_up=is_caught_up)
+            self._encryption.select_keys(applier.peer_key_ids, is_caught_up=is_caught_up)
 
     def publish(self, now: float) -> None:
         """Propose an entry that publishes this member's details."""

@@ -8,7 +8,7 @@ from zetcd.core.apply import Applier
 from zetcd.core.apply.output import ApplyCounts
 from zetcd.core.mvcc.backend import BackendSize
 from zetcd.messages.base import Message
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.telemetry.metrics import Histogram, histogram_sample, sample
 
 _BATCH_SECONDS = "zetcd_apply_batch_duration_seconds"
@@ -34,7 +34,7 @@ class ApplyMetrics:
         self.requests = 0
         self.batches = 0
         self.removed_records = 0
-        self.defragmentations_given_up = 0
+        self.defragmentations_aborted = 0
         self.commit_seconds = Histogram.of(_COMMIT_SECONDS)
         self._batch_seconds = Histogram.of(_BATCH_SECONDS)
         self._defragment_seconds = Histogram.of(_DEFRAGMENT_SECONDS)
@@ -58,8 +58,8 @@ class ApplyMetrics:
         for kind, count in counts.kinds.items():
             failed = counts.failed_kinds.get(kind, 0)
             # Only the whole batch is timed, so each request is assigned the average duration.
-            self._took(kind, seconds / counts.requests, count - failed, is_success=True)
-            self._took(kind, seconds / counts.requests, failed, is_success=False)
+            self._record_duration(kind, seconds / counts.requests, count - failed, is_success=True)
+            self._record_duration(kind, seconds / counts.requests, failed, is_success=False)
         self._puts += counts.events - counts.deletes
         self._deletes += counts.deletes
         self._txns += counts.txns
@@ -69,7 +69,7 @@ class ApplyMetrics:
         self._fences += counts.fences
         self._fenced += counts.fenced
 
-    def did_slice(self, task: str, seconds: float) -> None:
+    def record_slice(self, task: str, seconds: float) -> None:
         """Record the duration of a slice of background work. Batches have to wait while a slice runs."""
         histogram = self._slice_seconds.get(task)
         if histogram is None:
@@ -86,7 +86,9 @@ class ApplyMetrics:
         if is_success:
             self._defragment_seconds.observe(now - self._defragment_began)
 
-    def _took(self, kind: type[Message], seconds: float, count: int, *, is_success: bool) -> None:
+    def _record_duration(
+        self, kind: type[Message], seconds: float, count: int, *, is_success: bool
+    ) -> None:
         if count:
             histogram = self._request_seconds.get((kind, is_success))
             if histogram is None:
@@ -95,7 +97,7 @@ class ApplyMetrics:
 
     def samples(
         self, applier: Applier, size: BackendSize, *, open_reads: int = 0
-    ) -> tuple[Figure, ...]:
+    ) -> tuple[MetricSample, ...]:
         """Return samples for the counters and for the store's current index and revision."""
         state, keys, role = applier.state, applier.key_counts.total, applier.role.record
         return (
@@ -114,9 +116,7 @@ class ApplyMetrics:
             sample("etcd_debugging_lease_revoked_total", self._revoked),
             sample("etcd_debugging_lease_renewed_total", applier.lessor.renewed_count),
             sample("etcd_debugging_server_lease_expired_total", self._expired),
-            sample(
-                "zetcd_copies_given_up_total", self.defragmentations_given_up, "defragmentation"
-            ),
+            sample("zetcd_copies_given_up_total", self.defragmentations_aborted, "defragmentation"),
             sample("zetcd_fences_total", self._fences),
             sample("zetcd_fenced_writes_total", self._fenced),
             sample("etcd_mvcc_db_open_read_transactions", open_reads),
@@ -137,6 +137,6 @@ class ApplyMetrics:
             ),
             *(
                 sample("etcd_debugging_server_alarms", 1, f"{each.member_id:x}", each.alarm.name)
-                for each in applier.alarms.listed()
+                for each in applier.alarms.list_alarms()
             ),
         )

@@ -14,15 +14,15 @@ from typing import Final
 SLICE_SECONDS: Final = 0.001
 #: The maximum amount of lost time that a delayed task makes up for. To catch up, the task runs slices back to back and
 #: checks for client batches in between. This cap keeps the task from delaying other work.
-_MADE_UP_SECONDS: Final = 0.02
+_CATCH_UP_SECONDS_MAX: Final = 0.02
 #: Writes are blocked when a task's backlog exceeds this many records, which amounts to tens of milliseconds of work.
-OWED_MAX: Final = 4_096
+BACKLOG_MAX: Final = 4_096
 #: Writes are also blocked when a task's backlog exceeds this many bytes. With large records, this limit is reached
 #: first.
-_OWED_BYTES_MAX: Final = 4 * 1024 * 1024
+_BACKLOG_BYTES_MAX: Final = 4 * 1024 * 1024
 
 
-class Pace:
+class SlicePacer:
     """Sizes and schedules the slices of one background task."""
 
     def __init__(self, size_max: int, pause_seconds: float = 0.0) -> None:
@@ -38,49 +38,49 @@ class Pace:
         #: The time at which the next slice is due.
         self.due = 0.0
         #: The number of records that the task must process to get ahead of incoming writes.
-        self._owed = 0
-        self._owed_max = OWED_MAX
-        self._rest_until = float("inf")
+        self._backlog = 0
+        self._backlog_max = BACKLOG_MAX
+        self._pause_until = float("inf")
 
-    def did_batch(self, records: int, size: int = 0) -> None:
+    def record_batch(self, records: int, size: int = 0) -> None:
         """Add newly written records to the task's backlog.
 
         Each record is counted twice, so that the task outpaces incoming writes and eventually finishes.
 
         ``size`` is the total size of the new records in bytes.
         """
-        self._owed += 2 * records
+        self._backlog += 2 * records
         if records:
-            self._owed_max = min(OWED_MAX, 2 * records * _OWED_BYTES_MAX // max(size, 1))
+            self._backlog_max = min(BACKLOG_MAX, 2 * records * _BACKLOG_BYTES_MAX // max(size, 1))
 
     @property
     def is_behind(self) -> bool:
         """Whether the task has fallen so far behind that writes must be blocked."""
-        return self._owed > self._owed_max
+        return self._backlog > self._backlog_max
 
     def wake_at(self) -> float:
         """Return the time at which the next slice is due, or 0 if the task is blocking writes."""
         return 0.0 if self.is_behind else self.due
 
-    def hurry_from(self, time: float) -> None:
+    def stop_pausing_at(self, time: float) -> None:
         """Stop pausing between slices as of ``time``, because a client is waiting for the task."""
-        self._rest_until = min(self._rest_until, time)
+        self._pause_until = min(self._pause_until, time)
 
     def finished(self) -> None:
-        self._owed = 0
-        self._rest_until = float("inf")
+        self._backlog = 0
+        self._pause_until = float("inf")
 
-    def did_slice(self, now: float, seconds: float, rest: float = 0.0) -> None:
+    def record_slice(self, now: float, seconds: float, rest: float = 0.0) -> None:
         """Schedule the next slice, given that the previous one used ``seconds`` of CPU time.
 
         The pause before the next slice is ``rest`` times the duration of the previous one. The pause is skipped if the
         task is not keeping up with writes.
         """
         was_behind = self.is_behind
-        self._owed = max(0, self._owed - self.size)
-        pause = seconds if self._owed or now >= self._rest_until else seconds * (1 + rest)
+        self._backlog = max(0, self._backlog - self.size)
+        pause = seconds if self._backlog or now >= self._pause_until else seconds * (1 + rest)
         pause = max(pause, self._pause_seconds * self.size / self._size_max)
-        self.due = (now if was_behind else max(self.due, now - _MADE_UP_SECONDS)) + pause
+        self.due = (now if was_behind else max(self.due, now - _CATCH_UP_SECONDS_MAX)) + pause
         # A slice can be slow for unrelated reasons, so limit how much a single measurement can change the slice size.
         wanted = self.size * SLICE_SECONDS / max(seconds, SLICE_SECONDS / 2)
         self.size = min(self._size_max, max(1, self.size // 2, int(wanted)))

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from zetcd.actors.actor import GATEWAY_ROLES, RAFT, WATCH
-from zetcd.actors.apply.answers import Answers
-from zetcd.actors.apply.leader_duties import LeaderDuties
+from zetcd.actors.apply.answers import PendingResponses
+from zetcd.actors.apply.leader_duties import LeaderTasks
 from zetcd.actors.apply.members import Members
-from zetcd.actors.apply.standby import StandbyDuties
+from zetcd.actors.apply.standby import StandbyTasks
 from zetcd.actors.parts import NEVER, Part, plain, timed
 from zetcd.core.apply import Applier
 from zetcd.messages.digest import DigestQuery
@@ -24,27 +24,27 @@ from zetcd.messages.standby import HoldConfirmed, ReplicatorPresent
 from zetcd.runtime.mailbox import Address, Mailbox
 
 
-def answers_part(answers: Answers, applier: Applier, mailbox: Mailbox) -> Part:
+def responses_part(responses: PendingResponses, applier: Applier, mailbox: Mailbox) -> Part:
     """Return the part that tracks pending responses to other actors."""
 
     def started(neighbour: Address) -> None:
         if neighbour == WATCH:
-            answers.watch_started()
+            responses.watch_started()
         elif neighbour.role in GATEWAY_ROLES:
-            answers.gateway_started(neighbour)
+            responses.gateway_started(neighbour)
             mailbox.send(neighbour, AuthChanged(applier.permissions.revision))
 
     return Part(
         {
-            ApplyWait: lambda sender, wait, _: answers.waits.append((wait.index, sender)),
-            WatchInterest: plain(lambda interest: answers.watch(is_wanted=interest.is_wanted)),
-            DigestQuery: plain(answers.digest),
+            ApplyWait: lambda sender, wait, _: responses.waits.append((wait.index, sender)),
+            WatchInterest: plain(lambda interest: responses.watch(is_wanted=interest.is_wanted)),
+            DigestQuery: plain(responses.digest),
         },
         neighbour_started=started,
     )
 
 
-def standby_part(standby: StandbyDuties, duties: LeaderDuties) -> Part:
+def standby_part(standby: StandbyTasks, duties: LeaderTasks) -> Part:
     """Return the part that serves the replicator and confirms cutover holds.
 
     This part must handle a leader change before ``duties`` does.
@@ -58,7 +58,7 @@ def standby_part(standby: StandbyDuties, duties: LeaderDuties) -> Part:
         if neighbour == RAFT:
             standby.leader_changed()
         elif neighbour.role in GATEWAY_ROLES:
-            standby.tell(neighbour)
+            standby.send_role(neighbour)
 
     def advance(now: float) -> None:
         if standby.is_active:
@@ -77,7 +77,7 @@ def standby_part(standby: StandbyDuties, duties: LeaderDuties) -> Part:
     )
 
 
-def leases_part(duties: LeaderDuties) -> Part:
+def leases_part(duties: LeaderTasks) -> Part:
     """Return the part that manages leases while this member is the leader."""
 
     def started(neighbour: Address) -> None:
@@ -86,7 +86,7 @@ def leases_part(duties: LeaderDuties) -> Part:
 
     def advance(now: float) -> None:
         if len(duties.queries):
-            duties.answer(now)
+            duties.respond(now)
         if now >= duties.propose_at:
             duties.propose(now)
 
@@ -98,7 +98,7 @@ def leases_part(duties: LeaderDuties) -> Part:
     )
 
 
-def members_part(members: Members, applier: Applier, duties: LeaderDuties) -> Part:
+def members_part(members: Members, applier: Applier, duties: LeaderTasks) -> Part:
     """Return the part that publishes this member's details and upgrades the cluster's version."""
     publication = members.publication
 
@@ -116,14 +116,14 @@ def members_part(members: Members, applier: Applier, duties: LeaderDuties) -> Pa
             members.upgrade(now)
 
     return Part(
-        {LeaderInfo: plain(on_leader), RunningVersions: plain(members.note_running)},
+        {LeaderInfo: plain(on_leader), RunningVersions: plain(members.record_versions)},
         neighbour_started=started,
         advance=advance,
         wake_at=lambda: min(publication.next_timer(), _upgrade_at(members, applier, duties)),
     )
 
 
-def _upgrade_at(members: Members, applier: Applier, duties: LeaderDuties) -> float:
+def _upgrade_at(members: Members, applier: Applier, duties: LeaderTasks) -> float:
     """Return the time at which the version upgrade is due.
 
     The upgrade is deferred until all entries committed by previous leaders have been applied.

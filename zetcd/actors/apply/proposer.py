@@ -38,6 +38,6 @@ class Proposer:
         # Encrypt only requests that contain secrets. The details that members publish must be readable even by a member
         # that does not have the key.
         if self._encryption is not None and type(request) in (AuthEnableRequest, ReplayRequest):
-            data = self._encryption.for_log(encode(batch))
+            data = self._encryption.encode_for_log(encode(batch))
         is_sent = data is not None and self._mailbox.send(RAFT, Propose(self._last_batch_id, data))
         return self._last_batch_id if is_sent else 0

@@ -9,7 +9,7 @@ import zmq
 from msgspec.structs import replace
 
 from zetcd.actors.actor import gateway_addresses
-from zetcd.actors.apply.leader_duties import LeaderDuties
+from zetcd.actors.apply.leader_duties import LeaderTasks
 from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.state_text import role_facts
 from zetcd.common.version import LOG_VERSION_STANDBY, first_release_with
@@ -25,8 +25,8 @@ from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
 from zetcd.messages.node import ProposeRefused, Requirement
 from zetcd.messages.standby import (
     KeysQuery,
-    LocalAnswer,
     LocalRequest,
+    LocalResponse,
     Outcome,
     ReplayedLease,
     ReplayResponse,
@@ -46,17 +46,17 @@ from zetcd.runtime.standby_socket import SOCKET_NAME
 _REQUESTS: Final = UnionDecoder(LocalRequest)
 _Response = ReplayResponse | SwitchResponse
 _RESPONSES: Final = UnionDecoder(_Response)
-_NEEDS: Final = Requirement(LOG_VERSION_STANDBY, first_release_with(LOG_VERSION_STANDBY))
+_REQUIREMENT: Final = Requirement(LOG_VERSION_STANDBY, first_release_with(LOG_VERSION_STANDBY))
 #: How often to resend the proposal confirming that this member is on hold for a cutover, in case the proposal was lost.
 _CONFIRM_RETRY_SECONDS: Final = 0.2
 #: The maximum number of pending proposals. Proposals whose clients have given up are dropped first.
 _WAITING_MAX: Final = 64
-_REQUESTS_PER_TURN: Final = 8
+_REQUESTS_PER_ITERATION: Final = 8
 #: The number of bytes that the log entry and its frame add to the size of a request.
 _ENTRY_OVERHEAD_BYTES: Final = 4_096
 
 
-class StandbyDuties:
+class StandbyTasks:
     """Performs the apply actor's standby-related tasks.
 
     The standby tasks are inactive until the cluster has a role record or a replicator.
@@ -70,14 +70,14 @@ class StandbyDuties:
         *,
         backend: Backend,
         proposer: Proposer,
-        duties: LeaderDuties,
+        leader_tasks: LeaderTasks,
     ) -> None:
         self._config = config
         self._mailbox = mailbox
         self._applier = applier
         self._backend = backend
         self._proposer = proposer
-        self._duties = duties
+        self._leader_tasks = leader_tasks
         self._member_id = config.member_id()
         self._cluster_id = config.cluster_id()
         self._socket: zmq.Socket[bytes] | None = None
@@ -105,19 +105,19 @@ class StandbyDuties:
     def bind(self, context: zmq.Context[zmq.Socket[bytes]]) -> None:
         socket = self._socket = context.socket(zmq.ROUTER)
         socket.setsockopt(zmq.LINGER, 0)
-        socket.setsockopt(zmq.RCVHWM, _REQUESTS_PER_TURN)
-        socket.setsockopt(zmq.SNDHWM, _REQUESTS_PER_TURN)
+        socket.setsockopt(zmq.RCVHWM, _REQUESTS_PER_ITERATION)
+        socket.setsockopt(zmq.SNDHWM, _REQUESTS_PER_ITERATION)
         socket.bind(f"ipc://{self._config.runtime_dir}/{SOCKET_NAME}")
 
     def advance(self, now: float) -> None:
         """Serve requests on the local socket, and confirm any pending cutover hold."""
         if now >= self.confirm_at:
             self._confirm(now)
-        for _ in range(_REQUESTS_PER_TURN):
+        for _ in range(_REQUESTS_PER_ITERATION):
             if self._socket is None or not self._socket.poll(0):
                 return
             frames = self._socket.recv_multipart(zmq.NOBLOCK)
-            self._take(frames[0], frames[-1])
+            self._handle_request(frames[0], frames[-1])
 
     def role(self) -> ClusterRole:
         """Return the cluster's role as recorded in the store."""
@@ -126,7 +126,7 @@ class StandbyDuties:
 
     # --- cluster role -------------------------------------------------------------------------------
 
-    def tell(self, gateway: Address) -> None:
+    def send_role(self, gateway: Address) -> None:
         """Send the cluster's role record, if any, to a gateway."""
         if self._applier.role.record != NO_RECORD:
             index = self._applier.state.consistent_index
@@ -135,9 +135,9 @@ class StandbyDuties:
     def role_changed(self, now: float) -> None:
         """Handle a change to the role record. Call this before sending the results of any later entry."""
         self.is_active, self.confirm_at = True, min(self.confirm_at, now + _CONFIRM_RETRY_SECONDS)
-        self._duties.leader_changed(self._duties.info, now)
+        self._leader_tasks.leader_changed(self._leader_tasks.info, now)
         for gateway in self._confirmed:
-            self.tell(gateway)
+            self.send_role(gateway)
         before, record = self._logged, self._applier.role.record
         self._logged = record
         if (before.is_standby, before.phase) != (record.is_standby, record.phase):
@@ -166,26 +166,26 @@ class StandbyDuties:
             request = SwitchRequest(
                 SwitchAction.CONFIRM, record.attempt, record.peer, member_id=self._member_id
             )
-            self._proposer.propose(request, _NEEDS)
+            self._proposer.propose(request, _REQUIREMENT)
 
     # --- local socket -------------------------------------------------------------------------------
 
-    def _take(self, client: bytes, body: bytes) -> None:
+    def _handle_request(self, client: bytes, body: bytes) -> None:
         try:
             request = _REQUESTS.decode(body)
         except DECODE_ERRORS as error:
-            self._answer(client, self._status(Outcome.REFUSED, f"invalid request: {error}"))
+            self._respond(client, self._status(Outcome.REFUSED, f"invalid request: {error}"))
             return
         if type(request) is StandbyQuery:
             status = self._status(wants_leases=request.wants_leases)
             if request.wants_users:
                 with self._backend.read() as transaction:
                     status = replace(status, users=stored_users(transaction))
-            self._answer(client, status)
+            self._respond(client, status)
         elif type(request) is KeysQuery:
             with self._backend.read() as transaction:
                 page = keys_page(View(transaction), request)
-            self._answer(client, page)
+            self._respond(client, page)
         else:
             self._propose(client, request, len(body))
 
@@ -195,23 +195,28 @@ class StandbyDuties:
                 f"a batch of changes from the source is {size} bytes, but raft.peer-frame-bytes-max allows at "
                 f"most {self._replay_bytes_max}"
             )
-            self._answer(client, self._status(Outcome.DIFFERS, reason))
+            self._respond(client, self._status(Outcome.DIFFERS, reason))
         elif self._applier.version.current.log_version < LOG_VERSION_STANDBY:
-            reason = f"the cluster's version has not reached {_NEEDS.release} yet; all members must be started first"
-            self._answer(client, self._status(Outcome.UNKNOWN, reason))
-        elif batch_id := self._proposer.propose(request, _NEEDS):
+            reason = (
+                f"the cluster's version has not reached {_REQUIREMENT.release} yet; "
+                "all members must be started first"
+            )
+            self._respond(client, self._status(Outcome.UNKNOWN, reason))
+        elif batch_id := self._proposer.propose(request, _REQUIREMENT):
             self._waiting[batch_id] = client
             if len(self._waiting) > _WAITING_MAX:
-                self._give_up(next(iter(self._waiting)), "too many pending requests")
+                self._abandon_request(next(iter(self._waiting)), "too many pending requests")
         else:
             reason = "either the raft process is not running or the members have no encryption key in common"
-            self._answer(client, self._status(Outcome.UNKNOWN, reason))
+            self._respond(client, self._status(Outcome.UNKNOWN, reason))
 
     @property
     def _replay_bytes_max(self) -> int:
         raft = self._config.raft
-        room = min(raft.peer_frame_bytes_max - raft.append_bytes_max, raft.uncommitted_bytes_max)
-        return room - _ENTRY_OVERHEAD_BYTES
+        capacity = min(
+            raft.peer_frame_bytes_max - raft.append_bytes_max, raft.uncommitted_bytes_max
+        )
+        return capacity - _ENTRY_OVERHEAD_BYTES
 
     def committed(self, output: ApplyOutput) -> None:
         """Respond to the clients whose requests have been applied."""
@@ -222,29 +227,29 @@ class StandbyDuties:
                 continue
             response = _RESPONSES.decode(due.results.bodies[0])
             if type(response) is ReplayResponse:
-                self._answer(client, self._status(response.outcome, response.reason))
+                self._respond(client, self._status(response.outcome, response.reason))
             else:
                 outcome = Outcome.REFUSED if response.refusal else Outcome.DONE
-                self._answer(client, self._status(outcome, response.refusal))
+                self._respond(client, self._status(outcome, response.refusal))
 
     def refused(self, refusal: ProposeRefused) -> None:
         """Respond to a client whose request was rejected by the raft actor."""
-        self._give_up(refusal.batch_id, error_of(refusal.error).text)
+        self._abandon_request(refusal.batch_id, error_of(refusal.error).text)
 
     def leader_changed(self) -> None:
         """Report an unknown outcome to all waiting clients, because their proposals may have been lost."""
         self.confirm_at = 0.0
         for batch_id in list(self._waiting):
-            self._give_up(batch_id, "the leader has changed")
+            self._abandon_request(batch_id, "the leader has changed")
 
-    def _give_up(self, batch_id: int, reason: str) -> None:
+    def _abandon_request(self, batch_id: int, reason: str) -> None:
         client = self._waiting.pop(batch_id, None)
         if client is not None:
-            self._answer(client, self._status(Outcome.UNKNOWN, reason))
+            self._respond(client, self._status(Outcome.UNKNOWN, reason))
 
-    def _answer(self, client: bytes, answer: LocalAnswer) -> None:
+    def _respond(self, client: bytes, response: LocalResponse) -> None:
         # A ROUTER socket drops the response if the client is not reading.
-        self.inbox.send_multipart([client, encode(answer)], zmq.NOBLOCK)
+        self.inbox.send_multipart([client, encode(response)], zmq.NOBLOCK)
 
     def _status(
         self, outcome: Outcome = Outcome.DONE, reason: str = "", *, wants_leases: bool = False
@@ -259,9 +264,9 @@ class StandbyDuties:
             applier.state.compact_revision,
             self._cluster_id,
             self._member_id,
-            self._duties.info.leader,
+            self._leader_tasks.info.leader,
             applier.members,
-            applier.alarms.listed(),
+            applier.alarms.list_alarms(),
             tuple([ReplayedLease(each.id, each.granted_ttl) for each in leases]),
             is_auth_enabled=applier.permissions.is_enabled,
             replay_bytes_max=self._replay_bytes_max,

@@ -31,21 +31,21 @@ class StoreConversion:
     """Converts a store whenever its format does not match the cluster's version."""
 
     def __init__(self, store: DefragmentableStore) -> None:
-        """Read the store's current format. The caller must then call `follow`."""
+        """Read the store's current format. The caller must then call `set_version`."""
         self._store = store
         with store.read() as transaction:
-            self._has = self._wanted = has_checksums(transaction)
+            self._has_checksums = self._wants_checksums = has_checksums(transaction)
         self._is_copying = False
         self._next_at = _NEVER
         self._retry_seconds = _RETRY_SECONDS_MIN
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
-    def follow(self, version: ClusterVersion) -> None:
+    def set_version(self, version: ClusterVersion) -> None:
         """Record the cluster's current version. Call this before copying the next slice."""
-        wanted = wants_checksums(version, self._has)
-        if wanted != self._wanted:
-            self._wanted, self._retry_seconds = wanted, _RETRY_SECONDS_MIN
-            self._next_at = _NEVER if wanted == self._has else 0.0
+        wanted = wants_checksums(version, self._has_checksums)
+        if wanted != self._wants_checksums:
+            self._wants_checksums, self._retry_seconds = wanted, _RETRY_SECONDS_MIN
+            self._next_at = _NEVER if wanted == self._has_checksums else 0.0
             if self._is_copying:
                 self._store.cancel_defragmentation("the cluster's version has changed")
 
@@ -58,31 +58,33 @@ class StoreConversion:
         self._next_at = _NEVER
         if self._store.size().used_bytes <= SMALL_BYTES_MAX:
             with self._store.write() as transaction:
-                transaction.convert(has_checksums=self._wanted)
-            self._converted()
+                transaction.convert(has_checksums=self._wants_checksums)
+            self._on_converted()
         else:
-            self._log.info("converting the store", checksums=self._wanted)
-            self._is_copying, self._store.next_has_checksums = True, self._wanted
+            self._log.info("converting the store", checksums=self._wants_checksums)
+            self._is_copying, self._store.next_has_checksums = True, self._wants_checksums
             begin_copy()
 
-    def file_ended(self, failure: str, now: float) -> None:
+    def defragmentation_ended(self, failure: str, now: float) -> None:
         """Handle the end of a defragmentation. ``failure`` is the error text, or empty on success."""
         if not self._is_copying:
             return
         self._is_copying = False
         if not failure:
-            self._converted()
-        elif self._wanted != self._has:
+            self._on_converted()
+        elif self._wants_checksums != self._has_checksums:
             self._log.warning(
                 "the store was not converted", reason=failure, retry_seconds=self._retry_seconds
             )
             self._next_at = now + self._retry_seconds
             self._retry_seconds = min(2 * self._retry_seconds, _RETRY_SECONDS_MAX)
 
-    def _converted(self) -> None:
-        self._has = self._wanted
-        self._log.info("store converted", checksums=self._has)
+    def _on_converted(self) -> None:
+        self._has_checksums = self._wants_checksums
+        self._log.info("store converted", checksums=self._has_checksums)
 
     def fact(self) -> tuple[str, str]:
         """Return the `zetcd status` field that shows whether stored values have checksums."""
-        return "checksums", "converting" if self._has != self._wanted else str(self._has).lower()
+        return "checksums", "converting" if self._has_checksums != self._wants_checksums else str(
+            self._has_checksums
+        ).lower()

@@ -18,7 +18,7 @@ from typing import Final, cast
 
 import structlog
 
-from zetcd.common.keys.agreement import Agreement, agree
+from zetcd.common.keys.agreement import KeySelection, select_keys
 from zetcd.common.keys.encryption import CLEAR, LOG, EncryptionKeys, key_name, key_of
 from zetcd.common.scalars import Index
 from zetcd.config import Config
@@ -26,12 +26,12 @@ from zetcd.core.apply.tables import (
     keep_only_key,
     load_encryption_keys,
     load_former_keys,
-    note_encryption_key,
+    record_encryption_key,
 )
 from zetcd.core.mvcc.backend import Backend, Table
 from zetcd.core.mvcc.state import load_consistent_index
 from zetcd.errors import MissingEncryptionKey
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.messages.raft import LogEntry
 from zetcd.messages.state import EncryptionProgress
 from zetcd.runtime.lmdb.encoded_table import ENCRYPTED_TABLES, EncodedTable
@@ -42,7 +42,7 @@ SLICE_RECORDS: Final = 100
 #: The maximum number of bytes in one slice.
 _SLICE_BYTES: Final = 128 * 1024
 #: The pause after each slice, as a multiple of the time that the slice took.
-_REST_FACTOR: Final = 9
+_PAUSE_FACTOR: Final = 9
 
 
 def missing_for_rebuild(
@@ -85,7 +85,7 @@ class StoreEncryption:
     ) -> None:
         """Load the store's current encryption key.
 
-        Call `follow` before writing anything. ``clock`` returns the monotonic time in seconds.
+        Call `select_keys` before writing anything. ``clock`` returns the monotonic time in seconds.
         """
         self._backend = backend
         self._keys = keys
@@ -94,7 +94,7 @@ class StoreEncryption:
         self._log_keys = keys.copy()
         with backend.read() as transaction:
             noted = [each for each in load_encryption_keys(transaction) if each != CLEAR]
-        self.agreement = Agreement(noted[-1] if noted else CLEAR, CLEAR)
+        self.agreement = KeySelection(noted[-1] if noted else CLEAR, CLEAR)
         keys.use(self.agreement.store_key)
         #: The members that do not have the encryption key. This member cannot encrypt its proposals until they all have
         #: the key.
@@ -111,9 +111,9 @@ class StoreEncryption:
         self._is_replacing = False
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
-    def follow(self, others: Mapping[str, Collection[int]], *, is_caught_up: bool) -> None:
+    def select_keys(self, others: Mapping[str, Collection[int]], *, is_caught_up: bool) -> None:
         """Choose the encryption keys to use. ``others`` maps the names of the other members to their keys."""
-        agreed = self.agreement = agree(
+        agreed = self.agreement = select_keys(
             self._keys,
             others,
             self._keys.current,
@@ -141,7 +141,7 @@ class StoreEncryption:
                     self._use(key_id)
                     return
 
-    def for_log(self, proposal: bytes) -> bytes | None:
+    def encode_for_log(self, proposal: bytes) -> bytes | None:
         """Encode a proposal that contains a secret. Return None if it must not be written to the Raft log."""
         return None if self.agreement.refusal else self._log_keys.encrypt(proposal, LOG)
 
@@ -150,7 +150,7 @@ class StoreEncryption:
             return
         self._has_key = True
         with self._backend.write() as transaction:
-            noted = note_encryption_key(transaction, key_id)
+            noted = record_encryption_key(transaction, key_id)
             self._total_count = sum(transaction.table(each).count() for each in ENCRYPTED_TABLES)
             if not self._total_count:
                 noted = (key_id,)
@@ -167,7 +167,7 @@ class StoreEncryption:
         began = self._clock()
         with self._backend.write() as transaction:
             table = cast(EncodedTable, transaction.table(self._tables[0]))
-            count, following = table.renew(
+            count, following = table.reencrypt(
                 self._next_key, records_max=SLICE_RECORDS, bytes_max=_SLICE_BYTES
             )
         self._done_count += count
@@ -175,14 +175,14 @@ class StoreEncryption:
         if following is None:
             del self._tables[0]
         now = self._clock()
-        self._next_at = now + _REST_FACTOR * (now - began) if self._tables else float("inf")
+        self._next_at = now + _PAUSE_FACTOR * (now - began) if self._tables else float("inf")
         self.wants_new_file = not self._tables
 
-    def file_begun(self) -> None:
+    def defragmentation_began(self) -> None:
         """Record that the store is being copied to a new file, which will not contain any old data."""
         self.wants_new_file, self._is_replacing = False, True
 
-    def file_ended(self, failure: str) -> None:
+    def defragmentation_ended(self, failure: str) -> None:
         """Handle the end of a defragmentation. ``failure`` is the error text, or empty on success."""
         if not self._is_replacing:
             return
@@ -212,7 +212,7 @@ class StoreEncryption:
     def _name(self) -> str:
         return "none" if self._keys.current == CLEAR else key_name(self._keys.current)
 
-    def sample(self) -> Figure:
+    def sample(self) -> MetricSample:
         """Return the number of members that are missing the encryption key, for /metrics."""
         return sample("zetcd_encryption_members_without_key", len(self.waits_for))
 

@@ -20,32 +20,32 @@ from zetcd.messages.damage import DamageFound, Part
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.failures import disk_failure, is_damage
-from zetcd.runtime.lmdb.placement import note_refusal
-from zetcd.runtime.lmdb.places import home_of
+from zetcd.runtime.lmdb.placement import record_tmpfs_failure
+from zetcd.runtime.lmdb.places import active_dir_of
 
 
 def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
     """Log a fatal store error, and return the exit code for the actor's process."""
     log = structlog.get_logger()
-    failure = disk_failure(error, home_of(config) / "data.mdb")
+    failure = disk_failure(error, active_dir_of(config) / "data.mdb")
     if failure is not None:
         log.error("actor stopped", error=failure.text, detail=str(failure))
         return failure.exit_code
     log.error("actor stopped: the store must be opened again", error=str(error))
     if is_damage(error):
-        leave_report(config, DamageFound(Part.STORE, str(error)))
+        write_report(config, DamageFound(Part.STORE, str(error)))
     return ExitCode.FAILED
 
 
 def retries_on_disk(config: Config, code: int) -> bool:
     """Return whether to restart with the store on disk, based on whether the exit code suggests a full tmpfs."""
-    if code != ExitCode.DISK or not note_refusal(config):
+    if code != ExitCode.DISK or not record_tmpfs_failure(config):
         return False
     structlog.get_logger().warning("failed to write to the in-memory store; moving it to disk")
     return True
 
 
-def leave_report(config: Config, damage: DamageFound) -> None:
+def write_report(config: Config, damage: DamageFound) -> None:
     """Write a damage report for the supervisor to read after this process exits."""
     with suppress(OSError):
         _report_path(config, os.getpid()).write_bytes(encode(damage))
@@ -69,7 +69,7 @@ def _report_path(config: Config, pid: int) -> Path:
 def distrust_store(config: Config, files: FileSystem | None = None) -> None:
     """Force the apply actor to rebuild the store from a checkpoint and the log the next time it starts."""
     try:
-        lmdb_trust.distrust(home_of(config), files or OSFileSystem())
+        lmdb_trust.distrust(active_dir_of(config), files or OSFileSystem())
     except FileNotFoundError:
         # The store has been removed, so there is nothing to mark.
         return

@@ -12,11 +12,11 @@ from typing import Final
 
 import structlog
 
-from zetcd.actors.apply.answers import Answers
+from zetcd.actors.apply.answers import PendingResponses
 from zetcd.actors.apply.background_work import BackgroundWork, Store
 from zetcd.actors.apply.store_return import ReturnRule
 from zetcd.core.mvcc.backend import Table
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.runtime.files.background import in_background
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.memory_budget import with_growth
@@ -37,14 +37,16 @@ _MEASURE_SECONDS: Final = 5.0
 _SYNC_SECONDS_MAX: Final = 1.0
 
 
-def moves_of(store: Store, background: BackgroundWork, answers: Answers) -> StoreMoves | None:
+def moves_of(
+    store: Store, background: BackgroundWork, responses: PendingResponses
+) -> StoreMoves | None:
     """Create the `StoreMoves` for a store, or return None if the member has no memory directory."""
     if isinstance(store, DefragmentableStore) and isinstance(store.placement, MemoryPlacement):
-        return StoreMoves(store, store.placement, background, lambda: answers.defragmented(""))
+        return StoreMoves(store, store.placement, background, lambda: responses.defragmented(""))
     return None
 
 
-def memory_samples(moves: StoreMoves | None) -> tuple[Figure, ...]:
+def memory_samples(moves: StoreMoves | None) -> tuple[MetricSample, ...]:
     """Return the store's location and memory budget, for /metrics."""
     return (
         sample("zetcd_store_in_memory", moves is not None and moves.is_in_memory),
@@ -78,7 +80,7 @@ class StoreMoves:
         self._placement = placement
         self._background = background
         self._on_replaced = on_replaced
-        self.is_in_memory = placement.places.is_in_memory()
+        self.is_in_memory = placement.directories.is_in_memory()
         self.budget = placement.budget(placement.held_bytes())
         self._next_copy = 0.0
         self._next_check = 0.0
@@ -117,10 +119,10 @@ class StoreMoves:
         held = self._placement.held_bytes()
         self.budget = self._placement.budget(held)
         if held > self.budget.hard_bytes:
-            self._leave_at_once()
+            self._evict_now()
         elif self._store.is_defragmenting:
             if held > self.budget.soft_bytes:
-                self._background.copy_pace.hurry_from(now)
+                self._background.copy_pace.stop_pausing_at(now)
         elif not self.is_in_memory and self._placement.prefers_memory:
             self._consider_return(now)
         elif held > self.budget.soft_bytes and now >= self._next_copy:
@@ -153,17 +155,17 @@ class StoreMoves:
             self._probe = None
             if probe.exception() is not None or probe.result() > _SYNC_SECONDS_MAX:
                 self._next_copy = now + _RETRY_SECONDS
-            elif is_due and self._placement.admits_copy(self._measure()):
+            elif is_due and self._placement.fits_copy(self._measure()):
                 self._counts_as_eviction = True
                 self._background.begin_defragmentation()
 
-    def file_ended(self, failure: str, now: float) -> None:
+    def defragmentation_ended(self, failure: str, now: float) -> None:
         """Handle the end of a defragmentation. ``failure`` is the error text, or empty on success."""
         if failure:
             self._next_copy = now + _RETRY_SECONDS
-        self._note_place()
+        self._record_location()
 
-    def _leave_at_once(self) -> None:
+    def _evict_now(self) -> None:
         if self._store.is_defragmenting:
             self._store.cancel_defragmentation("memory is running low")
             self._background.abort_defragmentation()
@@ -180,10 +182,13 @@ class StoreMoves:
         self._store.reopen_after(self._placement.move_to_disk)
         self._on_replaced()
         self._counts_as_eviction = True
-        self._note_place()
+        self._record_location()
 
-    def _note_place(self) -> None:
-        was_in_memory, self.is_in_memory = self.is_in_memory, self._placement.places.is_in_memory()
+    def _record_location(self) -> None:
+        was_in_memory, self.is_in_memory = (
+            self.is_in_memory,
+            self._placement.directories.is_in_memory(),
+        )
         if self._counts_as_eviction and not self.is_in_memory:
             self._rule.evicted()
         else:

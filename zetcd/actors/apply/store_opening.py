@@ -37,7 +37,7 @@ from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import store_maker
 from zetcd.runtime.lmdb.placement import MemoryPlacement, placement_of
-from zetcd.runtime.lmdb.places import home_of
+from zetcd.runtime.lmdb.places import active_dir_of
 from zetcd.telemetry.progress import StartProgress
 
 
@@ -52,7 +52,7 @@ _Tables = TypeVar("_Tables", bound=OpenTables)
 
 
 @dataclass(slots=True)
-class Shortfall:
+class DamagedFiles:
     """The files that were damaged or missing when a store was opened."""
 
     #: Damage to report to the supervisor.
@@ -64,7 +64,7 @@ class Shortfall:
 
 
 def open_store(
-    config: Config, keys: EncryptionKeys | None = None, shortfall: Shortfall | None = None
+    config: Config, keys: EncryptionKeys | None = None, shortfall: DamagedFiles | None = None
 ) -> LmdbBackend:
     """Open the store for exclusive write access.
 
@@ -75,14 +75,14 @@ def open_store(
     files, placement = OSFileSystem(), placement_of(config)
     files.make_directory(config.disk_store_dir())
     if isinstance(placement, MemoryPlacement):
-        placement.settle(lambda: _rebuilt_bytes(config, files))
-    home = home_of(config)
+        placement.choose_location(lambda: _rebuilt_bytes(config, files))
+    home = active_dir_of(config)
 
     def open_tables(_home: Path) -> LmdbBackend:
         placement.prepare_opening()
         return LmdbBackend(Path(config.store_dir()), map_bytes=config.map_bytes(), keys=keys)
 
-    backend = open_tables_of(config, files, lmdb_trust.witness(home), open_tables, shortfall)
+    backend = open_tables_of(config, files, lmdb_trust.trust_token(home), open_tables, shortfall)
     lmdb_trust.add_sentinel(home)
     names = CheckpointFiles(files, config.snapshot_dir(), config.cluster_id()).names()
     if error := missing_for_rebuild(backend, keys or NO_KEYS, names[-1].index if names else 0):
@@ -111,13 +111,13 @@ def open_tables_of(
     files: FileSystem,
     here: str,
     open_tables: Callable[[Path], _Tables],
-    shortfall: Shortfall | None = None,
+    damaged_files: DamagedFiles | None = None,
     *,
     make_store: StoreMaker | None = None,
 ) -> _Tables:
     """Rebuild the store file if it cannot be trusted, then open it with ``open_tables``."""
-    found = shortfall or Shortfall()
-    directory = home_of(config)
+    found = damaged_files or DamagedFiles()
+    directory = active_dir_of(config)
     restored: list[CheckpointName] = []
 
     def restore(target: Path, least_index: Index) -> None:
@@ -150,7 +150,7 @@ def restore_checkpoint(
     config: Config,
     filesystem: FileSystem,
     directory: Path,
-    shortfall: Shortfall,
+    damaged_files: DamagedFiles,
     make_store: StoreMaker | None = None,
 ) -> CheckpointName | None:
     """Restore the newest intact checkpoint into an empty directory.
@@ -171,10 +171,10 @@ def restore_checkpoint(
             structlog.get_logger().error(
                 "a checkpoint is damaged", checkpoint=str(name), error=str(error)
             )
-            shortfall.damaged.append(DamageFound(Part.CHECKPOINT, str(error), str(name)))
+            damaged_files.damaged.append(DamageFound(Part.CHECKPOINT, str(error), str(name)))
         except ReadFailed as error:
             structlog.get_logger().warning("a checkpoint cannot be read", error=str(error))
-            shortfall.had_read_error = True
+            damaged_files.had_read_error = True
         except FileNotFoundError:
             # A newer checkpoint has replaced this one.
             continue
@@ -191,7 +191,7 @@ def _restore(
     make_store: StoreMaker,
 ) -> None:
     progress = StartProgress(config.memory_dir or config.runtime_dir, time.monotonic)
-    files.progress = progress.note
+    files.progress = progress.record
     try:
         _refuse_foreign(config, files, name)
         files.restore(name, str(directory), read_keys(config.encryption_key_file), make_store)

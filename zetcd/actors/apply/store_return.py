@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.runtime.lmdb.memory_budget import Budget, with_growth
+from zetcd.runtime.lmdb.memory_budget import MemoryBudget, with_growth
 
 #: How long a store must fit after its first eviction.
 WAIT_SECONDS_MIN: Final = 120.0
@@ -39,7 +39,7 @@ class ReturnRule:
         """Return the budget that a store of the given size needs in order to return."""
         return with_growth(store_bytes) if self._is_evicted else store_bytes
 
-    def is_due(self, store_bytes: int, budget: Budget, now: float) -> bool:
+    def is_due(self, store_bytes: int, budget: MemoryBudget, now: float) -> bool:
         """Record whether the store fits at the moment, and return whether it has fitted for long enough."""
         if self.needed_bytes(store_bytes) > budget.soft_bytes:
             self._fits_since = _NEVER

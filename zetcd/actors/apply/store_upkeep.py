@@ -7,38 +7,38 @@ Only one defragmentation can run at a time.
 from __future__ import annotations
 
 from zetcd.actors.actor import SNAPSHOT
-from zetcd.actors.apply.answers import Answers
+from zetcd.actors.apply.answers import PendingResponses
 from zetcd.actors.apply.background_work import BackgroundWork, Store
 from zetcd.actors.apply.metrics import ApplyMetrics
 from zetcd.actors.apply.store_conversion import StoreConversion
 from zetcd.actors.apply.store_encryption import StoreEncryption
 from zetcd.actors.apply.store_moves import memory_samples, moves_of
 from zetcd.actors.parts import Part, plain
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.core.apply import Applier
-from zetcd.messages.node import Defragment, Figure
+from zetcd.messages.node import Defragment, MetricSample
 from zetcd.messages.snapshot import HistoryHold
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.mailbox import Address
 
 
-class StoreUpkeep:
+class StoreMaintenance:
     """Runs a store's background maintenance tasks."""
 
     def __init__(
         self,
-        setting: ActorSetting,
+        setting: ActorContext,
         backend: Store,
         applier: Applier,
         *,
-        answers: Answers,
+        responses: PendingResponses,
         metrics: ApplyMetrics,
         encryption: StoreEncryption | None,
     ) -> None:
         self._clock = setting.clock
         self._backend = backend
         self._applier = applier
-        self._answers = answers
+        self._responses = responses
         self._encryption = encryption
         self._conversion = (
             StoreConversion(backend) if isinstance(backend, DefragmentableStore) else None
@@ -49,10 +49,10 @@ class StoreUpkeep:
             backend,
             applier,
             metrics,
-            on_compacted=answers.compacted,
+            on_compacted=responses.compacted,
             on_defragmented=self._on_defragmented,
         )
-        self.moves = moves_of(backend, self.background, answers)
+        self.moves = moves_of(backend, self.background, responses)
 
     def as_part(self) -> Part:
         return Part(
@@ -90,8 +90,8 @@ class StoreUpkeep:
 
     def _defragment(self, sender: Address, message: Defragment, now: float) -> None:
         """Start a defragmentation unless one is already running, and notify the sender when it finishes."""
-        self._answers.defragment_waits.append((sender, message.request_id))
-        self.background.copy_pace.hurry_from(self._clock.now() + message.rest_seconds)
+        self._responses.defragment_waits.append((sender, message.request_id))
+        self.background.copy_pace.stop_pausing_at(self._clock.now() + message.rest_seconds)
         if not self._backend.is_defragmenting:
             self.background.begin_defragmentation()
 
@@ -100,25 +100,25 @@ class StoreUpkeep:
         if now >= encryption.wake_at():
             encryption.advance()
         if encryption.wants_new_file and not self._backend.is_defragmenting:
-            encryption.file_begun()
+            encryption.defragmentation_began()
             self.background.begin_defragmentation()
 
     def _convert(self, conversion: StoreConversion, now: float) -> None:
         """Start converting the store to match the cluster's version if a conversion is due."""
-        conversion.follow(self._applier.version.current)
+        conversion.set_version(self._applier.version.current)
         if now >= conversion.wake_at():
             conversion.begin(self.background.begin_defragmentation)
 
     def _on_defragmented(self, failure: str) -> None:
-        self._answers.defragmented(failure)
+        self._responses.defragmented(failure)
         if self.moves is not None:
-            self.moves.file_ended(failure, self._clock.now())
+            self.moves.defragmentation_ended(failure, self._clock.now())
         if self._conversion is not None:
-            self._conversion.file_ended(failure, self._clock.now())
+            self._conversion.defragmentation_ended(failure, self._clock.now())
         if self._encryption is not None:
-            self._encryption.file_ended(failure)
+            self._encryption.defragmentation_ended(failure)
 
-    def _samples(self) -> tuple[Figure, ...]:
+    def _samples(self) -> tuple[MetricSample, ...]:
         samples = memory_samples(self.moves)
         return samples if self._encryption is None else (*samples, self._encryption.sample())
 

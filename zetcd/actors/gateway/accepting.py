@@ -16,7 +16,7 @@ _QUIET_ROUNDS: Final = 2
 ROUNDS_MAX: Final = 64
 
 
-class Accepting:
+class AcceptPacer:
     """Suspends the actor's work for a few event loop iterations after each new connection."""
 
     def __init__(self, suspend: Callable[[bool], None]) -> None:

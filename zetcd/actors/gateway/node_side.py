@@ -19,7 +19,7 @@ import zetcd
 from zetcd.actors.actor import (
     APPLY,
     AUDIT,
-    MESSAGES_PER_TURN_MAX,
+    MESSAGES_PER_ITERATION_MAX,
     PASSWORD,
     RAFT,
     SNAPSHOT,
@@ -31,7 +31,7 @@ from zetcd.actors.defect_log import logged_defects
 from zetcd.actors.gateway.refusals import RefusalLog, refusal_metrics
 from zetcd.actors.gateway.tokens import tokens_of
 from zetcd.actors.parts import Part, Parts, ignore, plain, timed
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.actors.slow_request_log import SlowRequestLog, slow_request_seconds
 from zetcd.actors.state_text import facts_of
 from zetcd.common.keys.encryption import read_keys
@@ -39,9 +39,9 @@ from zetcd.config import Config
 from zetcd.core.membership import is_started
 from zetcd.errors import NotCapable
 from zetcd.gateway.audit.audit import Audit
-from zetcd.gateway.audit.backlog import Backlog
+from zetcd.gateway.audit.backlog import AuditBacklog
 from zetcd.gateway.destinations import ToApply, ToRaft
-from zetcd.gateway.gateway import Gateway
+from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials
 from zetcd.gateway.traffic_report import report_of
@@ -63,15 +63,15 @@ from zetcd.messages.node import (
     AuthChanged,
     ChangeMemberRefused,
     Defragmented,
-    Figure,
     Hello,
-    LeaderAnswer,
     LeaderInfo,
+    LeaderResponse,
     MemberChanged,
     MemberTable,
-    NodeFigures,
-    OverviewAnswer,
+    MetricSample,
+    MetricsResponse,
     OverviewQuery,
+    OverviewResult,
     PasswordCheck,
     PasswordChecked,
     PasswordHash,
@@ -83,12 +83,12 @@ from zetcd.messages.node import (
     SnapshotPart,
     SnapshotRead,
     StoreReplaced,
+    WatchConsumed,
     WatchDelivery,
-    WatchTaken,
 )
 from zetcd.messages.standby import HoldConfirmed, Phase, RoleChanged, StandbyRecord
 from zetcd.messages.state import GatewayActorState
-from zetcd.messages.top import GatewayTraffic, TopAnswer, TopQuery, TrafficQuery
+from zetcd.messages.top import GatewayTraffic, TopQuery, TopResult, TrafficQuery
 from zetcd.messages.watch_feed import WatchPositions
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address, Mailbox
@@ -114,14 +114,14 @@ _Inbox = (
     | StoreReplaced
     | ProposeRefused
     | ReadIndexResult
-    | LeaderAnswer
+    | LeaderResponse
     | RaftStatus
     | WatchDelivery
     | ChangeMemberRefused
     | MemberChanged
-    | NodeFigures
-    | OverviewAnswer
-    | TopAnswer
+    | MetricsResponse
+    | OverviewResult
+    | TopResult
     | TrafficQuery
     | PasswordChecked
     | PasswordHashed
@@ -142,13 +142,13 @@ _DRAIN_SHARE: Final = 0.9
 _DRAIN_CHECK_SECONDS: Final = 0.01
 #: The number of messages to read at a time. This is kept small because a single message from the watch actor can
 #: contain thousands of responses or megabytes of data.
-_MESSAGES_AT_ONCE: Final = 4
+_MESSAGES_PER_BATCH: Final = 4
 #: The maximum number of watch responses to deliver per event loop iteration.
 _DELIVERED_WORK_MAX: Final = 2_000
 #: The number of event bytes that count as one response toward `_DELIVERED_WORK_MAX`.
 _DELIVERED_BYTES_PER_WORK: Final = 1_024
 
-G = TypeVar("G", bound=Gateway)
+G = TypeVar("G", bound=ProtocolGateway)
 
 
 def audit_of(config: Config) -> Audit | None:
@@ -160,7 +160,7 @@ def audit_of(config: Config) -> Audit | None:
         read_share=config.audit.read_share,
         random=random.random,
         wall_seconds=time.time,
-        backlog=Backlog(
+        backlog=AuditBacklog(
             refusal_bytes_per_second=config.audit.refusal_bytes_per_second,
             is_required=config.audit.required,
         ),
@@ -173,24 +173,24 @@ class AuditFeed:
     def __init__(self, audit: Audit, mailbox: Mailbox) -> None:
         self._audit = audit
         self._mailbox = mailbox
-        self._has_told = False
+        self._has_logged = False
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def send(self, now: float, *, is_last: bool = False) -> None:
         """Send the audit lines that are due, or all remaining lines if the gateway is stopping (``is_last``)."""
         audit = self._audit
         self._send(audit.take(now, is_last=is_last))
-        if audit.backlog.lost_count and not self._has_told:
-            self._has_told = True
+        if audit.backlog.lost_count and not self._has_logged:
+            self._has_logged = True
             self._log.error("dropping audit log lines because the writer cannot keep up")
 
-    def again(self) -> None:
+    def resend(self) -> None:
         """Resend any lines that the audit actor might not have written before it restarted."""
         self._send(self._audit.backlog.unwritten())
 
     def _send(self, batch: AuditLines | None) -> None:
         if batch is not None:
-            # If the audit actor is down, the `again` method resends the batch later.
+            # If the audit actor is down, the `resend` method resends the batch later.
             self._mailbox.send(AUDIT, batch)
 
 
@@ -228,13 +228,13 @@ def gateway_options(config: Config, address: Address, incarnation: int) -> Gatew
     )
 
 
-def addressee_of(question: ToApply) -> Address:
+def recipient_of(query: ToApply) -> Address:
     """Return the address of the actor that handles a request from the gateway core."""
-    if type(question) is SnapshotRead:
+    if type(query) is SnapshotRead:
         return SNAPSHOT
-    if type(question) in (OverviewQuery, TopQuery):
+    if type(query) in (OverviewQuery, TopQuery):
         return SUPERVISOR
-    return PASSWORD if type(question) in (PasswordCheck, PasswordHash) else APPLY
+    return PASSWORD if type(query) in (PasswordCheck, PasswordHash) else APPLY
 
 
 class GatewayActor(Actor, Generic[G]):
@@ -246,7 +246,7 @@ class GatewayActor(Actor, Generic[G]):
     serving clients.
     """
 
-    def __init__(self, setting: ActorSetting, core: G, remote_of: Callable[[int], str]) -> None:
+    def __init__(self, setting: ActorContext, core: G, remote_of: Callable[[int], str]) -> None:
         super().__init__(setting.mailbox, setting.clock)
         self._config = config = setting.config
         self._core = core
@@ -269,14 +269,14 @@ class GatewayActor(Actor, Generic[G]):
         self._stop_at = float("inf")
         #: The cluster's role, as last reported by the apply actor.
         self._record = StandbyRecord()
-        self._note_time_at = 0.0
-        self.messages_per_turn_max = _MESSAGES_AT_ONCE
+        self._record_time_at = 0.0
+        self.messages_per_iteration_max = _MESSAGES_PER_BATCH
         #: The amount of watch output delivered in the current event loop iteration; see `_DELIVERED_WORK_MAX`.
         self._delivered_work = 0
         #: The number of bytes received from the watch actor but not yet acknowledged.
-        self._taken_bytes = 0
+        self._consumed_bytes = 0
         #: An acknowledgment is due once this many bytes have been received.
-        self._taken_bytes_max = config.watch.queue_bytes_max // 8
+        self._consumed_bytes_max = config.watch.queue_bytes_max // 8
         self._pacing = Pacing()
         #: The generator that builds the current traffic report in slices, or None if no report is in progress.
         self._traffic_report: Iterator[GatewayTraffic | None] | None = None
@@ -292,17 +292,17 @@ class GatewayActor(Actor, Generic[G]):
     def receive(self, now: float) -> None:
         """Receive messages in small batches until the per-iteration limit on watch events is reached."""
         self._delivered_work = 0
-        for _ in range(MESSAGES_PER_TURN_MAX // _MESSAGES_AT_ONCE):
+        for _ in range(MESSAGES_PER_ITERATION_MAX // _MESSAGES_PER_BATCH):
             super().receive(now)
             if not self.mailbox.has_more or self._delivered_work >= _DELIVERED_WORK_MAX:
                 return
 
     def neighbour_started(self, neighbour: Address) -> None:
         if neighbour == AUDIT and self._audit_feed is not None:
-            self._audit_feed.again()
+            self._audit_feed.resend()
         if neighbour == WATCH:
-            self._taken_bytes = 0
-        self._core.neighbour_started(neighbour.role, self.clock.now())
+            self._consumed_bytes = 0
+        self._core.on_actor_started(neighbour.role, self.clock.now())
         if neighbour == RAFT:
             self._on_aside("", self.clock.now())
             self._on_sync_stall(SyncStall(""))
@@ -336,43 +336,43 @@ class GatewayActor(Actor, Generic[G]):
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
         """Dispatch a message to the actor's own handler if there is one, and to the core otherwise."""
-        if self.parts.takes(type(message)):
+        if self.parts.handles(type(message)):
             self.parts.handle(sender, message, now)
             return
         self._core.step_node(message, now)
         if type(message) is WatchDelivery:
             size = sum([len(body) for _, body in message.bodies])
             self._delivered_work += len(message.bodies) + size // _DELIVERED_BYTES_PER_WORK
-            self._taken_bytes += size
+            self._consumed_bytes += size
         elif type(message) is MemberTable:
             self._on_members(message, now)
         elif type(message) is RoleChanged:
             self._on_role()
 
     def _on_leader_info(self, info: LeaderInfo, now: float) -> None:
-        was_contradicted = self._core.service.standing.info.contradiction
+        was_contradicted = self._core.service.serving_state.info.contradiction
         self._core.step_node(info, now)
         if info.contradiction and not was_contradicted:
             # Watchers on this member would stop receiving events, so make the clients reconnect to another member.
-            self._core.say_goodbye()
-        self._core.follow_standing(now)
+            self._core.close_clients()
+        self._core.update_redirection(now)
 
     def _on_role(self) -> None:
-        before, record = self._record, self._core.service.standing.record
+        before, record = self._record, self._core.service.serving_state.record
         self._record = record
         has_changed = self._serves_clients and before.is_standby != record.is_standby
         if has_changed and (record.is_standby or record.is_forced):
-            self.send_clients_away()
-        self.follow_role()
+            self.disconnect_clients()
+        self.apply_role()
         if record.phase is Phase.HELD:
             self.mailbox.send(APPLY, HoldConfirmed(record.attempt))
 
     def _on_aside(self, reason: str, now: float) -> None:
-        self._core.service.standing.aside_reason = reason
-        self._core.follow_standing(now)
+        self._core.service.serving_state.aside_reason = reason
+        self._core.update_redirection(now)
 
     def _on_sync_stall(self, stall: SyncStall) -> None:
-        self._core.service.standing.sync_stall = stall.reason
+        self._core.service.serving_state.sync_stall = stall.reason
         self._core.service.gate.changed()
 
     def _on_positions(self, positions: WatchPositions) -> None:
@@ -380,9 +380,9 @@ class GatewayActor(Actor, Generic[G]):
 
     def _on_repairing(self, repairing: Repairing, now: float) -> None:
         service = self._core.service
-        service.standing.repaired_part = repairing.part or ""
+        service.serving_state.repaired_part = repairing.part or ""
         service.gate.changed()
-        self._core.follow_standing(now)
+        self._core.update_redirection(now)
         if repairing.part and not self._is_published:
             # The member table may not arrive for a long time. Accept clients now, so that they get an error instead of
             # hanging.
@@ -392,7 +392,7 @@ class GatewayActor(Actor, Generic[G]):
     def _on_members(self, table: MemberTable, now: float) -> None:
         keys = self._core.service.encryption_keys
         if keys is not None:
-            keys.use(keys.choice(table.encryption_keys))
+            keys.use(keys.preferred_key(table.encryption_keys))
         if self._store is None:
             self._open_store(now)
         if not self._is_published and is_started(self._node_id, table.members):
@@ -413,7 +413,7 @@ class GatewayActor(Actor, Generic[G]):
         self._store = store
         self._open_store_at = float("inf")
         self._core.service.set_backend(store)
-        self._note_readiness()
+        self._update_readiness()
 
     def _close_store(self) -> None:
         self._open_store_at = float("inf")
@@ -428,11 +428,11 @@ class GatewayActor(Actor, Generic[G]):
         """Start serving clients. A subclass may do this asynchronously and call `clients_admitted` when done."""
         self.clients_admitted()
 
-    def send_clients_away(self) -> None:
+    def disconnect_clients(self) -> None:
         """Force clients to reconnect, so that they switch to another cluster or find out about lost writes."""
-        self._core.say_goodbye()
+        self._core.close_clients()
 
-    def follow_role(self) -> None:
+    def apply_role(self) -> None:
         """Update how client connections are handled to match the cluster's role.
 
         During a cutover hold, all proxying must have stopped by the time this method returns.
@@ -445,9 +445,9 @@ class GatewayActor(Actor, Generic[G]):
     def clients_admitted(self) -> None:
         """Record that the gateway has started serving clients."""
         self._serves_clients = True
-        self._note_readiness()
+        self._update_readiness()
 
-    def _note_readiness(self) -> None:
+    def _update_readiness(self) -> None:
         if self._store is not None and self._serves_clients:
             self.become_ready()
 
@@ -462,7 +462,7 @@ class GatewayActor(Actor, Generic[G]):
             self._report_traffic(self._traffic_report)
         if self.is_draining and (self._core.is_idle or now >= self._stop_at):
             self._core.service.drain()
-            self._core.say_goodbye()
+            self._core.close_clients()
             self.perform(now)
             if self._audit_feed is not None:
                 self._audit_feed.send(now, is_last=True)
@@ -487,29 +487,29 @@ class GatewayActor(Actor, Generic[G]):
     ) -> None:
         """Send the core's messages to the other actors, and notify the core of any that could not be sent."""
         core, send = self._core, self.mailbox.send_encoded
-        if core.slow_requests.kept:
+        if core.slow_requests.recorded:
             self._slow_log.write(core.slow_requests)
         if self._audit_feed is not None:
             self._audit_feed.send(now)
         for message in to_raft:
             if not send(RAFT, encode(message)):
                 core.service.not_sent(message, now)
-        for question in to_apply:
-            if not send(addressee_of(question), encode(question)):
-                core.service.not_sent(question, now)
-        if self._taken_bytes >= self._taken_bytes_max:
-            self._tell_taken(now)
+        for query in to_apply:
+            if not send(recipient_of(query), encode(query)):
+                core.service.not_sent(query, now)
+        if self._consumed_bytes >= self._consumed_bytes_max:
+            self._report_consumed(now)
         # If the watch actor is down, the streams will be registered again when it restarts.
         for request in to_watch:
             send(WATCH, encode(request))
-        if to_watch or not core.watches.has_room:
-            core.watches.has_room = not self.mailbox.backlog(WATCH)
+        if to_watch or not core.watches.has_capacity:
+            core.watches.has_capacity = not self.mailbox.backlog(WATCH)
 
-    def _tell_taken(self, now: float) -> None:
+    def _report_consumed(self, now: float) -> None:
         """Allow the watch actor to send more events, unless clients already have too many unread events."""
-        takes_more = self._pacing.takes_more(self._core.waiting_bytes, now)
-        if takes_more and self.mailbox.send(WATCH, WatchTaken(self._taken_bytes)):
-            self._taken_bytes = 0
+        takes_more = self._pacing.can_send_more(self._core.waiting_bytes, now)
+        if takes_more and self.mailbox.send(WATCH, WatchConsumed(self._consumed_bytes)):
+            self._consumed_bytes = 0
 
     def wait_seconds(self, now: float) -> float:
         """Return the number of seconds until the core or this actor has work to do."""
@@ -518,7 +518,7 @@ class GatewayActor(Actor, Generic[G]):
         wake_at = min(self._core.wake_at(), self._open_store_at)
         if self.is_draining:
             wake_at = min(wake_at, self._stop_at, now + _DRAIN_CHECK_SECONDS)
-        if self._taken_bytes >= self._taken_bytes_max or not self._core.watches.has_room:
+        if self._consumed_bytes >= self._consumed_bytes_max or not self._core.watches.has_capacity:
             wake_at = min(wake_at, now + _WATCH_RETRY_SECONDS)
         return max(0.0, wake_at - now)
 
@@ -536,11 +536,11 @@ class GatewayActor(Actor, Generic[G]):
 
     def report(self, now: float) -> None:
         """Report to the supervisor, and check for revoked token keys even if no client is sending tokens."""
-        self._core.service.guard.follow_keys()
+        self._core.service.authorizer.check_revoked_keys()
         self._core.service.traffic.advance(now, has_users=self._core.service.identity.is_enabled)
-        if now >= self._note_time_at:
-            self._note_time_at = now + _REVISION_SECONDS
-            self._core.service.note_time()
+        if now >= self._record_time_at:
+            self._record_time_at = now + _REVISION_SECONDS
+            self._core.service.record_time()
         self._refusal_log.write(self._core.refusals(), now)
         self._check_writes(now)
         super().report(now)
@@ -561,7 +561,7 @@ class GatewayActor(Actor, Generic[G]):
             if before is None or cause != before.cause:
                 structlog.get_logger().warning("clients cannot write", cause=cause, detail=detail)
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         return (*self._core.metrics(), *refusal_metrics(self._core.refusals()))
 
     def state(self) -> GatewayActorState:

@@ -7,7 +7,7 @@ from typing import Final
 
 import structlog
 
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.telemetry.metrics import sample
 
 #: The advice to log when each limit is reached.
@@ -45,7 +45,7 @@ class RefusalLog:
                 self._logged[limit], self._next[limit] = count, now + _INTERVAL_SECONDS
 
 
-def refusal_metrics(refusals: Mapping[str, int]) -> tuple[Figure, ...]:
+def refusal_metrics(refusals: Mapping[str, int]) -> tuple[MetricSample, ...]:
     """Return the number of rejections caused by each limit, for /metrics."""
     name = "zetcd_gateway_refusals_total"
     return tuple(sample(name, refusals.get(limit, 0), limit) for limit in _ADVICE)

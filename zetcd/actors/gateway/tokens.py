@@ -41,7 +41,7 @@ def tokens_of(config: Config, *, follows_files: bool = True) -> Tokens | None:
         )
         raise ConfigError(problems=[problem]) from None
     if follows_files:
-        poll_in_background(tokens.follow_files)
+        poll_in_background(tokens.reload_if_changed)
     return tokens
 
 

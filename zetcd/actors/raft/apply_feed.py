@@ -46,9 +46,9 @@ class ApplyFeed:
             or self._awaited_ticks > 0
             or self._batched_count >= _BATCHED_ENTRIES_MAX
         ):
-            self.hand_over()
+            self.flush()
 
-    def hand_over(self) -> None:
+    def flush(self) -> None:
         """Send all batched entries to the apply actor.
 
         If the pipe is full, the entries remain buffered and are sent together once there is room.
@@ -71,18 +71,18 @@ class ApplyFeed:
         self.batched.clear()
         self._batched_count = 0
 
-    def await_answer(self) -> None:
+    def expect_response(self) -> None:
         """Record that a local client is waiting for a response."""
         self._awaited_ticks = self._awaited_ticks_max
-        self.hand_over()
+        self.flush()
 
     def watch(self, *, is_wanted: bool) -> None:
         """Record whether this node has any watchers."""
         self.is_watched = is_wanted
-        self.hand_over()
+        self.flush()
 
     def tick(self) -> None:
         """Send the entries that have accumulated since the last tick."""
         if self._awaited_ticks:
             self._awaited_ticks -= 1
-        self.hand_over()
+        self.flush()

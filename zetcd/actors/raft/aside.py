@@ -18,7 +18,7 @@ from zetcd.config import Config
 from zetcd.core.raft.inflights import UNSYNCED_WINDOWS
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.core.raft.status import CoreStatus
-from zetcd.health.aside import STALLED, AsideRule, Progress
+from zetcd.health.aside import STALLED, MemberProgress, StepAsidePolicy
 from zetcd.health.serving import sync_stall
 from zetcd.messages.aside import StepAside, SyncStall
 from zetcd.runtime.mailbox import Address, Mailbox
@@ -27,13 +27,13 @@ _INTERVAL_SECONDS: Final = 0.05
 #: The maximum elapsed time counted between two observations. A longer gap means that this process was paused.
 _STEP_SECONDS_MAX: Final = 0.2
 #: A member tolerates lag for one election timeout or this many seconds, whichever is longer.
-_PATIENCE_SECONDS_MIN: Final = 1.0
+_LAG_TOLERANCE_SECONDS_MIN: Final = 1.0
 #: A backlog is considered nearly full once it reaches this fraction of its limit.
 _NEARLY_FULL: Final = 15 / 16
 
 
 class AsideCheck:
-    """Connects an `AsideRule` to the core, the other members' reports and the gateways."""
+    """Connects an `StepAsidePolicy` to the core, the other members' reports and the gateways."""
 
     def __init__(
         self, mailbox: Mailbox, config: Config, health: HealthExchange, liveness: LivenessCheck
@@ -42,7 +42,9 @@ class AsideCheck:
         self._gateways = gateway_addresses(config)
         self._health = health
         self._liveness = liveness
-        self._rule = AsideRule(max(_PATIENCE_SECONDS_MIN, config.election_timeout / 1000))
+        self._rule = StepAsidePolicy(
+            max(_LAG_TOLERANCE_SECONDS_MIN, config.election_timeout / 1000)
+        )
         self._observed_at = 0.0
         self._tick_seconds = config.raft_tick_seconds()
         self._sync_stall = ""
@@ -69,7 +71,7 @@ class AsideCheck:
         rule.advance(progress, min(seconds, _STEP_SECONDS_MAX))
         self._health.set_lagging(is_lagging=bool(rule.lag))
         # A stalled member is not healthy enough to lead, since all lease renewals depend on the leader's apply actor.
-        self._liveness.stall = STALLED if rule.should_hand_over else ""
+        self._liveness.stall = STALLED if rule.should_transfer_leadership else ""
         if rule.reason != before:
             self._announce(rule.reason)
 
@@ -83,14 +85,14 @@ class AsideCheck:
 
     def _observe(
         self, core: RawNode, status: CoreStatus, now: float, *, has_store: bool
-    ) -> Progress:
+    ) -> MemberProgress:
         apply = self._liveness.apply_activity() if self._rule.behind_seconds else None
         # Exclude uncommitted entries, which may be waiting for the other members' disks.
         backlog_bytes = status.unstable_bytes - status.uncommitted_bytes
-        return Progress(
+        return MemberProgress(
             status.applied if has_store else 0,
             status.committed,
-            self._health.applied_elsewhere(core, now),
+            self._health.max_peer_applied(core, now),
             is_computing=apply is not None and apply.is_runnable,
             waits_for_disk=status.is_storage_stalled
             or (apply is not None and apply.waits_for_disk),

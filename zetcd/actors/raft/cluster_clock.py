@@ -45,7 +45,7 @@ class ClusterClock:
         if self._offset and neighbour in self._gateways:
             self._mailbox.send(neighbour, ClockOffset(self._offset))
 
-    def follow(self, view: ClusterView) -> None:
+    def update(self, view: ClusterView) -> None:
         """Update the offset from the latest clock measurements."""
         before, self._offset = self._offset, clock_offset(view, self._offset)
         if self._offset != before:

@@ -25,7 +25,7 @@ DEFERRED_BYTES_MAX: Final = 128 * 1024 * 1024
 _MESSAGE_BYTES: Final = 256
 
 
-class Deferred:
+class DeferredProposals:
     """A queue of forwarded proposals, in order of arrival."""
 
     def __init__(self, seconds_max: float) -> None:
@@ -39,7 +39,7 @@ class Deferred:
 
     def offer(self, core: RawNode, message: ForwardProposal, now: float) -> None:
         """Pass a forwarded proposal to the core, or queue it for later."""
-        if not self.messages and self._is_settled(core, message, now):
+        if not self.messages and self._try_submit(core, message, now):
             return
         size = _MESSAGE_BYTES + sum([len(data) for _, data in message.proposals])
         if self._bytes + size <= DEFERRED_BYTES_MAX:
@@ -50,12 +50,12 @@ class Deferred:
         """Pass queued proposals to the core until it stops accepting them."""
         while self.messages:
             message, expires, size = self.messages[0]
-            if now < expires and not self._is_settled(core, message, now):
+            if now < expires and not self._try_submit(core, message, now):
                 return
             self.messages.popleft()
             self._bytes -= size
 
-    def _is_settled(self, core: RawNode, message: ForwardProposal, now: float) -> bool:
+    def _try_submit(self, core: RawNode, message: ForwardProposal, now: float) -> bool:
         """Try to pass a message to the core. Return False if it was rejected and should be retried."""
         refusal = core.step_forwarded(message)
         if refusal is None:

@@ -20,9 +20,9 @@ from zetcd.common.scalars import Index, NodeID, Term
 from zetcd.config import Config
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.core.raft.status import CoreStatus
-from zetcd.health.aside import serves
-from zetcd.health.distances import Distances
-from zetcd.health.recent import Recent
+from zetcd.health.aside import can_take_clients
+from zetcd.health.distances import PeerTimings
+from zetcd.health.recent import WindowedCounter
 from zetcd.messages.codec import encode
 from zetcd.messages.damage import Part
 from zetcd.messages.health import (
@@ -34,7 +34,7 @@ from zetcd.messages.health import (
 )
 from zetcd.messages.node import LeaderInfo, PeerIntroduction, Role
 from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
-from zetcd.runtime.peers.times import PeerTimes
+from zetcd.runtime.peers.times import PeerTimeouts
 
 _INTERVAL_SECONDS: Final = 0.5
 #: A health report remains valid for this many seconds or two election timeouts, whichever is longer.
@@ -62,8 +62,8 @@ class HealthExchange:
         self._fresh_seconds = max(_FRESH_SECONDS, 2 * config.election_timeout / 1000)
         self._election_ms = config.election_timeout
         self._wall_seconds = wall_seconds
-        self._distances = Distances(self._node_id)
-        self._peer_log = PeerLog(self._fresh_seconds, PeerTimes.of(config).exchange)
+        self._distances = PeerTimings(self._node_id)
+        self._peer_log = PeerLog(self._fresh_seconds, PeerTimeouts.of(config).exchange)
         self._peers = peers
         self._links = links
         self._condition = NodeCondition()
@@ -76,10 +76,10 @@ class HealthExchange:
         self._is_lagging = False
         self._at_damage_limit: set[NodeID] = set()
         self._next_report = 0.0
-        self._committed = Recent(_BEHIND_SECONDS)
+        self._committed = WindowedCounter(_BEHIND_SECONDS)
         #: The commit index, and the last time at which commits were known not to be stalled.
         self._progress: tuple[Index, float] = (0, 0.0)
-        self._elections = Recent(_ELECTIONS_SECONDS)
+        self._elections = WindowedCounter(_ELECTIONS_SECONDS)
         self._election_count = 0
         self._led_term: Term = 0
 
@@ -97,7 +97,7 @@ class HealthExchange:
         if is_lagging != self._is_lagging:
             self._is_lagging, self._next_report = is_lagging, 0.0
 
-    def applied_elsewhere(self, core: RawNode, now: float) -> Index | None:
+    def max_peer_applied(self, core: RawNode, now: float) -> Index | None:
         """Return the highest applied index among the other voters that are serving clients, or None if unknown."""
         since, histories = now - self._fresh_seconds, (0, core.history.history.id)
         applied = [
@@ -126,7 +126,7 @@ class HealthExchange:
         member = next((each for each in self._peers.table.members() if each.id == report.id), None)
         if member is not None:
             self._serving.discard(report.id)
-            if not member.is_learner and serves(report):
+            if not member.is_learner and can_take_clients(report):
                 self._serving.add(report.id)
             self._reports[report.id] = (report, now)
             if report.times is not None and self._wall_seconds is not None:
@@ -147,7 +147,7 @@ class HealthExchange:
         self._next_report = now + _INTERVAL_SECONDS
         view = self.view(core, now)
         members = self._peers.table.members()
-        self._peer_log.check(members, self._peers.heard_at, now)
+        self._peer_log.check(members, self._peers.last_contact, now)
         self._peer_log.check_connections(members, self._links.is_connected, now)
         self._peer_log.check_clocks(view.own.distances)
         self._send(view.own)
@@ -181,7 +181,7 @@ class HealthExchange:
             return ClusterView(self._cluster_id, own)
         since = now - self._fresh_seconds
         self._reports = {each: held for each, held in self._reports.items() if held[1] >= since}
-        self._distances.keep(self._reports)
+        self._distances.retain(self._reports)
         heard, table = self._peers.connected(now), self._peers.table.table
         # Followers running older versions do not send messages to each other, so an open connection is the only sign
         # that they are up.
@@ -192,7 +192,7 @@ class HealthExchange:
             if each.name and each.id not in reporting and self._links.is_connected(each.id)
         ]
         # Members that belong to different cluster histories can have the same id.
-        foreign = {} if core is None else self._foreign(core)
+        foreign = {} if core is None else self._foreign_members(core)
         return ClusterView(
             self._cluster_id,
             self._report(core, heard.difference(foreign), foreign, now),
@@ -203,7 +203,7 @@ class HealthExchange:
             at_damage_limit=tuple(sorted(self._at_damage_limit)),
         )
 
-    def _foreign(self, core: RawNode) -> dict[NodeID, str]:
+    def _foreign_members(self, core: RawNode) -> dict[NodeID, str]:
         """Return the members that belong to a different cluster history.
 
         Health reports are the only way for a follower to detect that another follower has a different history.
@@ -214,7 +214,7 @@ class HealthExchange:
             for report, _ in self._reports.values()
             if own and report.history not in (0, own)
         }
-        return reported | {each.sender: describe(each.history) for each in core.foreign()}
+        return reported | {each.sender: describe(each.history) for each in core.foreign_greetings()}
 
     def _report(
         self, core: RawNode | None, heard: frozenset[NodeID], foreign: dict[NodeID, str], now: float
@@ -229,7 +229,7 @@ class HealthExchange:
                 serves_from=None,
             )
         status = core.status()
-        self._note(status, now)
+        self._record_status(status, now)
         return MemberReport(
             self._node_id,
             self._name,
@@ -237,7 +237,7 @@ class HealthExchange:
             term=status.term,
             leader=status.leader,
             applied=status.applied,
-            is_recovering=core.new_log() is not None,
+            is_recovering=core.recovery_status() is not None,
             is_fit=status.is_fit,
             condition=self._condition,
             elections=int(self._elections.growth),
@@ -245,7 +245,7 @@ class HealthExchange:
                 Follower(
                     each.node_id,
                     is_learner=each.is_learner,
-                    is_heard=each.node_id in heard,
+                    is_active=each.node_id in heard,
                     is_recovering=each.is_recovering,
                     is_fit=each.is_fit,
                     lag=max(0, status.committed - each.match_index),
@@ -261,15 +261,15 @@ class HealthExchange:
             downgrade=self._downgrade_progress(),
             is_lagging=self._is_lagging,
             times=self._distances.times(now, self._wall_seconds()) if self._wall_seconds else None,
-            distances=self._distances.measured(),
+            distances=self._distances.measurements(),
             election_ms=self._election_ms,
             is_outdated=core.history.is_outdated,
             moved=tuple(each for each in self._peers.table.moved().items() if each[0] in heard),
         )
 
-    def _note(self, status: CoreStatus, now: float) -> None:
+    def _record_status(self, status: CoreStatus, now: float) -> None:
         """Record recent commits and elections."""
-        self._committed.note(status.committed, now)
+        self._committed.record(status.committed, now)
         is_waiting = status.role is Role.LEADER and status.committed < status.last_index
         if not is_waiting or status.committed != self._progress[0] or status.term != self._led_term:
             self._progress = (status.committed, now)
@@ -277,7 +277,7 @@ class HealthExchange:
             # Do not count the first leader seen after startup, which may have been elected long ago.
             self._election_count += bool(self._led_term)
             self._led_term = status.term
-        self._elections.note(self._election_count, now)
+        self._elections.record(self._election_count, now)
 
 
 # --- Raft state used by `zetcd.health.serving` ----------------------------------------------------
@@ -294,14 +294,14 @@ def contradiction_of(core: RawNode) -> str:
     )
 
 
-def with_standing(info: LeaderInfo, core: RawNode) -> LeaderInfo:
+def with_serving_state(info: LeaderInfo, core: RawNode) -> LeaderInfo:
     """Return a copy of ``info`` that includes the state of the core's log.
 
     A member with an existing log starts serving once it has applied all entries that it knew to be committed at
     startup. A member with a new log must first apply all entries that had been committed by the time the cluster
     accepted that log. A log restored from a backup is exempt, because an administrator chose that data.
     """
-    new_log, serves_from = core.new_log(), info.serves_from
+    new_log, serves_from = core.recovery_status(), info.serves_from
     if serves_from is None and (new_log is None or new_log.restored_revision):
         serves_from = core.status().committed
     return replace(
@@ -312,7 +312,7 @@ def with_standing(info: LeaderInfo, core: RawNode) -> LeaderInfo:
     )
 
 
-def with_store_kept(info: LeaderInfo, core: RawNode) -> LeaderInfo:
+def after_apply_restart(info: LeaderInfo, core: RawNode) -> LeaderInfo:
     """Adjust ``info`` after the apply actor restarts.
 
     If the store was rebuilt, the member does not serve clients until the new store has reached the old store's applied

@@ -16,13 +16,13 @@ from zetcd.messages.raft import Greeting, History, HistoryOrigin
 
 #: How long to wait before logging a warning. If a new member runs an old version, a lagging member may briefly conclude
 #: that the newcomer belongs to a different cluster history.
-_PATIENCE_SECONDS: Final = 2.0
+_WARNING_DELAY_SECONDS: Final = 2.0
 _INTERVAL_SECONDS: Final = 30.0
 _OUTDATED: Final = (
     "this member's log is outdated: its disk was not mounted at an earlier start, or was restored from "
     "a copy. It keeps its entries, but cannot vote until it has caught up with a leader"
 )
-_BEGINNINGS: Final = {
+_ORIGIN_TEXTS: Final = {
     HistoryOrigin.FOUNDED: "founded empty",
     HistoryOrigin.RESTORED: "restored",
     HistoryOrigin.IMPORTED: "imported",
@@ -36,7 +36,7 @@ def describe(history: History) -> str:
     >>> describe(History(0xAB, HistoryOrigin.FORCED, began_ms=86_400_000, parent=1))
     '00000000000000ab (forced from 0000000000000001 at 1970-01-02T00:00:00Z)'
     """
-    beginning = _BEGINNINGS.get(history.origin, "created before version 0.3.0")
+    beginning = _ORIGIN_TEXTS.get(history.origin, "created before version 0.3.0")
     if history.parent:
         beginning += f" from {history.parent:016x}"
     if history.began_ms:
@@ -53,7 +53,7 @@ def dismiss_command(config: Config, history: History) -> str:
     return shlex.join(words)
 
 
-def why_stopped(config: Config, own: History, commit: int, older: Greeting) -> str:
+def stop_message(config: Config, own: History, commit: int, older: Greeting) -> str:
     """Return the shutdown message for a member that bootstrapped a new cluster when one already existed."""
     return (
         f"this member belongs to cluster history {describe(own)}, at commit index {commit}. Member "
@@ -89,7 +89,7 @@ class HistoryLog:
         state = core.history
         if core.must_stop and state.older is not None:
             raise ForeignHistory(
-                why_stopped(self._config, state.history, core.committed, state.older)
+                stop_message(self._config, state.history, core.committed, state.older)
             )
         if state.history.id != self._logged_id:
             self._logged_id = state.history.id
@@ -97,10 +97,10 @@ class HistoryLog:
         if state.is_outdated and not self._is_outdated:
             self._log.warning(_OUTDATED, commit_index=core.committed)
         self._is_outdated = state.is_outdated
-        if not core.foreign() and state.divergence is None:
+        if not core.foreign_greetings() and state.divergence is None:
             self._next_warning = None
         elif self._next_warning is None:
-            self._next_warning = now + _PATIENCE_SECONDS
+            self._next_warning = now + _WARNING_DELAY_SECONDS
         elif now >= self._next_warning:
             self._next_warning = now + _INTERVAL_SECONDS
             self._warn(core)
@@ -132,7 +132,7 @@ class HistoryLog:
                 "acknowledged writes. Use zetcdutl export to save those writes, then see 'An old disk' "
                 "in `zetcd manual troubleshooting`",
             )
-        for each in core.foreign():
+        for each in core.foreign_greetings():
             self._log.warning(
                 "ignoring a member with a different cluster history and different data",
                 member=f"{each.sender:016x}",

@@ -15,7 +15,7 @@ from zetcd.config import Config
 from zetcd.core.raft.liveness import Liveness
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.messages.damage import Repairing
-from zetcd.messages.storage import LivenessAnswer, LivenessQuery
+from zetcd.messages.storage import LivenessQuery, LivenessResponse
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.processes.activity import Activity, activity_of
 from zetcd.runtime.processes.process import is_stopped
@@ -29,7 +29,7 @@ class LivenessCheck:
         self._mailbox = mailbox
         self._log = structlog.get_logger()
         self._liveness = Liveness(
-            silence_ticks_max=config.election_ticks(),
+            idle_ticks_max=config.election_ticks(),
             unstable_ticks_max=config.unstable_ticks_max(),
         )
         #: Trackers for the time since the last message from each actor. Every message from the wal and apply actors
@@ -58,24 +58,24 @@ class LivenessCheck:
         Regular probes are sent only to actors that have gone quiet, so a busy actor would otherwise never report its
         pid.
         """
-        self.apply.heard()
+        self.apply.record_contact()
         self._mailbox.send(APPLY, LivenessQuery())
 
-    def answered(self, sender: Address, answer: LivenessAnswer) -> None:
+    def record_response(self, sender: Address, response: LivenessResponse) -> None:
         """Record a probe response from the wal or apply actor."""
         if sender == WAL:
-            self.wal_pid = answer.pid
-            self.wal.heard()
+            self.wal_pid = response.pid
+            self.wal.record_contact()
         else:
-            self._apply_pid = answer.pid
-            self.apply.heard()
+            self._apply_pid = response.pid
+            self.apply.record_contact()
 
     def tick(self, core: RawNode) -> None:
         """Probe any actors that have gone quiet, and tell the core whether this node is healthy enough to lead."""
-        questions = self._liveness.tick()
-        if questions.wal:
+        queries = self._liveness.tick()
+        if queries.wal:
             self._mailbox.send(WAL, LivenessQuery())
-        if questions.apply:
+        if queries.apply:
             self._mailbox.send(APPLY, LivenessQuery())
         reason = self._repair or self._liveness.unfit_reason(
             self._is_wal_stopped, self._is_apply_busy

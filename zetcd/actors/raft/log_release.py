@@ -25,7 +25,7 @@ class RaftLogRelease:
         self._send = send_to_wal
         #: The wal actor's latest checkpoint mark, if the core has not processed it yet.
         self._marked: CheckpointMarked | None = None
-        self._told: Index = 0
+        self._reported_index: Index = 0
 
     def marked(self, core: RawNode | None, marked: CheckpointMarked) -> None:
         """Handle a report from the wal actor that a checkpoint mark is durable or that segments were deleted."""
@@ -38,7 +38,7 @@ class RaftLogRelease:
         if self._marked is not None:
             core.snapshot_available(self._marked.snapshot)
             self.compact(core)
-        self.tell(core)
+        self.notify_wal(core)
 
     def compact(self, core: RawNode) -> None:
         """Compact the core's log to match the log on disk, but drop only entries known to have been applied."""
@@ -48,8 +48,8 @@ class RaftLogRelease:
         if core.compact(index) >= index:
             self._marked = None
 
-    def tell(self, core: RawNode) -> None:
+    def notify_wal(self, core: RawNode) -> None:
         """Notify the wal actor when more of the log becomes safe to delete."""
         index = core.release_index()
-        if index > self._told and self._send(LogRelease(index)):
-            self._told = index
+        if index > self._reported_index and self._send(LogRelease(index)):
+            self._reported_index = index

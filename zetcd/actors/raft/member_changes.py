@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.actors.raft.answer_route import AnswerRoute
+from zetcd.actors.raft.answer_route import ResponseRouter
 from zetcd.actors.raft.peers import Peers
 from zetcd.common.scalars import NodeID
 from zetcd.config import Config
@@ -18,20 +18,22 @@ from zetcd.core.raft.raw_node import RawNode
 from zetcd.core.raft.status import CoreStatus
 from zetcd.errors import InvalidArgument, NoLeader, NotLeader, RequestTooManyRequests, ZetcdError
 from zetcd.messages.codec import DECODE_ERRORS, encode
-from zetcd.messages.node import ChangeMember, ChangeMemberRefused, Figure, MemberTable
+from zetcd.messages.node import ChangeMember, ChangeMemberRefused, MemberTable, MetricSample
 from zetcd.messages.raft import ConfChange, ConfChangeType, EntryType, HistoryOrigin
 from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
 from zetcd.telemetry.metrics import sample
 
 #: How many election timeouts to wait before retrying a failed leadership transfer, if the leader has not been removed
 #: by then.
-_HAND_OVER_AGAIN: Final = 5
+_TRANSFER_RETRY_TIMEOUTS: Final = 5
 
 
 class MemberChanges:
     """Forwards membership changes to the leader, or validates and proposes them if this member is the leader."""
 
-    def __init__(self, config: Config, peers: Peers, links: PeerLinks, route: AnswerRoute) -> None:
+    def __init__(
+        self, config: Config, peers: Peers, links: PeerLinks, route: ResponseRouter
+    ) -> None:
         self._peers = peers
         self._links = links
         self._route = route
@@ -43,13 +45,15 @@ class MemberChanges:
         )
         self._election_seconds = config.election_timeout / 1000
         #: Deadline for transferring leadership. Once it has passed, the leader allows its own removal anyway.
-        self._hand_over_until = float("-inf")
+        self._transfer_until = float("-inf")
         #: The number of learner promotions proposed so far.
         self._promoted = 0
         #: The number of rejected learner promotions, by reason.
         self._not_promoted: dict[str, int] = {}
 
-    def ask(self, core: RawNode | None, leader: NodeID, change: ChangeMember, now: float) -> None:
+    def forward(
+        self, core: RawNode | None, leader: NodeID, change: ChangeMember, now: float
+    ) -> None:
         """Forward a membership change request from a local client to the leader."""
         if leader in (0, self._node_id):
             self.decide(core, leader, change, now)
@@ -66,7 +70,7 @@ class MemberChanges:
         elif self.is_stopping:
             error = NotLeader("the member is shutting down")
         else:
-            error = self._counted(core, change.change, now)
+            error = self._propose_and_count(core, change.change, now)
         if error is not None:
             self._refuse(change, error)
 
@@ -87,7 +91,9 @@ class MemberChanges:
             ChangeMemberRefused(change.origin, change.request_id, error.number, error.detail)
         )
 
-    def _counted(self, core: RawNode, change: ConfChange, now: float) -> ZetcdError | None:
+    def _propose_and_count(
+        self, core: RawNode, change: ConfChange, now: float
+    ) -> ZetcdError | None:
         """Propose a membership change. Return the error if it is rejected, or None on success."""
         refusal = self._propose(core, change, now)
         if core.is_leader and change.type is ConfChangeType.ADD_NODE and not change.context:
@@ -97,7 +103,7 @@ class MemberChanges:
                 self._not_promoted[refusal.text] = self._not_promoted.get(refusal.text, 0) + 1
         return refusal
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         """Return the counts of successful and failed learner promotions, for /metrics."""
         return (
             sample("etcd_server_learner_promote_successes", self._promoted),
@@ -111,23 +117,23 @@ class MemberChanges:
         if not core.is_leader:
             return NotLeader()
         status, table = core.status(), self._peers.table.table
-        if not core.is_conf_settled or not _is_table_of(table, status):
+        if not core.is_conf_settled or not _table_matches(table, status):
             return RequestTooManyRequests("an earlier membership change has not been applied yet")
         try:
-            check(change, self._standing(status, table, now), self._rules)
+            check(change, self._leader_view(status, table, now), self._rules)
         except ZetcdError as error:
             return error
         except DECODE_ERRORS as error:
             return InvalidArgument(f"cannot decode the membership change: {error}")
         is_own_end = change.type is ConfChangeType.REMOVE_NODE and change.node_id == core.node_id
-        if is_own_end and self._hands_over(core, now):
+        if is_own_end and self._try_transfer(core, now):
             return NotLeader("the leader must transfer leadership before it can be removed")
         refusal = core.propose([(EntryType.CONF_CHANGE, encode(change))])
         if refusal is None:
             return None
         return RequestTooManyRequests(refusal.name.lower().replace("_", " "))
 
-    def _standing(self, status: CoreStatus, table: MemberTable, now: float) -> LeaderView:
+    def _leader_view(self, status: CoreStatus, table: MemberTable, now: float) -> LeaderView:
         # Members with a new log are excluded because they cannot vote yet, even though they are reachable.
         recovering = {peer.node_id for peer in status.progress if peer.is_recovering}
         return LeaderView(
@@ -140,19 +146,19 @@ class MemberChanges:
             moved=self._peers.moved(),
         )
 
-    def _hands_over(self, core: RawNode, now: float) -> bool:
+    def _try_transfer(self, core: RawNode, now: float) -> bool:
         """Spend up to one election timeout trying to transfer leadership. Return True while still trying.
 
         A leader steps down as soon as its own removal is committed. If the other members missed that commit, they might
         still need the removed member's vote to elect a new leader.
         """
-        if now >= self._hand_over_until + _HAND_OVER_AGAIN * self._election_seconds:
-            self._hand_over_until = now + self._election_seconds
+        if now >= self._transfer_until + _TRANSFER_RETRY_TIMEOUTS * self._election_seconds:
+            self._transfer_until = now + self._election_seconds
             core.transfer_leader()
-        return now < self._hand_over_until
+        return now < self._transfer_until
 
 
-def _is_table_of(table: MemberTable, status: CoreStatus) -> bool:
+def _table_matches(table: MemberTable, status: CoreStatus) -> bool:
     """Return whether the apply actor's member table matches the raft core's membership.
 
     Right after a restart, the raft actor does not have a member table yet.

@@ -9,7 +9,7 @@ from typing import Final
 from zetcd.common.scalars import NodeID, RequestID
 from zetcd.core.raft.status import CoreStatus
 from zetcd.messages.base import Message
-from zetcd.messages.node import Figure, LeaderInfo, RaftStatus, Role
+from zetcd.messages.node import LeaderInfo, MetricSample, RaftStatus, Role
 from zetcd.messages.raft import Heartbeat, HeartbeatResp
 from zetcd.telemetry.metrics import Histogram, histogram_sample, sample
 
@@ -22,13 +22,13 @@ _LATENESS_SAMPLES_MAX: Final = 4_096
 class _Peer:
     """Traffic counters for a single peer."""
 
-    __slots__ = ("failures", "heard_at", "heartbeat_at", "received", "round_trip", "sent")
+    __slots__ = ("failures", "heartbeat_at", "last_contact", "received", "round_trip", "sent")
 
     def __init__(self) -> None:
         self.sent = 0
         self.received = 0
         self.failures = 0
-        self.heard_at = float("-inf")
+        self.last_contact = float("-inf")
         #: The time at which the outstanding heartbeat was sent, or 0 if there is none.
         self.heartbeat_at = 0.0
         self.round_trip = Histogram.of(_ROUND_TRIP)
@@ -70,9 +70,9 @@ class RaftMetrics:
     def received(self, sender: NodeID, size: int, now: float) -> None:
         peer = self._peer(sender)
         peer.received += size
-        peer.heard_at = now
+        peer.last_contact = now
 
-    def answered(self, message: Message, sender: NodeID, now: float) -> None:
+    def record_heartbeat_response(self, message: Message, sender: NodeID, now: float) -> None:
         """Measure the round-trip time of a heartbeat."""
         if type(message) is HeartbeatResp:
             peer = self._peer(sender)
@@ -80,12 +80,12 @@ class RaftMetrics:
                 peer.round_trip.observe(now - peer.heartbeat_at)
                 peer.heartbeat_at = 0.0
 
-    def led(self, before: LeaderInfo, after: LeaderInfo) -> None:
+    def record_leader_change(self, before: LeaderInfo, after: LeaderInfo) -> None:
         """Count a leader change. As in etcd, the first leader seen after startup counts as a change."""
         if after.leader and after.leader != before.leader:
             self._leader_changes += 1
 
-    def ticked(self, late_seconds: float) -> None:
+    def record_tick(self, late_seconds: float) -> None:
         self._lateness.observe(max(0.0, late_seconds))
         self._lateness_ms.append(late_seconds * 1000)
 
@@ -98,7 +98,7 @@ class RaftMetrics:
         self._members = node_ids
         self._peers = {each: peer for each, peer in self._peers.items() if each in node_ids}
 
-    def samples(self, status: CoreStatus, now: float) -> tuple[Figure, ...]:
+    def samples(self, status: CoreStatus, now: float) -> tuple[MetricSample, ...]:
         return (
             sample("etcd_server_has_leader", status.leader != 0),
             sample("etcd_server_is_leader", status.role is Role.LEADER),
@@ -136,10 +136,10 @@ class RaftMetrics:
             ("unstable_ms", f"{status.unstable_ticks * tick_seconds * 1000:.0f}"),
         )
 
-    def _peer_metrics(self, node_id: NodeID, now: float) -> tuple[Figure, ...]:
+    def _peer_metrics(self, node_id: NodeID, now: float) -> tuple[MetricSample, ...]:
         peer = self._peer(node_id)
         own, other = f"{self._node_id:x}", f"{node_id:x}"
-        is_active = now - peer.heard_at <= self._active_seconds
+        is_active = now - peer.last_contact <= self._active_seconds
         return (
             sample("etcd_network_active_peers", is_active, own, other),
             sample("etcd_network_peer_sent_bytes_total", peer.sent, other),
@@ -149,7 +149,9 @@ class RaftMetrics:
         )
 
 
-def status_answer(request_id: RequestID, node_id: NodeID, status: CoreStatus | None) -> RaftStatus:
+def status_response(
+    request_id: RequestID, node_id: NodeID, status: CoreStatus | None
+) -> RaftStatus:
     """Build the response to a `RaftStatusRequest`. Works even before the core has been created."""
     if status is None:
         return RaftStatus(request_id, node_id, 0, 0, Role.FOLLOWER, 0, 0, 0)

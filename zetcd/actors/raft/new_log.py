@@ -20,14 +20,14 @@ from zetcd.actors.raft.peers import Peers
 from zetcd.common.scalars import NodeID
 from zetcd.config import Config
 from zetcd.core.raft.raw_node import RawNode
-from zetcd.core.raft.recovery import NewLog
+from zetcd.core.raft.recovery import RecoveryStatus
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.runtime.mailbox import Mailbox
 
 #: How long to wait before the first warning, so that nothing is logged during normal cluster startup.
-_PATIENCE_SECONDS: Final = 5.0
+_WARNING_DELAY_SECONDS: Final = 5.0
 _INTERVAL_SECONDS: Final = 30.0
-_TELLING_SECONDS: Final = 1.0
+_REPORT_SECONDS: Final = 1.0
 
 _FOUNDERS_MISSING: Final = "waiting for all initial members to connect before the first election"
 _FOUNDERS_ADVICE: Final = (
@@ -91,7 +91,7 @@ _NOT_ADMITTED_ADVICE: Final = (
 )
 
 
-def _is_any_restored(core: RawNode, waiting: NewLog) -> bool:
+def _is_any_restored(core: RawNode, waiting: RecoveryStatus) -> bool:
     """Return whether this log was rejected by a restored initial member that is still waiting for its peers."""
     heard = [each for each in map(core.greeting_of, waiting.refusing) if each is not None]
     return any(each.history.digest and not each.history.logs for each in heard)
@@ -108,25 +108,25 @@ class NewLogNotice:
         self._peers = peers
         self._config = config
         self._log = structlog.get_logger()
-        self._next_word = now + _PATIENCE_SECONDS
+        self._next_warning = now + _WARNING_DELAY_SECONDS
         self._mailbox = mailbox
         self._gateways = gateway_addresses(config)
         #: The most recent notification sent to the gateways. It is resent periodically in case a gateway has restarted.
-        self._told = LeaderInfo(0, 0, Role.FOLLOWER)
-        self._next_telling = now
+        self._reported = LeaderInfo(0, 0, Role.FOLLOWER)
+        self._next_report = now
 
-    def tell(self, core: RawNode, info: LeaderInfo, now: float) -> None:
+    def report(self, core: RawNode, info: LeaderInfo, now: float) -> None:
         """Periodically log the missing members, and report them to the gateways."""
-        waiting = core.new_log()
+        waiting = core.recovery_status()
         missing: tuple[str, ...] = ()
         if not info.leader:
             missing = self._missing(core, waiting, now)
             status = core.status()
             unconfirmed = status.last_index if status.last_index > status.committed else 0
-            self._tell_missing(replace(info, missing=missing, unconfirmed_index=unconfirmed), now)
-        if waiting is None or now < self._next_word or core.history.divergence is not None:
+            self._report_missing(replace(info, missing=missing, unconfirmed_index=unconfirmed), now)
+        if waiting is None or now < self._next_warning or core.history.divergence is not None:
             return
-        self._next_word = now + _INTERVAL_SECONDS
+        self._next_warning = now + _INTERVAL_SECONDS
         if core.leader:
             self._log.warning(
                 _NOT_ADMITTED, leader=f"{core.leader:016x}", mend=_NOT_ADMITTED_ADVICE
@@ -145,13 +145,13 @@ class NewLogNotice:
             )
         elif waiting.refusing and (waiting.restored_revision or _is_any_restored(core, waiting)):
             self._explain_restore(core, waiting)
-        elif waiting.is_founding and not waiting.refusing:
+        elif waiting.is_bootstrapping and not waiting.refusing:
             advice = _FOUNDERS_ADVICE + ("" if waiting.restored_revision else f". {_JOIN_INSTEAD}")
             self._log.warning(_FOUNDERS_MISSING, missing=missing, mend=advice)
         else:
             self._log.warning(_NO_LEADER, missing=missing, mend=_NO_LEADER_ADVICE)
 
-    def _explain_restore(self, core: RawNode, waiting: NewLog) -> None:
+    def _explain_restore(self, core: RawNode, waiting: RecoveryStatus) -> None:
         """Log why the members that were restored from a snapshot cannot form a cluster with the others.
 
         A member can only join a cluster after that cluster has started serving.
@@ -171,7 +171,9 @@ class NewLogNotice:
             mend=_RESTORED_DIFFERENTLY_ADVICE,
         )
 
-    def _missing(self, core: RawNode, waiting: NewLog | None, now: float) -> tuple[str, ...]:
+    def _missing(
+        self, core: RawNode, waiting: RecoveryStatus | None, now: float
+    ) -> tuple[str, ...]:
         """Return the members that this member is waiting for.
 
         During bootstrap, this member waits for the initial members that have not accepted its log yet. At other times,
@@ -182,16 +184,16 @@ class NewLogNotice:
         there = {core.node_id, *self._peers.connected(now)}
         return self._names(tuple(each for each in core.status().voters if each not in there))
 
-    def _tell_missing(self, info: LeaderInfo, now: float) -> None:
-        if info != self._told or now >= self._next_telling:
-            self._told = info
-            self._next_telling = now + _TELLING_SECONDS
+    def _report_missing(self, info: LeaderInfo, now: float) -> None:
+        if info != self._reported or now >= self._next_report:
+            self._reported = info
+            self._next_report = now + _REPORT_SECONDS
             for gateway in self._gateways:
                 self._mailbox.send(gateway, info)
 
     def facts(self, core: RawNode) -> tuple[tuple[str, str], ...]:
         """Return the `zetcd status` fields that show which peers this member is waiting for while its log is new."""
-        waiting = core.new_log()
+        waiting = core.recovery_status()
         if waiting is None:
             return ()
         return (("waits_for", " ".join(self._names(waiting.missing)) or "a leader"),)

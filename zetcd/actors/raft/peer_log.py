@@ -29,28 +29,28 @@ class PeerLog:
         self._connect_seconds = connect_seconds
         self._log = structlog.get_logger()
         #: The arrival time of each member's latest message, as of the previous check.
-        self._heard_at: dict[NodeID, float] = {}
+        self._last_contact: dict[NodeID, float] = {}
         self._active: set[NodeID] = set()
-        self._off: set[NodeID] = set()
+        self._skewed: set[NodeID] = set()
         #: The time at which to warn about each active peer that has no outgoing connection. Set to infinity once the
         #: warning has been logged.
         self._warn_at: dict[NodeID, float] = {}
 
     def check(
-        self, members: Iterable[Member], heard_at: Mapping[NodeID, float], now: float
+        self, members: Iterable[Member], last_contact: Mapping[NodeID, float], now: float
     ) -> None:
         """Log any members that have become unreachable or have become reachable again."""
-        known = {each.id: each for each in members if each.id in heard_at}
-        active = {each for each in known if now - heard_at[each] < self._silent_seconds}
+        known = {each.id: each for each in members if each.id in last_contact}
+        active = {each for each in known if now - last_contact[each] < self._silent_seconds}
         for each in sorted((active ^ self._active) & known.keys()):
             log = self._log.bind(member=f"{each:016x}", peer_name=known[each].name)
-            if each in self._heard_at:
-                log = log.bind(silent_seconds=round(now - self._heard_at[each], 1))
+            if each in self._last_contact:
+                log = log.bind(silent_seconds=round(now - self._last_contact[each], 1))
             if each in active:
                 log.info("peer became active")
             else:
                 log.warning("peer became inactive", peer_urls=known[each].peer_urls)
-        self._active, self._heard_at = active, {each: heard_at[each] for each in known}
+        self._active, self._last_contact = active, {each: last_contact[each] for each in known}
 
     def check_connections(
         self, members: Iterable[Member], is_connected: Callable[[NodeID], bool], now: float
@@ -74,10 +74,10 @@ class PeerLog:
 
     def check_clocks(self, distances: Iterable[Distance]) -> None:
         """Log a peer's clock skew once. It is logged again only if the clock recovers and then drifts again."""
-        before, self._off = self._off, set()
+        before, self._skewed = self._skewed, set()
         for each in distances:
             if abs(each.clock_ahead_ms) >= CLOCK_NOTE_MS / (2 if each.id in before else 1):
-                self._off.add(each.id)
+                self._skewed.add(each.id)
                 if each.id not in before:
                     self._log.warning(
                         "prober found high clock drift",

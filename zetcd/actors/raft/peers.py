@@ -32,19 +32,19 @@ from zetcd.messages.cluster import Member
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
 from zetcd.messages.digest import DigestQuery, DigestResult
 from zetcd.messages.node import (
-    MembersAnswer,
     MembersQuery,
+    MembersResponse,
     MemberTable,
-    NameFound,
-    NamesWanted,
+    NameResolved,
     PeerControl,
     PeerIntroduction,
     PeerJoin,
     PeerRejected,
+    ResolveNames,
 )
 from zetcd.messages.raft import Greeting, InstallSnapshot
 from zetcd.runtime.peers.links import KIND_CONTROL, KIND_JOIN, KIND_RAFT, PeerFrame, PeerLinks
-from zetcd.runtime.peers.times import PeerTimes
+from zetcd.runtime.peers.times import PeerTimeouts
 
 _JOIN_DECODER: Final = UnionDecoder(PeerJoin)
 _CONTROL_DECODER: Final = UnionDecoder(PeerControl | DigestQuery | DigestResult)
@@ -58,18 +58,18 @@ _NEW_LINK_SECONDS: Final = 0.05
 #: The minimum interval between messages notifying a member that it has been removed.
 _REJECTION_INTERVAL_SECONDS: Final = 0.5
 #: How long to keep resending the final commit update to a removed member, so that it learns of its removal.
-_FAREWELL_SECONDS: Final = 0.8
+_REMOVAL_NOTICE_SECONDS: Final = 0.8
 #: How often the final commit update is resent to a removed member.
-_FAREWELL_INTERVAL_SECONDS: Final = 0.1
+_REMOVAL_NOTICE_INTERVAL_SECONDS: Final = 0.1
 #: The minimum interval between responses to join queries, across all joining nodes.
-_ANSWER_INTERVAL_SECONDS: Final = 0.1
+_RESPONSE_INTERVAL_SECONDS: Final = 0.1
 #: The interval between runs of `Peers._maintain_links`.
-_CARE_INTERVAL_SECONDS: Final = 1.0
+_MAINTENANCE_INTERVAL_SECONDS: Final = 1.0
 #: The maximum number of non-member senders to keep track of.
 _SENDERS_MAX: Final = 64
 
 
-def _advertises_a_place(config: Config) -> bool:
+def _has_usable_urls(config: Config) -> bool:
     """Return whether the advertised URLs are usable by other members. The default URLs point to localhost."""
     for url in config.initial_advertise_peer_urls:
         address = parse_url(url, PEER_SCHEMES)
@@ -86,19 +86,19 @@ class Peers:
         config: Config,
         links: PeerLinks,
         now: float,
-        tell_supervisor: Callable[[NamesWanted], object],
+        send_to_supervisor: Callable[[ResolveNames], object],
     ) -> None:
-        """Connect to peers through ``links``. The supervisor resolves their host names; see `found`."""
+        """Connect to peers through ``links``. The supervisor resolves their host names; see `record_lookup`."""
         self._config = config
         self._links = links
         self._node_id: NodeID = config.member_id()
         self._log = structlog.get_logger()
         self.table = PeerTable(config.initial_advertise_peer_urls)
         self._configured = parse_initial_cluster(config.initial_cluster)
-        self._tell_supervisor = tell_supervisor
+        self._send_to_supervisor = send_to_supervisor
         self._addresses = AddressBook()
-        self._stalls = Stalls(PeerTimes.of(config))
-        self._next_care = now
+        self._stalls = Stalls(PeerTimeouts.of(config))
+        self._next_maintenance = now
         #: The URL currently in use for each member that has more than one.
         self._in_use: dict[NodeID, str] = {}
         for member_id, urls in config.identity.peers if config.identity is not None else ():
@@ -107,14 +107,14 @@ class Peers:
                 # leader's introduction.
                 self.table.introduce(PeerIntroduction(member_id, urls))
         #: The arrival time of the latest frame from each sender.
-        self.heard_at: dict[NodeID, float] = {}
+        self.last_contact: dict[NodeID, float] = {}
         #: The ids of the removed members.
         self.removed: frozenset[NodeID] = frozenset()
         #: The latest commit update sent to each peer, in encoded form.
-        self.last_news: dict[NodeID, bytes] = {}
+        self.last_commit_update: dict[NodeID, bytes] = {}
         #: Recently removed members, each with the time at which it will be disconnected.
         self._leaving: dict[NodeID, tuple[Member, float]] = {}
-        self._next_farewell = now
+        self._next_removal_notice = now
         self._next_introduction = now + _INTRODUCTION_INTERVAL_SECONDS
         self._next_link_check = self._next_introduction
         #: The raft core, which identifies the cluster history that this member belongs to; see `await_core`.
@@ -125,7 +125,7 @@ class Peers:
         #: The message with which this member announces its address to its peers.
         self._introduction = self._own_introduction()
         self._next_rejection = now
-        self._next_answer = now
+        self._next_response = now
         #: The number of undecodable frames since the last warning.
         self._malformed_count = 0
         #: A description of the most recent undecodable frame.
@@ -148,7 +148,7 @@ class Peers:
     def _greeting_for(self, peer: NodeID) -> Greeting | None:
         return None if self._core is None else self._core.greeting_for(peer)
 
-    def is_of_history(self, core: RawNode, sender: NodeID, message: Message, now: float) -> bool:
+    def is_same_history(self, core: RawNode, sender: NodeID, message: Message, now: float) -> bool:
         """Return whether a control message comes from the cluster history that this member belongs to.
 
         If the sender belongs to a different history, reply with a greeting that identifies this member's history.
@@ -156,24 +156,24 @@ class Peers:
         if isinstance(message, PeerRejected):
             return core.may_remove(message.greeting)
         if isinstance(message, PeerIntroduction) and message.peer_urls:
-            core.meet(sender, message.greeting, is_of_cluster=True)
+            core.handle_greeting(sender, message.greeting, is_of_cluster=True)
             if core.is_foreign(sender) and message.greeting is not None:
                 self._greet_foreign(core.greeting_for(sender), message.peer_urls, now)
         return not core.is_foreign(sender)
 
-    def meet_other_cluster(self, frame: PeerFrame) -> None:
+    def handle_other_cluster(self, frame: PeerFrame) -> None:
         """Handle a control frame from a different cluster in which some member has the same id as this member."""
         try:
             message = _CONTROL_DECODER.decode(frame.body)
         except DECODE_ERRORS:
             return
         if self._core is not None and isinstance(message, PeerIntroduction) and message.peer_urls:
-            self._core.meet(frame.sender, message.greeting, is_of_cluster=False)
+            self._core.handle_greeting(frame.sender, message.greeting, is_of_cluster=False)
 
     def _greet_foreign(self, greeting: Greeting, urls: tuple[str, ...], now: float) -> None:
         if now >= self._next_rejection:
             self._next_rejection = now + _REJECTION_INTERVAL_SECONDS
-            addresses = self._addresses_of_stranger(urls, now)
+            addresses = self._non_member_addresses(urls, now)
             self._links.send_once(addresses, greeting.to, encode(greeting), kind=KIND_RAFT)
 
     # --- members and addresses -------------------------------------------------------------------
@@ -188,15 +188,15 @@ class Peers:
             self._greeted.clear()
         self.removed = frozenset(each.id for each in table.removed)
         for gone in table.removed:
-            if gone.id in peers and gone.id in self.last_news:
-                self._leaving[gone.id] = (gone, now + _FAREWELL_SECONDS)
+            if gone.id in peers and gone.id in self.last_commit_update:
+                self._leaving[gone.id] = (gone, now + _REMOVAL_NOTICE_SECONDS)
         members = {each.id for each in table.members}
-        self.heard_at = {each: at for each, at in self.heard_at.items() if each in members}
-        for each in self.last_news.keys() - members - self._leaving.keys():
-            del self.last_news[each]
+        self.last_contact = {each: at for each, at in self.last_contact.items() if each in members}
+        for each in self.last_commit_update.keys() - members - self._leaving.keys():
+            del self.last_commit_update[each]
         return self.connect()
 
-    def introduced(self, introduction: PeerIntroduction) -> MemberTable | None:
+    def record_introduction(self, introduction: PeerIntroduction) -> MemberTable | None:
         """Record a member's introduction. Return the updated peers, or None if they are unchanged."""
         is_connected = self._links.is_connected(introduction.sender)
         if not self.table.introduce(
@@ -215,32 +215,35 @@ class Peers:
         members = self.table.members()
         leaving = [member for member, _ in self._leaving.values()]
         others = [each for each in (*members, *leaving) if each.id != self._node_id]
-        self._addresses.keep(url for each in others for url in each.peer_urls)
+        self._addresses.track_members(url for each in others for url in each.peer_urls)
         # Request lookups for new host names right away.
-        self._next_care = 0.0
-        numeric = self._addresses.numeric
+        self._next_maintenance = 0.0
+        numeric = self._addresses.resolved_urls
         self._links.set_peers({each.id: numeric(each.peer_urls) for each in others})
         return MemberTable(
             tuple(
-                replace(each, peer_urls=self._ranked(each.id, each.peer_urls)) for each in members
+                replace(each, peer_urls=self._ranked_urls(each.id, each.peer_urls))
+                for each in members
             )
         )
 
-    def _ranked(self, member: NodeID, urls: tuple[str, ...]) -> tuple[str, ...]:
+    def _ranked_urls(self, member: NodeID, urls: tuple[str, ...]) -> tuple[str, ...]:
         """Return the resolved URLs with the working one first, since snapshot transfers only use the first URL."""
         in_use = self._in_use.get(member)
-        return tuple(sorted(self._addresses.numeric(urls), key=lambda url: url != in_use))
+        return tuple(sorted(self._addresses.resolved_urls(urls), key=lambda url: url != in_use))
 
     def supervisor_started(self) -> None:
         """Request all host name lookups again, because requests made before the supervisor's `Hello` were not sent."""
-        self._addresses.ask_again()
-        self._next_care = 0.0
+        self._addresses.refresh_all()
+        self._next_maintenance = 0.0
 
-    def found(self, answer: NameFound) -> MemberTable | None:
+    def record_lookup(self, response: NameResolved) -> MemberTable | None:
         """Record the result of a host name lookup. Return the updated peers, or None if they are unchanged."""
-        if not self._addresses.answer(answer.name, answer.addresses):
+        if not self._addresses.record_lookup(response.name, response.addresses):
             return None
-        self._log.info("found the address of a peer", host=answer.name, addresses=answer.addresses)
+        self._log.info(
+            "found the address of a peer", host=response.name, addresses=response.addresses
+        )
         return self.connect()
 
     def with_addresses(self, offer: InstallSnapshot) -> InstallSnapshot:
@@ -249,7 +252,7 @@ class Peers:
         if any(map(is_secure, urls)):
             # The offer contains the peer port from the sender's configuration, which may be out of date.
             urls = tuple(filter(is_secure, self.table.urls_of(offer.sender))) or urls
-        return replace(offer, source_urls=self._ranked(offer.sender, urls))
+        return replace(offer, source_urls=self._ranked_urls(offer.sender, urls))
 
     def advance(self, now: float) -> MemberTable | None:
         """Send periodic messages and maintain connections. Return the updated peers, or None if unchanged."""
@@ -260,9 +263,9 @@ class Peers:
 
     def _maintain_links(self, now: float) -> MemberTable | None:
         """Request host name lookups, and try alternative addresses."""
-        if now < self._next_care:
+        if now < self._next_maintenance:
             return None
-        self._next_care = now + _CARE_INTERVAL_SECONDS
+        self._next_maintenance = now + _MAINTENANCE_INTERVAL_SECONDS
         several = [each.id for each in self.table.members() if len(each.peer_urls) > 1]
         in_use = {member: self._links.url_in_use(member) for member in several}
         is_changed, self._in_use = in_use != self._in_use, in_use
@@ -274,14 +277,14 @@ class Peers:
                 )
         names = self._addresses.due(now)
         if names:
-            self._tell_supervisor(NamesWanted(names))
+            self._send_to_supervisor(ResolveNames(names))
         if self._core is not None:
             self._replace_stalled(self._core, now)
         return self.connect() if is_changed else None
 
     def _replace_stalled(self, core: RawNode, now: float) -> None:
         heard = self.connected(now)
-        awaited = [each for each in core.awaited_appends() if each.peer in heard]
+        awaited = [each for each in core.unacked_appends() if each.peer in heard]
         for peer in self._stalls.overdue(awaited, now):
             self._log.info(
                 "reconnecting to a peer that is not acknowledging entries", peer=f"{peer:016x}"
@@ -294,14 +297,14 @@ class Peers:
         Raft sends the commit update only once, and the update can be lost or arrive before the entry that it commits.
         In that case, a client that asked the member to remove itself would never learn the outcome.
         """
-        if not self._leaving or now < self._next_farewell:
+        if not self._leaving or now < self._next_removal_notice:
             return
-        self._next_farewell = now + _FAREWELL_INTERVAL_SECONDS
+        self._next_removal_notice = now + _REMOVAL_NOTICE_INTERVAL_SECONDS
         for node_id, (_, until) in list(self._leaving.items()):
             if now < until:
-                self._links.send(node_id, self.last_news[node_id])
+                self._links.send(node_id, self.last_commit_update[node_id])
             else:
-                del self._leaving[node_id], self.last_news[node_id]
+                del self._leaving[node_id], self.last_commit_update[node_id]
                 self.connect()
 
     def moved(self) -> dict[NodeID, tuple[str, ...]]:
@@ -313,18 +316,20 @@ class Peers:
     def connected(self, now: float) -> frozenset[NodeID]:
         """Return the members that have sent a frame within the last election timeout."""
         since = now - self._config.election_timeout / 1000
-        heard = frozenset(each for each, at in self.heard_at.items() if at >= since)
+        heard = frozenset(each for each, at in self.last_contact.items() if at >= since)
         return (
-            heard if self._core is None else heard - {each.sender for each in self._core.foreign()}
+            heard
+            if self._core is None
+            else heard - {each.sender for each in self._core.foreign_greetings()}
         )
 
-    def heard(self, sender: NodeID, now: float) -> bool:
+    def record_contact(self, sender: NodeID, now: float) -> bool:
         """Record that a frame arrived from ``sender``, and return whether it should be processed."""
         if sender in self.removed:
             self._reject(sender, now)
             return False
-        if sender in self.heard_at or len(self.heard_at) < _SENDERS_MAX:
-            self.heard_at[sender] = now
+        if sender in self.last_contact or len(self.last_contact) < _SENDERS_MAX:
+            self.last_contact[sender] = now
         return True
 
     def introduce(self, now: float) -> None:
@@ -346,17 +351,17 @@ class Peers:
                 introduction = replace(self._introduction, greeting=self._greeting_for(member.id))
                 self._links.send(member.id, encode(introduction), kind=KIND_CONTROL)
                 if introduction.logged_urls:
-                    self._seek(member, encode(introduction), now)
+                    self._try_configured_urls(member, encode(introduction), now)
 
-    def _seek(self, member: Member, introduction: bytes, now: float) -> None:
+    def _try_configured_urls(self, member: Member, introduction: bytes, now: float) -> None:
         """Introduce this member at a peer's configured URLs, because the peer may have moved as well.
 
         Wrong URLs are harmless. Frames name their recipient, so any other member rejects them.
         """
         urls = self._configured.get(member.name, ())
-        is_silent = now - self.heard_at.get(member.id, 0.0) >= _INTRODUCTION_INTERVAL_SECONDS
+        is_silent = now - self.last_contact.get(member.id, 0.0) >= _INTRODUCTION_INTERVAL_SECONDS
         if is_silent and not set(urls) <= set(member.peer_urls):
-            addresses = self._addresses_of_stranger(urls, now)
+            addresses = self._non_member_addresses(urls, now)
             self._links.send_once(addresses, member.id, introduction, kind=KIND_CONTROL)
 
     def _own_introduction(self) -> PeerIntroduction:
@@ -365,7 +370,7 @@ class Peers:
         logged = self.table.logged_urls_of(self._node_id)
         if not logged or sorted(logged) == sorted(configured):
             return PeerIntroduction(self._node_id, configured, release=__version__)
-        if not _advertises_a_place(self._config):
+        if not _has_usable_urls(self._config):
             return PeerIntroduction(self._node_id, logged, release=__version__)
         return PeerIntroduction(self._node_id, configured, logged, release=__version__)
 
@@ -376,10 +381,14 @@ class Peers:
         ignored.
         """
         is_silent = (
-            is_due and now - self.heard_at.get(node_id, 0.0) >= _INTRODUCTION_INTERVAL_SECONDS
+            is_due and now - self.last_contact.get(node_id, 0.0) >= _INTRODUCTION_INTERVAL_SECONDS
         )
         core = self._core
-        if is_due and core is not None and (core.is_foreign(node_id) or core.new_log() is not None):
+        if (
+            is_due
+            and core is not None
+            and (core.is_foreign(node_id) or core.recovery_status() is not None)
+        ):
             # Tell the peer which history this member belongs to, so that the peer can report why it is being rejected.
             return True
         if not self._links.is_connected(node_id):
@@ -396,38 +405,38 @@ class Peers:
         self._next_rejection = now + _REJECTION_INTERVAL_SECONDS
         reason = f"member {sender:016x} was removed from cluster {self._config.cluster_id():016x}"
         rejected = PeerRejected(reason, MemberRemoved.number, greeting=self._greeting_for(sender))
-        urls = self._addresses_of_stranger(member.peer_urls, now)
+        urls = self._non_member_addresses(member.peer_urls, now)
         self._links.send_once(urls, sender, encode(rejected), kind=KIND_CONTROL)
 
-    def answer_join(self, body: memoryview, applied: Index, now: float) -> None:
+    def respond_to_join(self, body: memoryview, applied: Index, now: float) -> None:
         """Send the member list to a joining node. The node retries its query if the response is lost."""
         try:
             query = _JOIN_DECODER.decode(body)
         except DECODE_ERRORS as error:
-            self.malformed(0, error)
+            self.record_malformed(0, error)
             return
         members = self.table.table.members
-        if not isinstance(query, MembersQuery) or not members or now < self._next_answer:
+        if not isinstance(query, MembersQuery) or not members or now < self._next_response:
             return
-        self._next_answer = now + _ANSWER_INTERVAL_SECONDS
-        answer = MembersAnswer(
+        self._next_response = now + _RESPONSE_INTERVAL_SECONDS
+        response = MembersResponse(
             self._config.cluster_id(), self._node_id, applied, members, API_VERSION
         )
-        urls = self._addresses_of_stranger(query.peer_urls, now)
-        self._links.send_once(urls, 0, encode(answer), kind=KIND_JOIN)
+        urls = self._non_member_addresses(query.peer_urls, now)
+        self._links.send_once(urls, 0, encode(response), kind=KIND_JOIN)
 
-    def _addresses_of_stranger(self, urls: tuple[str, ...], now: float) -> tuple[str, ...]:
+    def _non_member_addresses(self, urls: tuple[str, ...], now: float) -> tuple[str, ...]:
         """Return the resolved addresses of a node that is not a member.
 
         Unknown host names are queued for lookup, so that the node's next query can be answered.
         """
-        self._addresses.keep_stranger(urls, now)
-        self._next_care = 0.0
-        return self._addresses.numeric(urls)
+        self._addresses.track_non_member(urls, now)
+        self._next_maintenance = 0.0
+        return self._addresses.resolved_urls(urls)
 
     # --- warnings -------------------------------------------------------------------------------
 
-    def malformed(self, sender: NodeID, error: Exception) -> None:
+    def record_malformed(self, sender: NodeID, error: Exception) -> None:
         """Record that a frame could not be decoded."""
         self._malformed_count += 1
         self._malformed_last = f"member {sender:016x}: {error}"

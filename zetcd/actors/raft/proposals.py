@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from zetcd.actors.raft.deferred import Deferred
+from zetcd.actors.raft.deferred import DeferredProposals
 from zetcd.actors.raft.setting import error_number
 from zetcd.config import Config
 from zetcd.core.raft.raw_node import RawNode
@@ -20,7 +20,7 @@ class Proposals:
         self._mailbox = mailbox
         #: The approximate maximum number of proposal bytes passed to the core in one call.
         self._group_bytes_max = config.raft.append_bytes_max
-        self.deferred = Deferred(config.request_timeout_seconds())
+        self.deferred = DeferredProposals(config.request_timeout_seconds())
         #: Proposals from local actors, paired with their senders, in arrival order.
         self._own: list[tuple[Address, Propose]] = []
         #: Proposals forwarded by followers, in arrival order.
@@ -45,9 +45,9 @@ class Proposals:
         if core.is_leader:
             self.deferred.led_at = now
         if self._own or self._forwarded:
-            self.hand_over(core, now)
+            self.flush(core, now)
 
-    def hand_over(self, core: RawNode, now: float) -> None:
+    def flush(self, core: RawNode, now: float) -> None:
         """Pass all queued proposals to the core, in as few calls as possible.
 
         A follower forwards each group of proposals in a single frame. A group always fits, because

@@ -1,8 +1,8 @@
 """Handles linearizable reads and lease queries, both of which require a quorum to confirm the leader.
 
-ReadIndex      gateway → local raft: `ask` → quorum confirms → `confirmed` → gateway
-LeaderRequest  gateway → local raft → leader's raft: `ask` → quorum confirms → `confirmed` → leader's apply,
-which responds to the gateway through `AnswerRoute`
+ReadIndex      gateway → local raft: `request_index` → quorum confirms → `confirmed` → gateway
+LeaderRequest  gateway → local raft → leader's raft: `request_index` → quorum confirms → `confirmed` → leader's apply,
+which responds to the gateway through `ResponseRouter`
 """
 
 from __future__ import annotations
@@ -10,18 +10,18 @@ from __future__ import annotations
 import msgspec
 
 from zetcd.actors.actor import APPLY, RAFT
-from zetcd.actors.raft.answer_route import AnswerRoute
+from zetcd.actors.raft.answer_route import ResponseRouter
 from zetcd.actors.raft.metrics import RaftMetrics
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.common.scalars import Index, RequestID
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.errors import NoLeader, NotLeader
 from zetcd.messages.codec import encode
 from zetcd.messages.node import (
-    LeaderAnswer,
     LeaderInfo,
     LeaderQuery,
     LeaderRequest,
+    LeaderResponse,
     Origin,
     ReadIndexResult,
     Role,
@@ -30,7 +30,7 @@ from zetcd.runtime.mailbox import Address
 from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
 
 
-class _Waiting:
+class _PendingRead:
     """A pending read index request, either for a gateway's reads (``query`` is None) or for a lease query."""
 
     __slots__ = ("query", "request_id", "sender")
@@ -45,7 +45,7 @@ class Reads:
     """Tracks the raft actor's pending read index requests."""
 
     def __init__(
-        self, setting: ActorSetting, links: PeerLinks, route: AnswerRoute, metrics: RaftMetrics
+        self, setting: ActorContext, links: PeerLinks, route: ResponseRouter, metrics: RaftMetrics
     ) -> None:
         """Initialize without a core. Reads cannot be confirmed until `core_started` is called."""
         self._mailbox = setting.mailbox
@@ -57,7 +57,7 @@ class Reads:
         self._core: RawNode | None = None
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
         #: The pending reads in order of arrival, keyed by their ReadIndex context.
-        self._waiting: dict[int, _Waiting] = {}
+        self._waiting: dict[int, _PendingRead] = {}
         self._last_context = self._mailbox.incarnation << 32
         #: The lessor must not respond to queries until this index has been applied; see `lessor_restarted`.
         self._lessor_index: Index = 0
@@ -87,11 +87,13 @@ class Reads:
             context: each for context, each in self._waiting.items() if each.sender != neighbour
         }
 
-    def ask(self, sender: Address, request_id: RequestID, query: LeaderQuery | None = None) -> None:
+    def request_index(
+        self, sender: Address, request_id: RequestID, query: LeaderQuery | None = None
+    ) -> None:
         """Request a read index, either for a gateway's reads or for ``query``."""
         self._last_context += 1
         context = self._last_context
-        self._waiting[context] = _Waiting(sender, request_id, query)
+        self._waiting[context] = _PendingRead(sender, request_id, query)
         if self._core is None:
             self.refused(context, NoLeader.number)
         else:
@@ -120,11 +122,11 @@ class Reads:
         if query is None:
             self._mailbox.send(waiting.sender, ReadIndexResult(waiting.request_id, 0, error))
         else:
-            self._route.send(LeaderAnswer(query.origin, query.request_id, b"", error))
+            self._route.send(LeaderResponse(query.origin, query.request_id, b"", error))
 
     # --- queries for the leader's lessor ------------------------------------------------------------
 
-    def ask_leader(self, sender: Address, request: LeaderRequest) -> None:
+    def forward_to_leader(self, sender: Address, request: LeaderRequest) -> None:
         """Forward a gateway's lease query to the leader."""
         incarnation = self._mailbox.incarnation_of(sender)
         origin = Origin(self._node_id, sender.role, sender.instance, incarnation, self._start_id)
@@ -137,13 +139,13 @@ class Reads:
         )
         leader = self._info.leader
         if leader == self._node_id:
-            self.ask(sender, request.request_id, query)
+            self.request_index(sender, request.request_id, query)
         elif not leader or not self._links.send(leader, encode(query), kind=KIND_CONTROL):
-            self._route.send(LeaderAnswer(origin, request.request_id, b"", NoLeader.number))
+            self._route.send(LeaderResponse(origin, request.request_id, b"", NoLeader.number))
 
-    def asked_by_peer(self, query: LeaderQuery) -> None:
+    def handle_peer_query(self, query: LeaderQuery) -> None:
         """Handle another member's lease query, if this member is the leader."""
         if self._info.leader == self._node_id:
-            self.ask(RAFT, query.request_id, query)
+            self.request_index(RAFT, query.request_id, query)
         else:
-            self._route.send(LeaderAnswer(query.origin, query.request_id, b"", NotLeader.number))
+            self._route.send(LeaderResponse(query.origin, query.request_id, b"", NotLeader.number))

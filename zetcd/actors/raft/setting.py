@@ -42,7 +42,7 @@ def raft_options(config: Config, rng: random.Random, started_ms: int = 0) -> Raf
         applying_bytes_max=raft.applying_bytes_max,
         reads_waiting_max=raft.reads_waiting_max,
         apply_lag_entries_max=config.apply.lag_entries_max,
-        defers_news=True,
+        defers_commit_updates=True,
         history_id=config.start_id,
         started_ms=started_ms,
     )

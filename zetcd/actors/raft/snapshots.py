@@ -12,14 +12,14 @@ from zetcd.actors.raft.peers import Peers
 from zetcd.config import Config
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.errors import NothingToRestore
-from zetcd.messages.damage import CheckpointWanted
+from zetcd.messages.damage import CheckpointNeeded
 from zetcd.messages.raft import InstallSnapshot
 from zetcd.messages.snapshot import SnapshotFetch, SnapshotFetched, SnapshotServer
 from zetcd.messages.storage import ApplyState
 from zetcd.runtime.mailbox import Address, Mailbox
 
 #: How long the apply actor waits before retrying a checkpoint that it could not read.
-_READ_AGAIN_SECONDS: Final = 5.0
+_READ_RETRY_SECONDS: Final = 5.0
 
 
 class Snapshots:
@@ -33,9 +33,9 @@ class Snapshots:
         #: The URLs from which peers fetch this member's checkpoints. Empty while the snapshot actor is not running.
         self._urls: tuple[str, ...] = ()
         #: The state that the apply actor reported after it failed to read a checkpoint.
-        self._unread: ApplyState | None = None
+        self._failed_read_state: ApplyState | None = None
         #: The time at which the apply actor should retry the checkpoint that it failed to read.
-        self._read_again_at = 0.0
+        self._read_retry_at = 0.0
 
     def as_part(self) -> Part:
         return Part(
@@ -54,11 +54,11 @@ class Snapshots:
         if neighbour == SNAPSHOT:
             self._urls = ()
         elif neighbour == APPLY:
-            self._read_again_at = NEVER
+            self._read_retry_at = NEVER
 
     def _on_apply_state(self, state: ApplyState, now: float) -> None:
-        self._unread = state if state.had_read_error else None
-        self._read_again_at = now + _READ_AGAIN_SECONDS
+        self._failed_read_state = state if state.had_read_error else None
+        self._read_retry_at = now + _READ_RETRY_SECONDS
 
     def with_source(self, offer: InstallSnapshot) -> InstallSnapshot:
         """Add this member's snapshot URLs to an outgoing offer."""
@@ -67,7 +67,7 @@ class Snapshots:
     def _on_server(self, server: SnapshotServer) -> None:
         self._urls = server.urls
 
-    def offered(self, core: RawNode, offer: InstallSnapshot) -> None:
+    def handle_offer(self, core: RawNode, offer: InstallSnapshot) -> None:
         """Handle a snapshot offer. If the snapshot is needed, fetch it before passing the offer to the core."""
         if not core.admits(offer):
             return
@@ -93,11 +93,11 @@ class Snapshots:
         ``has_source`` indicates that another member is serving and can therefore send a checkpoint.
         """
         if index := core.checkpoint_due():
-            self._mailbox.send(SNAPSHOT, CheckpointWanted(index))
-        if self._unread is not None:
-            if core.wants_snapshot and not has_source and now >= self._read_again_at:
-                core.resume_apply(msgspec.structs.replace(self._unread, missing_index=0))
-        elif core.has_no_source:
+            self._mailbox.send(SNAPSHOT, CheckpointNeeded(index))
+        if self._failed_read_state is not None:
+            if core.wants_snapshot and not has_source and now >= self._read_retry_at:
+                core.resume_apply(msgspec.structs.replace(self._failed_read_state, missing_index=0))
+        elif core.has_no_snapshot_source:
             raise NothingToRestore(
                 "the log requires a checkpoint, but there is no intact checkpoint in "
                 f"{self._config.snapshot_dir()}, and no other member can provide one. Restore from a backup; see "

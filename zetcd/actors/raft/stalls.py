@@ -12,26 +12,26 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from zetcd.common.scalars import NodeID
-from zetcd.core.raft.status import AwaitedAppend
-from zetcd.runtime.peers.times import PeerTimes
+from zetcd.core.raft.status import UnackedAppend
+from zetcd.runtime.peers.times import PeerTimeouts
 
 
 class _Wait(NamedTuple):
-    append: AwaitedAppend
+    append: UnackedAppend
     since: float
     #: The timeout multiplier. It doubles on each reconnect, so that delivery eventually succeeds even on the slowest
     #: link.
-    patience: int
+    timeout: int
 
 
 class Stalls:
     """Tracks how long the oldest unacknowledged message to each follower has been outstanding."""
 
-    def __init__(self, times: PeerTimes) -> None:
+    def __init__(self, times: PeerTimeouts) -> None:
         self._times = times
         self._waits: dict[NodeID, _Wait] = {}
 
-    def overdue(self, awaited: Iterable[AwaitedAppend], now: float) -> list[NodeID]:
+    def overdue(self, awaited: Iterable[UnackedAppend], now: float) -> list[NodeID]:
         """Return the followers that need to be reconnected, and stop tracking any that are not in ``awaited``."""
         earlier, self._waits = self._waits, {}
         stalled: list[NodeID] = []
@@ -40,9 +40,9 @@ class Stalls:
             if wait is None or wait.append.match_index != append.match_index:
                 wait = _Wait(append, now, 1)
             elif wait.append != append:
-                wait = _Wait(append, now, wait.patience)
-            elif now - wait.since >= wait.patience * self._times.delivery(append.bytes_count):
-                wait = _Wait(append, now, 2 * wait.patience)
+                wait = _Wait(append, now, wait.timeout)
+            elif now - wait.since >= wait.timeout * self._times.delivery(append.bytes_count):
+                wait = _Wait(append, now, 2 * wait.timeout)
                 stalled.append(append.peer)
             self._waits[append.peer] = wait
         return stalled

@@ -22,7 +22,7 @@ class Ticker:
         """Return the time of the next tick that the actor must wake up for."""
         return self.due_at + self.idle_ticks * self.seconds
 
-    def take_slept(self, now: float) -> int:
+    def take_idle_ticks(self, now: float) -> int:
         """Consume the idle ticks that have elapsed, and return how many there were."""
         if now < self.due_at:
             return 0

@@ -10,7 +10,7 @@ import structlog
 import zetcd
 from zetcd.common.scalars import NodeID
 from zetcd.common.version import LOG_VERSION, first_release_with, is_release
-from zetcd.compat.old_peers import unnamed_version
+from zetcd.compat.old_peers import infer_version
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import ClusterVersion
 from zetcd.messages.node import MemberVersion, PeerIntroduction, RunningVersions
@@ -28,15 +28,15 @@ _WARNING_SECONDS: Final = 10.0
 class PeerVersions:
     """Tracks the version that each member was running as of its most recent frame."""
 
-    def __init__(self, tell_apply: Callable[[RunningVersions], object], node_id: NodeID) -> None:
-        self._tell_apply = tell_apply
+    def __init__(self, send_to_apply: Callable[[RunningVersions], object], node_id: NodeID) -> None:
+        self._send_to_apply = send_to_apply
         self._own = MemberVersion(node_id, LOG_VERSION, zetcd.__version__)
         self._peers: dict[NodeID, MemberVersion] = {}
         self._next_reminder: dict[NodeID, float] = {}
         self.cluster = ClusterVersion()
         self._next_warning = 0.0
 
-    def refuses_unnamed(self, sender: NodeID, now: float) -> bool:
+    def refuses_unversioned(self, sender: NodeID, now: float) -> bool:
         """Return whether a frame that does not specify a version should be ignored.
 
         A member that sends no version is running 0.2.0 or earlier, and would apply writes that newer members reject or
@@ -51,7 +51,7 @@ class PeerVersions:
             structlog.get_logger().warning("rejected a peer", reason=reason)
         return True
 
-    def heard(self, frame: PeerFrame, message: Message, now: float) -> None:
+    def record_version(self, frame: PeerFrame, message: Message, now: float) -> None:
         """Determine the sender's version from a frame and its decoded message, and record it."""
         known = self._peers.get(frame.sender)
         if (
@@ -66,7 +66,7 @@ class PeerVersions:
         self, known: MemberVersion | None, frame: PeerFrame, message: Message, now: float
     ) -> None:
         sender, before = frame.sender, None if known is None else known.log_version
-        log_version = frame.log_version or unnamed_version(message, frame.body[0], before)
+        log_version = frame.log_version or infer_version(message, frame.body[0], before)
         if log_version is None:
             return
         if isinstance(message, PeerIntroduction) and is_release(message.release):
@@ -97,4 +97,4 @@ class PeerVersions:
 
         ``oldest`` lists the members that have just been seen running version 0.1.0.
         """
-        self._tell_apply(RunningVersions((*self._peers.values(), self._own), oldest))
+        self._send_to_apply(RunningVersions((*self._peers.values(), self._own), oldest))

@@ -24,8 +24,8 @@ from zetcd.core.apply.tables import load_members
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.mvcc.state import load_consistent_index, load_state
 from zetcd.core.repair.divergence import (
+    ComparisonOutcome,
     Comparisons,
-    Outcome,
     RandomSource,
     Round,
     RoundResult,
@@ -38,10 +38,10 @@ from zetcd.messages.damage import DamageFound, Part
 from zetcd.messages.digest import DigestQuery, DigestResult
 from zetcd.messages.node import (
     ActorRole,
-    Figure,
-    HashAnswer,
     HashQuery,
+    HashReply,
     LeaderInfo,
+    MetricSample,
     Origin,
     ProposalBatch,
     Propose,
@@ -68,7 +68,7 @@ _ROUND_SEED_MAX: Final = 1 << 53
 class DivergenceCheck:
     """Compares this member's store with those of the other members.
 
-    The owning actor passes in `LeaderInfo`, `HashQuery`, `HashAnswer` and `DigestResult` messages. It calls
+    The owning actor passes in `LeaderInfo`, `HashQuery`, `HashReply` and `DigestResult` messages. It calls
     `members_changed` for each `MemberTable`, and calls `advance` once per event loop iteration.
     """
 
@@ -103,7 +103,7 @@ class DivergenceCheck:
         #: The members taking part in the current round.
         self._members: tuple[NodeID, ...] = ()
         #: The members that had an active CORRUPT alarm when the current round started.
-        self._named: tuple[NodeID, ...] = ()
+        self._alarmed_members: tuple[NodeID, ...] = ()
         #: Whether the digest being compared in the current round is fully built.
         self._is_complete = False
         #: The Unix time at which all members' stores last matched, or 0 if this process has not seen a match yet.
@@ -127,7 +127,7 @@ class DivergenceCheck:
         """Start or stop running comparison rounds when this member gains or loses leadership."""
         is_leading = info.role is Role.LEADER
         if is_leading and not self._is_leading:
-            self._schedule.lead(now)
+            self._schedule.start(now)
             self._step_at = now
         elif not is_leading:
             self._schedule.stop()
@@ -140,17 +140,17 @@ class DivergenceCheck:
 
     def query(self, query: HashQuery, now: float) -> None:
         """Respond to the leader's query immediately, reporting how far the hash computation has progressed."""
-        self._send(self._jobs.ask(query, now))
+        self._send(self._jobs.request(query, now))
 
-    def answer(self, answer: HashAnswer, now: float) -> None:
+    def handle_response(self, response: HashReply, now: float) -> None:
         """Handle a response from another member, or forward the digest reported by the local apply actor."""
-        if answer.sender == self._node_id:
-            answer = replace(answer, is_copy=is_copy(self._files))
-        self._deliver(answer, now)
+        if response.sender == self._node_id:
+            response = replace(response, is_copy=is_copy(self._files))
+        self._deliver(response, now)
 
     def result(self, result: DigestResult) -> None:
         """Record the leader's comparison result, and report damage if this member's store differs."""
-        self._comparisons.note(result)
+        self._comparisons.record(result)
         if result.is_passed:
             self.passed_time = int(time.time())
         if result.is_complete and self._node_id in result.agreeing:
@@ -175,11 +175,11 @@ class DivergenceCheck:
         if now >= self._schedule.next_at:
             self._begin(backend, now)
         if backend is not None:
-            answer = self._jobs.advance(backend, now)
-            if answer is not None:
-                self._deliver(answer, now)
+            response = self._jobs.advance(backend, now)
+            if response is not None:
+                self._deliver(response, now)
         if self._round is not None:
-            self._move_on(self._round, backend, now)
+            self._advance_round(self._round, backend, now)
 
     def _step(self, backend: Backend | None, now: float) -> None:
         """Propose the next step in building the digest, unless the digest is already complete."""
@@ -189,12 +189,12 @@ class DivergenceCheck:
         with backend.read() as transaction:
             digest = load_digest(transaction, load_consistent_index(transaction))
             is_alone = len(load_members(transaction)) < _MEMBERS_MIN
-        self._schedule.follow(now, has_digest=digest is not None)
+        self._schedule.set_has_digest(now, has_digest=digest is not None)
         if digest is None or digest.is_complete or is_alone:
             return
         self._step_at = now + _STEP_PAUSE_SECONDS
-        if (digest.position, digest.place) != self._stepped or now >= self._step_retry_at:
-            self._stepped = (digest.position, digest.place)
+        if (digest.position, digest.resume_key) != self._stepped or now >= self._step_retry_at:
+            self._stepped = (digest.position, digest.resume_key)
             self._step_retry_at = now + _STEP_RETRY_SECONDS
             self._propose(())
 
@@ -216,12 +216,14 @@ class DivergenceCheck:
         self._schedule.stop()
         self._last_round_id += 1
         self._members = tuple(each.id for each in members)
-        self._named = tuple(each.member_id for each in alarms if each.alarm is AlarmType.CORRUPT)
+        self._alarmed_members = tuple(
+            each.member_id for each in alarms if each.alarm is AlarmType.CORRUPT
+        )
         self._is_complete = digest is None or digest.is_complete
         index: Index = 0 if digest is None else digest.applied
         self._round = Round(self._node_id, self._last_round_id, revision, members, now, index=index)
 
-    def _move_on(self, current: Round, backend: Backend | None, now: float) -> None:
+    def _advance_round(self, current: Round, backend: Backend | None, now: float) -> None:
         for query in current.queries(now):
             # Lost queries are retried.
             if query.to != self._node_id:
@@ -229,16 +231,16 @@ class DivergenceCheck:
             elif isinstance(query, DigestQuery):
                 self._send_to_apply(query)
             else:
-                current.step(self._jobs.ask(query, now), now)
+                current.step(self._jobs.request(query, now), now)
         result = current.result()
         if result is None:
             return
         self._round = None
         self._schedule.finished(result, now)
-        self._note(result)
+        self._record_result(result)
         alarms = result.comparison.suspects
         if result.applied:
-            differing, alarms = self._comparisons.decide(result, self._named)
+            differing, alarms = self._comparisons.decide(result, self._alarmed_members)
             self._announce(result, differing)
         elif result.is_passed:
             self.passed_time = int(time.time())
@@ -259,16 +261,16 @@ class DivergenceCheck:
                 self._send(DigestResult(self._node_id, member_id, *found, is_passed))
         self.result(DigestResult(self._node_id, self._node_id, *found, is_passed))
 
-    def _deliver(self, answer: HashAnswer, now: float) -> None:
+    def _deliver(self, response: HashReply, now: float) -> None:
         """Deliver a hash response to the leader, which may be this member or a peer."""
-        if answer.to != self._node_id:
-            self._send(answer)
+        if response.to != self._node_id:
+            self._send(response)
         elif self._round is not None:
-            self._round.step(answer, now)
+            self._round.step(response, now)
 
-    def _note(self, result: RoundResult) -> None:
+    def _record_result(self, result: RoundResult) -> None:
         tally = self._schedule.tally
-        if result.comparison.outcome is Outcome.DIFFERENT:
+        if result.comparison.outcome is ComparisonOutcome.DIFFERENT:
             suspects = [f"{each:016x}" for each in result.comparison.suspects]
             self._log.error(
                 "found data inconsistency between members",
@@ -317,7 +319,7 @@ class DivergenceCheck:
         due = min(self._schedule.next_at, self._step_at, self._jobs.wake_at())
         return due if self._round is None else min(due, self._round.wake_at())
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         """Return the time at which all stores last matched, if it is known."""
         passed = self.passed_time
         return (sample("zetcd_members_compared_time_seconds", passed),) if passed else ()

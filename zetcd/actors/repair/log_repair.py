@@ -17,7 +17,7 @@ from typing import Final
 from zetcd.actors.log_release import LogReleaser
 from zetcd.actors.parts import Part, plain, timed
 from zetcd.common.scalars import Index, NodeID
-from zetcd.core.repair.policy import LASTING_SECONDS
+from zetcd.core.repair.policy import PERSISTENT_ERROR_SECONDS
 from zetcd.core.wal.segment import parse_segment_name
 from zetcd.errors import WalCorruption
 from zetcd.messages.damage import CheckpointVerified, DamageFound, LogDamage
@@ -55,7 +55,9 @@ class LogRepair:
         #: log.
         self.has_lost_entries = False
         if reason := storage.recovered.damage:
-            self._found(storage.recovered.damaged_segment, str(storage.read_error or reason), now)
+            self._record_damage(
+                storage.recovered.damaged_segment, str(storage.read_error or reason), now
+            )
 
     def as_part(self) -> Part:
         return Part(
@@ -65,13 +67,13 @@ class LogRepair:
     def _on_damage(self, damage: DamageFound, now: float) -> None:
         # A repair may have deleted the segment while the scrubber was reading it.
         if damage.file in dict(self._storage.segment_ends()):
-            self._found(parse_segment_name(damage.file) or 0, damage.reason, now)
+            self._record_damage(parse_segment_name(damage.file) or 0, damage.reason, now)
 
     def _on_verified(self, verified: CheckpointVerified) -> None:
         if self.wanted_index:
             self._verified_index = verified.snapshot.index
 
-    def _found(self, segment: int, reason: str, now: float) -> None:
+    def _record_damage(self, segment: int, reason: str, now: float) -> None:
         """Record that a segment is damaged."""
         if self.damage is None:
             self.damage, self._found_at = LogDamage(reason), now
@@ -86,9 +88,9 @@ class LogRepair:
         except WalCorruption as error:
             reason = error.detail
         except ReadFailed as error:
-            reason = str(error) if now >= since + LASTING_SECONDS else ""
+            reason = str(error) if now >= since + PERSISTENT_ERROR_SECONDS else ""
         if reason:
-            self._found(storage.last_read_segment, reason, now)
+            self._record_damage(storage.last_read_segment, reason, now)
             if not read.target:
                 self.has_lost_entries = True
             elif read.low <= storage.snapshot.index:
@@ -110,7 +112,7 @@ class LogRepair:
         """
         storage = self._storage
         if (lost := storage.check_files()) is not None:
-            self._found(lost.number, f"segment {lost.name} was deleted or truncated", now)
+            self._record_damage(lost.number, f"segment {lost.name} was deleted or truncated", now)
         sealed = None if self.damage is None else storage.seal(self._segment)
         if sealed is None:
             return False

@@ -22,11 +22,11 @@ import structlog
 from zetcd.config import Config
 from zetcd.core.checkpoint.checkpoint_format import CheckpointName
 from zetcd.core.mvcc.backend import Backend
-from zetcd.core.repair.policy import LASTING_SECONDS
+from zetcd.core.repair.policy import PERSISTENT_ERROR_SECONDS
 from zetcd.core.repair.scrub import Scrub
 from zetcd.errors import CorruptCheckpoint, WalCorruption
 from zetcd.messages.damage import DamageFound, Part
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.messages.snapshot import LogSize
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.checkpoints import CheckpointFiles
@@ -35,9 +35,9 @@ from zetcd.runtime.files.log_scan import verify_segment
 from zetcd.telemetry.metrics import sample
 
 #: How many seconds the scrubber pauses for every second of CPU time that it uses.
-REST_FACTOR: Final = 19
+PAUSE_FACTOR: Final = 19
 #: The maximum time spent scrubbing per event loop iteration.
-_TURN_SECONDS: Final = 0.003
+_ITERATION_SECONDS: Final = 0.003
 #: A round is considered cheap if it uses no more than this much CPU time. At one round per minute, this is 0.1% of a
 #: core.
 _CHEAP_SECONDS: Final = 0.06
@@ -59,7 +59,7 @@ class _Rounds:
     due_at: float = float("inf")
     slices: _Slices | None = None
     began: float = 0.0
-    worked: float = 0.0
+    work_seconds: float = 0.0
     progress: float = 0.0
     #: The wall-clock time at which the current round started. Reset to 0 if the round finds damage.
     began_at: float = 0.0
@@ -96,7 +96,7 @@ class Scrubber:
         self._interval = config.corrupt_check_time or _INTERVAL_SECONDS
         self._rounds = {part: _Rounds() for part in Part}
         self._rounds[Part.CHECKPOINT].due_at = clock.now() + _PAUSE_SECONDS
-        self._rest_until = 0.0 if is_on else float("inf")
+        self._pause_until = 0.0 if is_on else float("inf")
         self._store: Backend | None = None
         self._log_size: LogSize | None = None
         #: The number of `LogSize` reports received from the wal actor.
@@ -118,7 +118,7 @@ class Scrubber:
         self._log_sizes += 1
 
     def wake_at(self) -> float:
-        return max(self._rest_until, min(each.due_at for each in self._rounds.values()))
+        return max(self._pause_until, min(each.due_at for each in self._rounds.values()))
 
     def advance(self, now: float) -> None:
         """Do a bounded amount of scrubbing, unless paused. LMDB errors from a damaged store are propagated."""
@@ -126,25 +126,25 @@ class Scrubber:
             return
         part = min(Part, key=lambda each: self._rounds[each].due_at)
         rounds, clock = self._rounds[part], self._clock
-        began, worked = clock.now(), clock.worked()
+        began, worked = clock.now(), clock.cpu_seconds()
         if rounds.slices is None:
             read = {Part.STORE: self._tables, Part.CHECKPOINT: self._checkpoints}.get(
                 part, self._log
             )
-            rounds.slices, rounds.began, rounds.worked = read(), began, 0.0
+            rounds.slices, rounds.began, rounds.work_seconds = read(), began, 0.0
             rounds.began_at = time.time()
-        is_over = self._turn(rounds, rounds.slices, began)
-        ended, worked = clock.now(), clock.worked() - worked
-        rounds.worked += worked
+        is_over = self._scrub_slices(rounds, rounds.slices, began)
+        ended, worked = clock.now(), clock.cpu_seconds() - worked
+        rounds.work_seconds += worked
         # Pause long enough to leave a slow disk free for other work at least half of the time.
-        self._rest_until = ended + max(REST_FACTOR * worked, ended - began - worked)
+        self._pause_until = ended + max(PAUSE_FACTOR * worked, ended - began - worked)
         if part is not Part.STORE and self._log_size is not None:
             rounds.due_at += self._log_size.pause_seconds
         if is_over:
-            interval = self._interval * max(1.0, rounds.worked / _CHEAP_SECONDS)
+            interval = self._interval * max(1.0, rounds.work_seconds / _CHEAP_SECONDS)
             rounds.restart(rounds.began + min(interval, _INTERVAL_SECONDS_MAX))
 
-    def _turn(self, rounds: _Rounds, slices: _Slices, began: float) -> bool:
+    def _scrub_slices(self, rounds: _Rounds, slices: _Slices, began: float) -> bool:
         """Scrub a few slices, and return whether the round has finished."""
         try:
             for progress in slices:
@@ -153,7 +153,7 @@ class Scrubber:
                     rounds.due_at += _PAUSE_SECONDS
                     return False
                 rounds.progress = progress
-                if now >= began + _TURN_SECONDS:
+                if now >= began + _ITERATION_SECONDS:
                     return False
         except OSError as error:
             structlog.get_logger().warning("aborted a scrub pass", error=str(error))
@@ -161,7 +161,7 @@ class Scrubber:
             rounds.intact_at = rounds.began_at or rounds.intact_at
         return True
 
-    def _found(self, damage: DamageFound) -> None:
+    def _record_damage(self, damage: DamageFound) -> None:
         rounds = self._rounds[damage.part]
         rounds.findings += 1
         rounds.began_at = 0.0
@@ -176,7 +176,7 @@ class Scrubber:
             with store.read() as transaction:
                 is_over = scrub.step(transaction)
             if scrub.findings:
-                self._found(DamageFound(Part.STORE, str(scrub.findings[0])))
+                self._record_damage(DamageFound(Part.STORE, str(scrub.findings[0])))
                 return
             yield scrub.progress
 
@@ -185,7 +185,7 @@ class Scrubber:
         for position, name in enumerate(reversed(names)):
             read = partial(self._read_checkpoint, name)
             if reason := (yield from self._verify(read, position / len(names), if_missing="")):
-                self._found(DamageFound(Part.CHECKPOINT, reason, str(name)))
+                self._record_damage(DamageFound(Part.CHECKPOINT, reason, str(name)))
 
     def _read_checkpoint(self, name: CheckpointName) -> Generator[None, None, None]:
         with closing(self._files.verification(name)) as verification:
@@ -208,7 +208,7 @@ class Scrubber:
                 if all(name != each for each, _ in self._log_size.segments):
                     return
                 if reason := (yield from self._verify(read, progress, missing)):
-                    self._found(DamageFound(Part.LOG, reason, name))
+                    self._record_damage(DamageFound(Part.LOG, reason, name))
                     return
 
     def _verify(
@@ -216,7 +216,7 @@ class Scrubber:
         read: Callable[[], Generator[None, None, None]],
         progress: float,
         if_missing: str,
-        patience: float = LASTING_SECONDS,
+        patience: float = PERSISTENT_ERROR_SECONDS,
     ) -> Generator[float | None, None, str]:
         """Return a description of the damage to a file, or "" if the file is intact.
 
@@ -250,7 +250,7 @@ class Scrubber:
         """Return the progress of the current store scrub, as a fraction between 0 and 1."""
         return round(self._rounds[Part.STORE].progress, 2)
 
-    def metrics(self) -> list[Figure]:
+    def metrics(self) -> list[MetricSample]:
         """Return metrics for scrub progress, the start time of the latest clean round, and the damage detected."""
         return [
             sample(name, value, part.value)

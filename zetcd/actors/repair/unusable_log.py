@@ -18,8 +18,8 @@ import structlog
 from msgspec.structs import replace
 
 from zetcd.actors.actor import SNAPSHOT, Actor
-from zetcd.actors.run import ActorSetting
-from zetcd.core.repair.policy import LASTING_SECONDS
+from zetcd.actors.run import ActorContext
+from zetcd.core.repair.policy import PERSISTENT_ERROR_SECONDS
 from zetcd.errors import ExitCode, WalCorruption
 from zetcd.messages.base import Message
 from zetcd.messages.damage import CheckpointVerified, LogDamage
@@ -33,14 +33,14 @@ from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_storage import LogStorage, open_log
 from zetcd.runtime.mailbox import Address
 
-#: The base delay between attempts to open the log. The actual delay adds `_REST_FACTOR` times the duration of the
+#: The base delay between attempts to open the log. The actual delay adds `_PAUSE_FACTOR` times the duration of the
 #: previous attempt.
 _RETRY_SECONDS: Final = 2.0
-_REST_FACTOR: Final = 10
+_PAUSE_FACTOR: Final = 10
 
 
 def open_usable_log(
-    setting: ActorSetting, filesystem: FileSystem, options: LogOptions
+    setting: ActorContext, filesystem: FileSystem, options: LogOptions
 ) -> LogStorage | UnusableLog:
     """Open and return the member's log. If the log is unusable, return an `UnusableLog` actor to run instead.
 
@@ -92,7 +92,7 @@ class UnusableLog(Actor):
 
     def __init__(
         self,
-        setting: ActorSetting,
+        setting: ActorContext,
         damage: LogDamage,
         attempt: Callable[[SnapshotMetadata | None], LogStorage | LogDamage],
     ) -> None:
@@ -101,24 +101,24 @@ class UnusableLog(Actor):
         self._began = self.clock.now()
         self._retry_at = self._began + _RETRY_SECONDS
         self._checkpoint: SnapshotMetadata | None = None
-        self._take(damage, self._began)
+        self._record_damage(damage, self._began)
         structlog.get_logger().warning(
             "the log cannot be used: this member has no vote until it is repaired",
             reason=damage.reason,
         )
 
-    def _take(self, damage: LogDamage, now: float) -> None:
-        may_pass = damage.is_unreadable and now < self._began + LASTING_SECONDS
+    def _record_damage(self, damage: LogDamage, now: float) -> None:
+        may_pass = damage.is_unreadable and now < self._began + PERSISTENT_ERROR_SECONDS
         self._damage = replace(damage, may_pass=may_pass)
-        self._ask_for_checkpoint()
+        self._request_checkpoint()
 
-    def _ask_for_checkpoint(self) -> None:
+    def _request_checkpoint(self) -> None:
         if self._damage.needed_index and not self._damage.may_pass:
             self.mailbox.send(SNAPSHOT, LogSize(0, 0, 0, repair_index=self._damage.needed_index))
 
     def neighbour_started(self, neighbour: Address) -> None:
         if neighbour == SNAPSHOT:
-            self._ask_for_checkpoint()
+            self._request_checkpoint()
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
         if type(message) is CheckpointVerified and message.snapshot != self._checkpoint:
@@ -129,8 +129,8 @@ class UnusableLog(Actor):
             return
         found = self._attempt(self._checkpoint)
         if isinstance(found, LogDamage):
-            self._take(found, now)
-            self._retry_at = now + _RETRY_SECONDS + _REST_FACTOR * (self.clock.now() - now)
+            self._record_damage(found, now)
+            self._retry_at = now + _RETRY_SECONDS + _PAUSE_FACTOR * (self.clock.now() - now)
         else:
             found.close()
             self.exit_code, self.is_running = ExitCode.RESTORE, False

@@ -72,8 +72,8 @@ class AutoCompaction:
             state = load_state(transaction)
             # A standby does not compact on its own, but replicates the source cluster's compactions.
             decides = self._is_leading and not load_record(transaction).is_standby
-        standing = CompactorInput(state.current_revision, state.compact_revision, decides)
-        revision = self._compactor.poll(standing, now)
+        serving_state = CompactorInput(state.current_revision, state.compact_revision, decides)
+        revision = self._compactor.poll(serving_state, now)
         self._next_at = self._compactor.next_at
         if revision is None:
             return

@@ -46,7 +46,7 @@ class CheckpointPauses(NamedTuple):
     after_failure: float = 30.0
     #: How long to wait before resending an unacknowledged mark request. The first request may have arrived before the
     #: log reached the checkpoint's index.
-    mark_again: float = 5.0
+    mark_retry: float = 5.0
 
 
 #: The default intervals.
@@ -93,7 +93,7 @@ class Checkpointer:
         self._repair_index: Index = 0
         #: The checkpoint that has been verified since the repair index was set, if any.
         self._verified: CheckpointName | None = None
-        #: The minimum checkpoint index that a peer needs; see `CheckpointWanted.index`.
+        #: The minimum checkpoint index that a peer needs; see `CheckpointNeeded.index`.
         self.wanted_by_peer: Index = 0
         self._applied_index: Index = 0
         self._draft: CheckpointDraft | None = None
@@ -108,14 +108,14 @@ class Checkpointer:
         self._marked_index: Index = 0
         #: The index of the latest mark for which `CheckpointsKept` was sent to the wal actor, or None if none has been
         #: sent yet.
-        self._told_mark: Index | None = None
+        self._reported_mark: Index | None = None
         #: Checkpoints that were found to be damaged. They are treated as missing.
         self._damaged: list[CheckpointName] = []
         self._newest: CheckpointInfo | None = None
         self._next_poll = 0.0
         self._next_step = 0.0
         self._next_mark = 0.0
-        self._made_count = 0
+        self._created_count = 0
         self.failed_count = 0
         self._bytes_written = 0
         self._seconds_last = 0.0
@@ -133,11 +133,11 @@ class Checkpointer:
     def wal_started(self) -> None:
         """Discard the state reported by the previous incarnation of the wal actor."""
         self._log_size = None
-        self._told_mark = None
+        self._reported_mark = None
         self._repair_index = 0
         self._next_mark = 0.0
 
-    def store_closes(self) -> None:
+    def before_store_close(self) -> None:
         """Abort any copy in progress, because the store is about to be closed."""
         if self._draft is not None and self._draft.is_copying:
             self._draft.close()
@@ -150,22 +150,22 @@ class Checkpointer:
             self._repair_index, self._verified, self._unmarked = size.repair_index, None, None
             self._next_poll = 0.0
         floor, self._floor = self._floor, size.checkpoint_floor
-        if size.marked_index != self._told_mark or floor != self._floor:
+        if size.marked_index != self._reported_mark or floor != self._floor:
             # The wal actor may have marked a checkpoint and crashed before it could confirm the mark.
-            self._note_mark(size.marked_index)
+            self._record_mark(size.marked_index)
 
     def marked(self, marked: CheckpointMarked) -> None:
         """Record that a checkpoint has been marked, and release the checkpoints and log entries it supersedes."""
-        self._note_mark(marked.snapshot.index)
+        self._record_mark(marked.snapshot.index)
 
-    def _note_mark(self, index: Index) -> None:
+    def _record_mark(self, index: Index) -> None:
         self._marked_index = max(self._marked_index, index)
         if self._unmarked is not None and self._unmarked.snapshot.index <= index:
             self._unmarked = None
         try:
             keep, damaged = self._kept_count(self._newest_info()), self._damaged
         except ReadFailed:
-            self._told_mark = None
+            self._reported_mark = None
             return
         oldest = self._files.oldest_kept(marked_index=index, keep=keep, damaged=damaged)
         if self._floor and (oldest is None or oldest.index < self._floor):
@@ -174,7 +174,7 @@ class Checkpointer:
         if oldest is not None:
             self._files.prune(oldest)
         if self._send(CheckpointsKept(0 if oldest is None else oldest.index)):
-            self._told_mark = index
+            self._reported_mark = index
 
     def _kept_count(self, newest: CheckpointInfo | None) -> int:
         return kept_count(self._kept, 0 if newest is None else newest.store_bytes)
@@ -185,7 +185,7 @@ class Checkpointer:
         if name is not None and name not in self._damaged:
             self._damaged.append(name)
 
-    def note_damaged(self, name: CheckpointName, error: CorruptCheckpoint) -> None:
+    def record_damaged(self, name: CheckpointName, error: CorruptCheckpoint) -> None:
         """Treat a damaged checkpoint as missing. If it was the newest one, a replacement will be created."""
         if name not in self._damaged:
             self._damaged.append(name)
@@ -282,7 +282,7 @@ class Checkpointer:
             try:
                 return self._files.info(name)
             except CorruptCheckpoint as error:
-                self.note_damaged(name, error)
+                self.record_damaged(name, error)
             except FileNotFoundError:
                 continue
         return None
@@ -295,7 +295,7 @@ class Checkpointer:
                     file.drop_cache()
             self._verification = self._files.verification(info.name)
         except CorruptCheckpoint as error:
-            self.note_damaged(info.name, error)
+            self.record_damaged(info.name, error)
         except FileNotFoundError:
             self._newest = None
 
@@ -304,7 +304,7 @@ class Checkpointer:
         try:
             self._draft = self._files.begin(store)
         except OSError as error:
-            self._give_up(error, now)
+            self._abort(error, now)
 
     def _step_draft(self, draft: CheckpointDraft, now: float) -> None:
         try:
@@ -320,12 +320,12 @@ class Checkpointer:
             self._drop_draft()
             self._next_poll = now
         except OSError as error:
-            self._give_up(error, now)
+            self._abort(error, now)
         else:
             if info is None:
                 self._next_step = now + self._pause_after(draft, self._clock.now() - now)
             else:
-                self._made(info)
+                self._on_created(info)
 
     def _pause_for_log(self, draft: CheckpointDraft) -> float:
         """Return how long to pause after a slice so that log writes get priority on a slow disk.
@@ -355,10 +355,10 @@ class Checkpointer:
         # CPU core, because all members create their checkpoints at the same index and often share a machine.
         return 2 * took if draft.is_copying else self._pause_seconds
 
-    def _made(self, info: CheckpointInfo) -> None:
+    def _on_created(self, info: CheckpointInfo) -> None:
         self._draft = None
         self._damaged = [name for name in self._damaged if name != info.name]
-        self._made_count += 1
+        self._created_count += 1
         self._bytes_written += info.trailer.file_bytes
         self._seconds_last = self._clock.now() - self._draft_began
         self.seconds.observe(self._seconds_last)
@@ -372,7 +372,7 @@ class Checkpointer:
         self._newest = info
         self._next_mark = 0.0
         if self._kept_count(info) > 1 and not self._repair_index:
-            self._offer(info)
+            self._queue_mark(info)
         else:
             # Verify this checkpoint first. Once it is marked, the only other checkpoint or part of the log will be
             # deleted.
@@ -384,7 +384,7 @@ class Checkpointer:
             self._draft = None
         self._files.discard_draft()
 
-    def _give_up(self, error: OSError, now: float) -> None:
+    def _abort(self, error: OSError, now: float) -> None:
         """Abandon the checkpoint after an error such as a full disk. The data is still safe in the log."""
         self._drop_draft()
         self.failed_count += 1
@@ -402,16 +402,16 @@ class Checkpointer:
             if verification.step():
                 return
         except CorruptCheckpoint as error:
-            self.note_damaged(self._newest.name, error)
+            self.record_damaged(self._newest.name, error)
         else:
-            self._offer(self._newest)
+            self._queue_mark(self._newest)
             if 0 < self._repair_index <= self._newest.snapshot.index:
                 self._verified = self._newest.name
                 self._send(CheckpointVerified(self._newest.snapshot))
         verification.close()
         self._verification = None
 
-    def _offer(self, info: CheckpointInfo) -> None:
+    def _queue_mark(self, info: CheckpointInfo) -> None:
         """Queue a checkpoint to be marked in the log.
 
         If a newer checkpoint has already been marked, this checkpoint may have been deleted, so it is skipped.
@@ -425,7 +425,7 @@ class Checkpointer:
     def _mark(self, info: CheckpointInfo, now: float) -> None:
         """Ask the wal actor to mark the checkpoint, retrying periodically in case the log has not caught up yet."""
         if now >= self._next_mark:
-            self._next_mark = now + self._pauses.mark_again
+            self._next_mark = now + self._pauses.mark_retry
             self._send(CheckpointMark(info.snapshot))
 
     def wake_at(self) -> float:
@@ -442,7 +442,7 @@ class Checkpointer:
             ("checkpoint_seconds_last", f"{self._seconds_last:.1f}"),
             ("checkpoints_bytes_written", str(self._bytes_written)),
             ("checkpoints_failed", str(self.failed_count)),
-            ("checkpoints_made", str(self._made_count)),
+            ("checkpoints_made", str(self._created_count)),
             ("is_checkpointing", str(self._draft is not None).lower()),
             ("log_bytes_since_mark", str(0 if size is None else size.bytes_since_mark)),
         )

@@ -62,7 +62,7 @@ class _Backup:
     used_at: float
     #: The throttling deadline. If this snapshot is still unfinished at that time, all snapshots run unthrottled until
     #: it completes.
-    rest_until: float
+    pause_until: float
     #: The generator that builds the file, or None while the request is waiting for the store. While waiting,
     #: ``used_at`` is the time at which the wait began.
     steps: Generator[None, None, None] | None = None
@@ -121,7 +121,7 @@ class Backups:
         self._write_bytes_per_second = write_bytes_per_second
         self._send = send
         self._backups: dict[int, _Backup] = {}
-        self._made_count = 0
+        self._created_count = 0
         self._progress = ProgressLog(clock.now)
         #: The number of snapshots that were abandoned because the disk was full or the store was replaced.
         self.failed_count = 0
@@ -145,7 +145,7 @@ class Backups:
             return
         backup.used_at = now
         if backup.total_bytes:
-            self._answer(backup, request)
+            self._respond(backup, request)
         else:
             backup.waiting.append(request)
 
@@ -189,16 +189,16 @@ class Backups:
             return
         # The store may have been replaced after the gateway checked that this member can serve requests.
         if making.steps is None and source is not None and _index_of(source) >= making.needed_index:
-            making.steps = self._make(making, source)
+            making.steps = self._write_file(making, source)
         if making.steps is not None:
             self._step(making, making.steps, now)
         elif now >= making.used_at + STORE_SECONDS_MAX:
-            self._give_up(making, "the store is not ready yet")
+            self._abort(making, "the store is not ready yet")
         else:
             self._next_slice = now + WAITING_SECONDS
 
     def _step(self, making: _Backup, steps: Iterator[None], now: float) -> None:
-        began = self._clock.worked()
+        began = self._clock.cpu_seconds()
         try:
             next(steps)
             if making.writes is not None:
@@ -207,18 +207,18 @@ class Backups:
             making.used_at = now
             waiting, making.waiting = making.waiting, []
             for request in waiting:
-                self._answer(making, request)
+                self._respond(making, request)
         except OSError as error:
-            self._give_up(making, str(error))
+            self._abort(making, str(error))
         else:
-            seconds = (self._clock.worked() - began) * (1 + self._rest(making, now))
+            seconds = (self._clock.cpu_seconds() - began) * (1 + self._pause_ratio(making, now))
             if making.history is not None and making.history.is_waiting:
                 seconds = WAITING_SECONDS
             self._next_slice = max(self._next_slice, now - _LATE_SECONDS) + seconds
 
-    def _rest(self, making: _Backup, now: float) -> float:
+    def _pause_ratio(self, making: _Backup, now: float) -> float:
         """Return how many seconds to pause for each second of work."""
-        if any(now >= each.rest_until for each in self._backups.values() if not each.total_bytes):
+        if any(now >= each.pause_until for each in self._backups.values() if not each.total_bytes):
             return 0.0
         if making.history is not None and making.history.delays_compaction:
             return 0.0
@@ -233,7 +233,7 @@ class Backups:
             default=float("inf"),
         )
 
-    def _make(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, None]:
+    def _write_file(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, None]:
         """Write the buckets to the snapshot file, then append the digest."""
         size = 0
         while not size:
@@ -246,16 +246,16 @@ class Backups:
         digest = hashlib.sha256()
         for offset in range(0, size, SLICE_BYTES):
             digest.update(file.pread(min(SLICE_BYTES, size - offset), offset))
-            self._progress.note("hashing a snapshot", offset, size)
+            self._progress.record("hashing a snapshot", offset, size)
             yield
         file.pwrite(digest.digest(), size)
         backup.total_bytes = size + digest.digest_size
-        self._made_count += 1
+        self._created_count += 1
         self._log.info("created a snapshot for a client", bytes=backup.total_bytes)
 
     def _export(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, int]:
         """Export the store in etcd's bucket format and return the size. See `HistoryReader.step` for exceptions."""
-        self._files.require_room(source.size().used_bytes)
+        self._files.require_space(source.size().used_bytes)
         plain = self._filesystem.open(self._path(backup), is_new=True)
         backup.writes = WriteBehind(plain, self._write_bytes_per_second, self._clock.now())
         # If encryption keys are configured, the file is encrypted on disk, although the client receives it unencrypted.
@@ -264,14 +264,14 @@ class Backups:
             history = backup.history = HistoryReader(load_state(transaction), is_written=True)
             export = Export(transaction, file.pwrite, history.state, _slices(history, source))
         while (size := export.step()) is None:
-            self._files.require_room()
-            self._progress.note("writing a snapshot", *history.progress)
+            self._files.require_space()
+            self._progress.record("writing a snapshot", *history.progress)
             yield
         return size
 
     # --- responses ----------------------------------------------------------------------------------
 
-    def _answer(self, backup: _Backup, request: SnapshotRead) -> None:
+    def _respond(self, backup: _Backup, request: SnapshotRead) -> None:
         assert backup.file is not None, "a finished snapshot must have an open file"
         size = min(PART_BYTES, backup.total_bytes - request.offset)
         if size <= 0:
@@ -284,14 +284,14 @@ class Backups:
             backup.reader,
             SnapshotPart(request.request_id, backup.id, backup.total_bytes, blob),
         )
-        self._progress.note("sending a snapshot", request.offset, backup.total_bytes)
+        self._progress.record("sending a snapshot", request.offset, backup.total_bytes)
         if request.offset + size == backup.total_bytes:
             self._remove(backup)
 
     def _refuse(self, to: Address, request: SnapshotRead, failure: str) -> None:
         self._send(to, SnapshotPart(request.request_id, request.snapshot_id, failure=failure))
 
-    def _give_up(self, backup: _Backup, reason: str) -> None:
+    def _abort(self, backup: _Backup, reason: str) -> None:
         self.failed_count += 1
         self._log.error("failed to create a snapshot for a client", error=reason)
         for request in backup.waiting:
@@ -321,7 +321,7 @@ class Backups:
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         return (
-            ("backups_made", str(self._made_count)),
+            ("backups_made", str(self._created_count)),
             ("backups_open", str(len(self._backups))),
             *self._progress.facts(),
         )

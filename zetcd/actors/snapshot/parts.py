@@ -11,21 +11,21 @@ from zetcd.actors.actor import APPLY, RAFT, WAL
 from zetcd.actors.parts import Part, ignore, plain, timed
 from zetcd.actors.repair.divergence_check import DivergenceCheck
 from zetcd.actors.repair.scrubber import Scrubber
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.actors.snapshot.auto_compaction import AutoCompaction
 from zetcd.actors.snapshot.checkpointer import Checkpointer
 from zetcd.actors.snapshot.client_snapshots import Backups
 from zetcd.actors.snapshot.replaced_stores import ReplacedStores
-from zetcd.actors.snapshot.space_watch import SpaceWatch
+from zetcd.actors.snapshot.space_watch import SpaceMonitor
 from zetcd.actors.snapshot.store_view import StoreView
 from zetcd.actors.snapshot.transfer import SnapshotTransfer
 from zetcd.common.scalars import Revision
 from zetcd.messages.cluster import AlarmRequest
-from zetcd.messages.damage import CheckpointWanted
+from zetcd.messages.damage import CheckpointNeeded
 from zetcd.messages.digest import DigestResult
 from zetcd.messages.node import (
-    HashAnswer,
     HashQuery,
+    HashReply,
     LeaderInfo,
     MemberTable,
     SnapshotRead,
@@ -46,7 +46,7 @@ from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.peers.snapshot_lanes import SnapshotLanes
 from zetcd.telemetry.metrics import histogram_sample, sample
 
-_GIVEN_UP: Final = "zetcd_copies_given_up_total"
+_ABORTED_METRIC: Final = "zetcd_copies_given_up_total"
 
 
 def comparison_part(check: DivergenceCheck, store: StoreView) -> Part:
@@ -60,7 +60,7 @@ def comparison_part(check: DivergenceCheck, store: StoreView) -> Part:
         {
             LeaderInfo: timed(check.leader_info),
             HashQuery: timed(check.query),
-            HashAnswer: timed(check.answer),
+            HashReply: timed(check.handle_response),
             DigestResult: plain(check.result),
             MemberTable: on_members,
         },
@@ -71,7 +71,7 @@ def comparison_part(check: DivergenceCheck, store: StoreView) -> Part:
     )
 
 
-def compaction_part(setting: ActorSetting, store: StoreView) -> Part:
+def compaction_part(setting: ActorContext, store: StoreView) -> Part:
     """Return the actor part that proposes automatic compactions."""
     mailbox = setting.mailbox
     compaction = AutoCompaction(
@@ -88,7 +88,7 @@ def compaction_part(setting: ActorSetting, store: StoreView) -> Part:
     )
 
 
-def quota_part(space: SpaceWatch, store: StoreView) -> Part:
+def quota_part(space: SpaceMonitor, store: StoreView) -> Part:
     """Return the actor part that forecasts when the store will be full and clears the NOSPACE alarm."""
     return Part(
         {AlarmRequest: plain(space.disarm)},
@@ -101,15 +101,15 @@ def quota_part(space: SpaceWatch, store: StoreView) -> Part:
 def checkpoint_part(checkpointer: Checkpointer, store: StoreView) -> Part:
     """Return the actor part that creates checkpoints and asks the wal actor to mark them in the log."""
 
-    def on_wanted(wanted: CheckpointWanted) -> None:
+    def on_wanted(wanted: CheckpointNeeded) -> None:
         checkpointer.wanted_by_peer = wanted.index
 
-    store.before_close.append(checkpointer.store_closes)
+    store.before_close.append(checkpointer.before_store_close)
     return Part(
         {
             LogSize: plain(checkpointer.log_size),
             CheckpointMarked: plain(checkpointer.marked),
-            CheckpointWanted: plain(on_wanted),
+            CheckpointNeeded: plain(on_wanted),
         },
         neighbour_started=lambda each: checkpointer.wal_started() if each == WAL else None,
         advance=lambda now: checkpointer.advance(store.source, now),
@@ -118,7 +118,7 @@ def checkpoint_part(checkpointer: Checkpointer, store: StoreView) -> Part:
             histogram_sample(
                 "etcd_debugging_snap_save_total_duration_seconds", checkpointer.seconds
             ),
-            sample(_GIVEN_UP, checkpointer.failed_count, "checkpoint"),
+            sample(_ABORTED_METRIC, checkpointer.failed_count, "checkpoint"),
         ),
         facts=checkpointer.facts,
         close=checkpointer.close,
@@ -133,7 +133,7 @@ def client_snapshot_part(snapshots: Backups, store: StoreView, clock: Clock) -> 
         neighbour_started=snapshots.forget,
         advance=lambda now: snapshots.advance(store.source, now),
         wake_at=snapshots.wake_at,
-        metrics=lambda: (sample(_GIVEN_UP, snapshots.failed_count, "client snapshot"),),
+        metrics=lambda: (sample(_ABORTED_METRIC, snapshots.failed_count, "client snapshot"),),
         facts=snapshots.facts,
         close=snapshots.close,
     )
@@ -165,7 +165,7 @@ def transfer_part(transfer: SnapshotTransfer) -> Part:
         neighbour_started=lambda each: transfer.raft_started() if each == RAFT else None,
         advance=transfer.advance,
         wake_at=transfer.wake_at,
-        metrics=lambda: (sample(_GIVEN_UP, transfer.failed_count, "received snapshot"),),
+        metrics=lambda: (sample(_ABORTED_METRIC, transfer.failed_count, "received snapshot"),),
         facts=transfer.facts,
         close=transfer.close,
     )
@@ -193,7 +193,7 @@ def lanes_part(lanes: SnapshotLanes | None) -> Part:
         if sender == RAFT:
             lanes.set_members(table)
 
-    return Part({SnapshotFrame: plain(lanes.arrived), MemberTable: on_members}, close=lanes.close)
+    return Part({SnapshotFrame: plain(lanes.enqueue), MemberTable: on_members}, close=lanes.close)
 
 
 def disk_parts(directory: Path, removals: GradualFileSystem) -> list[Part]:

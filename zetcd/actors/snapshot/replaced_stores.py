@@ -28,19 +28,19 @@ class ReplacedStores:
         """``directory`` contains the current store. Old stores are expected to be alongside it."""
         self._directory = directory
         self._filesystem = filesystem
-        self._left: list[Path] = []
+        self._pending: list[Path] = []
         self._remove_at = float("inf")
 
     def store_replaced(self, now: float) -> None:
         """Schedule the old stores for deletion after the store has been replaced."""
-        self._left = replaced_stores(self._directory)
+        self._pending = replaced_stores(self._directory)
         self._remove_at = now + _PAUSE_SECONDS
 
     def advance(self, now: float) -> None:
         """Delete the old stores once the grace period has passed."""
         if now >= self._remove_at:
             self._remove_at = float("inf")
-            for left in self._left:
+            for left in self._pending:
                 # Any leftover files are deleted the next time the apply actor starts.
                 with contextlib.suppress(OSError):
                     self._filesystem.unlink(str(left / TABLES_NAME))

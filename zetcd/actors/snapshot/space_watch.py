@@ -18,29 +18,29 @@ from zetcd.core.apply.alarms import load_alarms
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.mvcc.compaction import is_compacting
 from zetcd.core.mvcc.state import load_state
-from zetcd.health.quota.forecast import Forecast, Forecaster, Reading, Retention
+from zetcd.health.quota.forecast import Forecast, Forecaster, Retention, StoreSample
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmRequest
 from zetcd.messages.codec import encode
-from zetcd.messages.node import ActorRole, Figure, Origin, ProposalBatch, Propose
+from zetcd.messages.node import ActorRole, MetricSample, Origin, ProposalBatch, Propose
 from zetcd.messages.state import StoreGrowth
 from zetcd.runtime.clock import Clock
 from zetcd.telemetry.metrics import sample
 
 _READ_SECONDS: Final = 2.0
 #: The minimum interval between measurements.
-_REST_SECONDS_MIN: Final = 30.0
+_IDLE_SECONDS_MIN: Final = 30.0
 #: The minimum interval between measurements, as a multiple of the CPU time used by the previous measurement.
-_REST_RATIO: Final = 50
-#: Used instead of `_REST_RATIO` while an alarm is active, because an administrator is waiting for the measurement.
+_IDLE_RATIO: Final = 50
+#: Used instead of `_IDLE_RATIO` while an alarm is active, because an administrator is waiting for the measurement.
 #: During an alarm, only deletions and compactions can change the result.
-_REST_RATIO_IN_ALARM: Final = 2
+_IDLE_RATIO_IN_ALARM: Final = 2
 #: The pause after a slice, as a multiple of the slice's duration.
 _PAUSE_RATIO: Final = 2
 _GROWTH: Final = "zetcd_store_growth_bytes_per_second"
 
 
-class SpaceWatch:
+class SpaceMonitor:
     """Tracks the store's size.
 
     Call `advance` once per event loop iteration, and at least every few seconds.
@@ -66,7 +66,7 @@ class SpaceWatch:
         self._measure: StoreMeasure | None = None
         self._slice_at = 0.0
         #: The state of the store when the latest measurement started.
-        self._measured_store = Reading(0, 0)
+        self._measured_store = StoreSample(0, 0)
         #: The time at which the latest measurement finished.
         self._measured_at = float("-inf")
         #: The CPU time used by the latest measurement.
@@ -85,7 +85,7 @@ class SpaceWatch:
     def advance(self, backend: Backend | None, now: float) -> None:
         """Read the store's size periodically, and run the next slice of any measurement in progress."""
         if backend is None:
-            self._measure, self._measured_store = None, Reading(0, 0)
+            self._measure, self._measured_store = None, StoreSample(0, 0)
             return
         if now >= self._read_at:
             self._read_at = now + _READ_SECONDS
@@ -114,7 +114,7 @@ class SpaceWatch:
             forecast.history_bytes_per_second,
         )
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         """Return the available measurements, for /metrics."""
         live_bytes, forecast = self._forecaster.live_bytes, self._forecast
         samples = [] if live_bytes is None else [sample("zetcd_store_live_bytes", live_bytes)]
@@ -130,33 +130,33 @@ class SpaceWatch:
         with backend.read() as transaction:
             state, has_alarm = load_state(transaction), bool(load_alarms(transaction))
         used_bytes = backend.size().used_bytes
-        reading = Reading(
+        reading = StoreSample(
             used_bytes, state.current_revision, state.compact_revision, is_compacting(state)
         )
-        self._forecaster.read(reading, now)
+        self._forecaster.record_size(reading, now)
         self._forecast = self._forecaster.forecast(now)
         if self._measure is None and self._is_measuring_due(reading, now, has_alarm=has_alarm):
             self._measure = StoreMeasure()
             self._measured_store, self._measure_seconds = reading, 0.0
 
-    def _is_measuring_due(self, reading: Reading, now: float, *, has_alarm: bool) -> bool:
+    def _is_measuring_due(self, reading: StoreSample, now: float, *, has_alarm: bool) -> bool:
         is_known = reading == self._measured_store and self._forecaster.live_bytes is not None
         if is_known or not self._forecaster.needs_measuring:
             return False
-        rest = max(_REST_SECONDS_MIN, _REST_RATIO * self._measure_seconds)
+        rest = max(_IDLE_SECONDS_MIN, _IDLE_RATIO * self._measure_seconds)
         if has_alarm:
-            rest = _REST_RATIO_IN_ALARM * self._measure_seconds
+            rest = _IDLE_RATIO_IN_ALARM * self._measure_seconds
         return now >= self._measured_at + rest
 
     def _step(self, measure: StoreMeasure, backend: Backend, now: float) -> None:
-        began = self._clock.worked()
+        began = self._clock.cpu_seconds()
         with backend.read() as transaction:
             is_done = measure.step(transaction)
-        seconds = self._clock.worked() - began
+        seconds = self._clock.cpu_seconds() - began
         self._measure_seconds += seconds
         self._slice_at = self._clock.now() + _PAUSE_RATIO * seconds
         if is_done:
-            self._forecaster.measured(measure.live_bytes, measure.history_bytes, now)
+            self._forecaster.record_live_size(measure.live_bytes, measure.history_bytes, now)
             self._measure, self._measured_at = None, now
 
 

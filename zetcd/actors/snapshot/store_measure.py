@@ -10,7 +10,7 @@ from zetcd.core.mvcc.backend import ReadTransaction
 from zetcd.core.mvcc.budget import Meter
 from zetcd.core.mvcc.view import View
 from zetcd.gateway.reads.sizes import measure_children
-from zetcd.gateway.reads.turn import Slices, Turn
+from zetcd.gateway.reads.turn import ReadIteration, Slices
 from zetcd.messages.browse import SizesRequest, SizesResponse
 from zetcd.messages.limits import Budget
 
@@ -24,16 +24,18 @@ class StoreMeasure:
     def __init__(self) -> None:
         self.live_bytes = 0
         self.history_bytes = 0
-        self._turn = Turn(GatewayConfig())
+        self._iteration = ReadIteration(GatewayConfig())
         self._start = b""
         self._slices: Slices | None = None
 
     def step(self, transaction: ReadTransaction) -> bool:
         """Do about a millisecond of work, and return whether the measurement is complete."""
-        self._turn.transaction, self._turn.view = transaction, View(transaction)
+        self._iteration.transaction, self._iteration.view = transaction, View(transaction)
         if self._slices is None:
             request = SizesRequest(separator=b"/", start=self._start, larger_than=sys.maxsize)
-            self._slices = measure_children(self._turn, request, Meter(Budget()), [(b"\0", None)])
+            self._slices = measure_children(
+                self._iteration, request, Meter(Budget()), [(b"\0", None)]
+            )
         page = next(self._slices).response
         if not isinstance(page, SizesResponse):
             return False

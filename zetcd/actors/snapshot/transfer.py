@@ -20,7 +20,7 @@ from zetcd.config import Config
 from zetcd.config.urls import is_secure, peer_endpoint
 from zetcd.core.checkpoint.checkpoint_format import CheckpointInfo, CheckpointName, name_of
 from zetcd.core.checkpoint.receiving import Receiver, ReceivingOptions
-from zetcd.core.checkpoint.sending import Due, Sender, SendingOptions
+from zetcd.core.checkpoint.sending import DueRequest, Sender, SendingOptions
 from zetcd.errors import CorruptCheckpoint
 from zetcd.messages.base import Message
 from zetcd.messages.raft import InstallSnapshot
@@ -37,9 +37,9 @@ from zetcd.runtime.files.copy_marks import mark_copy
 from zetcd.runtime.files.durable import File, ReadFailed
 from zetcd.runtime.files.incoming_checkpoint import IncomingCheckpoint
 from zetcd.runtime.peers.routes import Channel, inbound_path
-from zetcd.runtime.peers.snapshot_lanes import names_member
+from zetcd.runtime.peers.snapshot_lanes import is_member_url
 from zetcd.runtime.peers.snapshot_socket import SnapshotFetcher, SnapshotListener
-from zetcd.runtime.peers.times import PeerTimes
+from zetcd.runtime.peers.times import PeerTimeouts
 from zetcd.telemetry.progress import ProgressLog
 
 #: The minimum number of chunks sent per second, however low the rate limit is. The receiver treats a long gap between
@@ -50,7 +50,7 @@ _FRAME_OVERHEAD_BYTES: Final = 1024
 #: The maximum number of queued requests per receiver. It is larger than the receiver's request window.
 _REQUESTS_MAX: Final = 64
 #: The maximum number of frames handled per event loop iteration.
-_FRAMES_PER_TURN_MAX: Final = 64
+_FRAMES_PER_ITERATION_MAX: Final = 64
 #: The maximum number of times to reconnect if no chunks are arriving.
 _RETRIES_MAX: Final = 2
 
@@ -64,7 +64,7 @@ def sending_options(config: Config) -> SendingOptions:
         chunk_bytes=min(snapshot.chunk_bytes, max(1, rate // _CHUNKS_PER_SECOND_MIN)),
         receivers_max=snapshot.receivers_max,
         requests_max=_REQUESTS_MAX,
-        idle_seconds=PeerTimes.of(config).stall,
+        idle_seconds=PeerTimeouts.of(config).stall,
     )
 
 
@@ -78,7 +78,7 @@ def receiving_options(config: Config) -> ReceivingOptions:
             config.snapshot.chunk_bytes, config.raft.peer_frame_bytes_max - _FRAME_OVERHEAD_BYTES
         ),
         requests_inflight_max=config.snapshot.requests_inflight_max,
-        retry_seconds=PeerTimes.of(config).silence,
+        retry_seconds=PeerTimeouts.of(config).response,
         retries_max=_RETRIES_MAX,
     )
 
@@ -109,16 +109,16 @@ def advertised_urls(config: Config, bound: tuple[str, ...]) -> tuple[str, ...]:
     host = urlsplit(config.initial_advertise_peer_urls[0]).hostname or ""
     shown = f"[{host}]" if ":" in host else host
     return tuple(
-        url if names_member(url) else f"tcp://{shown}:{urlsplit(url).port}" for url in bound
+        url if is_member_url(url) else f"tcp://{shown}:{urlsplit(url).port}" for url in bound
     )
 
 
 def _source_of(offer: InstallSnapshot) -> str:
     """Return the URL to fetch an offered snapshot from, preferring the sender's snapshot port to its peer port."""
-    return next(filter(names_member, offer.source_urls), offer.source_urls[0])
+    return next(filter(is_member_url, offer.source_urls), offer.source_urls[0])
 
 
-class _Present(NamedTuple):
+class _LocalCopy(NamedTuple):
     """An existing local copy of a checkpoint that has been offered to this member."""
 
     offer: InstallSnapshot
@@ -154,7 +154,7 @@ class SnapshotTransfer:
         self._receiver: Receiver | None = None
         self._incoming: IncomingCheckpoint | None = None
         #: The local copy of the offered checkpoint, while it is being verified.
-        self._present: _Present | None = None
+        self._local_copy: _LocalCopy | None = None
         #: The expected digest of the received file; empty until verification starts.
         self._verifying = b""
         self._began = 0.0
@@ -176,12 +176,12 @@ class SnapshotTransfer:
             # Let the current transfer continue. It will finish sooner than a new one would, regardless of which
             # snapshot is being offered.
             self._receiver.offer = self._newer_offer(self._receiver.offer, offer)
-        elif self._present is not None:
-            self._present = self._present._replace(
-                offer=self._newer_offer(self._present.offer, offer)
+        elif self._local_copy is not None:
+            self._local_copy = self._local_copy._replace(
+                offer=self._newer_offer(self._local_copy.offer, offer)
             )
         elif name_of(offer.snapshot) in self._files.names():
-            self._examine(offer, now)
+            self._begin_local_check(offer, now)
         else:
             self._begin_fetch(offer, now)
 
@@ -205,29 +205,29 @@ class SnapshotTransfer:
             held_bytes=held.length,
         )
 
-    def _examine(self, offer: InstallSnapshot, now: float) -> None:
+    def _begin_local_check(self, offer: InstallSnapshot, now: float) -> None:
         """Start verifying the local copy of an offered snapshot, before the log is reset to that snapshot."""
         name = name_of(offer.snapshot)
         try:
-            self._present = _Present(offer, self._files.verification(name))
+            self._local_copy = _LocalCopy(offer, self._files.verification(name))
         except (CorruptCheckpoint, FileNotFoundError, ReadFailed) as error:
             self._fetch_instead(offer, error, now)
 
-    def _advance_examination(self, present: _Present, now: float) -> None:
+    def _advance_local_check(self, present: _LocalCopy, now: float) -> None:
         try:
             if present.verification.step():
                 return
         except (CorruptCheckpoint, ReadFailed) as error:
-            self._end_examination()
+            self._end_local_check()
             self._fetch_instead(present.offer, error, now)
             return
-        self._end_examination()
+        self._end_local_check()
         self._send_to_raft(SnapshotFetched(present.offer))
 
-    def _end_examination(self) -> None:
-        if self._present is not None:
-            self._present.verification.close()
-            self._present = None
+    def _end_local_check(self) -> None:
+        if self._local_copy is not None:
+            self._local_copy.verification.close()
+            self._local_copy = None
 
     def _fetch_instead(self, offer: InstallSnapshot, error: Exception, now: float) -> None:
         """Remove the damaged local copy, and fetch the snapshot instead."""
@@ -243,18 +243,20 @@ class SnapshotTransfer:
         return offer if offer.snapshot == current.snapshot else current
 
     def _advance_fetch(self, receiver: Receiver, incoming: IncomingCheckpoint, now: float) -> None:
-        for answer in self._fetcher.receive(_FRAMES_PER_TURN_MAX):
-            receiver.step(answer, now)
+        for response in self._fetcher.receive(_FRAMES_PER_ITERATION_MAX):
+            receiver.step(response, now)
         ready = receiver.ready(now)
         if ready.is_restarting:
             incoming.restart()
         if ready.is_connecting:
             self._fetcher.connect(_source_of(receiver.offer))
         for received in ready.received:
-            self._files.require_room(receiver.length_total - received.offset)
+            self._files.require_space(receiver.length_total - received.offset)
             incoming.append(received)
             self._fetched_bytes += len(received.body)
-            self._progress.note("receiving a snapshot", incoming.held.length, receiver.length_total)
+            self._progress.record(
+                "receiving a snapshot", incoming.held.length, receiver.length_total
+            )
         for request in ready.requests:
             self._fetcher.send(request)
         if ready.complete:
@@ -271,7 +273,7 @@ class SnapshotTransfer:
         except CorruptCheckpoint as error:
             self._log.error("a snapshot arrived damaged", error=str(error))
             self._verifying = b""
-            receiver.content_is_wrong(now)
+            receiver.on_digest_mismatch(now)
             return
         mark_copy(self._files, incoming.name.index)
         incoming.finish()
@@ -304,10 +306,10 @@ class SnapshotTransfer:
     # --- sending -----------------------------------------------------------------------------------
 
     def _advance_send(self, now: float) -> None:
-        for receiver, request in self._listener.receive(_FRAMES_PER_TURN_MAX):
+        for receiver, request in self._listener.receive(_FRAMES_PER_ITERATION_MAX):
             self._sender.step(receiver, request, now)
         for due in self._sender.ready(now):
-            self._answer(due)
+            self._respond(due)
         for receiver in self._sender.take_idle(now):
             self._close_file(receiver)
         for name, verification in list(self._checking.items()):
@@ -330,7 +332,7 @@ class SnapshotTransfer:
         self._log.warning("refused to send a snapshot", index=name.index, reason=str(error))
         self._listener.send(receiver, SnapshotRefused(name.index, name.term, str(error)))
 
-    def _answer(self, due: Due) -> None:
+    def _respond(self, due: DueRequest) -> None:
         request = due.request
         try:
             info, file = self._file_for(due.receiver, request)
@@ -393,8 +395,8 @@ class SnapshotTransfer:
     def advance(self, now: float) -> None:
         """Advance the incoming and outgoing transfers."""
         self._advance_send(now)
-        if self._present is not None:
-            self._advance_examination(self._present, now)
+        if self._local_copy is not None:
+            self._advance_local_check(self._local_copy, now)
         if self._receiver is not None and self._incoming is not None:
             try:
                 self._advance_fetch(self._receiver, self._incoming, now)
@@ -404,10 +406,10 @@ class SnapshotTransfer:
                 self._end_fetch(self._receiver, str(error))
         else:
             # Discard late responses from a transfer that has ended.
-            self._fetcher.receive(_FRAMES_PER_TURN_MAX)
+            self._fetcher.receive(_FRAMES_PER_ITERATION_MAX)
 
     def wake_at(self) -> float:
-        if self._verifying or self._checking or self._present is not None:
+        if self._verifying or self._checking or self._local_copy is not None:
             return 0.0
         fetch_at = float("inf") if self._receiver is None else self._receiver.wake_at()
         return min(self._sender.wake_at(), fetch_at)
@@ -425,7 +427,7 @@ class SnapshotTransfer:
 
     def close(self) -> None:
         """Abort all transfers, but keep the data received so far for the next attempt."""
-        self._end_examination()
+        self._end_local_check()
         self._stop_fetch()
         for receiver in list(self._open):
             self._close_file(receiver)

@@ -54,7 +54,7 @@ _LEAF: Final = -2
 _FAILED: Final = 256
 
 
-def _grow_tree() -> list[list[int]]:
+def _build_tree() -> list[list[int]]:
     """Build the Huffman tree as a list of child pairs. The leaf for symbol ``s`` is stored as ``_LEAF - s``."""
     tree = [[-1, -1]]
     word, length_before = 0, 0
@@ -84,16 +84,16 @@ def _padded_ends(tree: list[list[int]]) -> frozenset[int]:
     return frozenset(ends)
 
 
-_Row = list[tuple[int, bytes]]
+_CallSpec = list[tuple[int, bytes]]
 
-_TREE: Final = _grow_tree()
+_TREE: Final = _build_tree()
 _ENDS: Final = _padded_ends(_TREE)
-_ROWS: Final[list[_Row | None]] = [None] * _FAILED + [[(_FAILED, b"")] * 256]
+_ROWS: Final[list[_CallSpec | None]] = [None] * _FAILED + [[(_FAILED, b"")] * 256]
 
 
-def _make_row(state: int) -> _Row:
+def _make_row(state: int) -> _CallSpec:
     """Build the table row that maps each input byte to the next state and the decoded symbols."""
-    row: _Row = []
+    row: _CallSpec = []
     for byte in range(256):
         node, completed = state, bytearray()
         for position in range(7, -1, -1):

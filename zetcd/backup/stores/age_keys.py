@@ -19,7 +19,7 @@ _COMMENT = "#"
 _FILE_CHARACTERS_MAX = 1024 * 1024
 
 
-def sealing_for(recipients: Sequence[str]) -> Cipher:
+def encryptor_for(recipients: Sequence[str]) -> Cipher:
     """Return a function that encrypts data for the given public keys.
 
     Raises:

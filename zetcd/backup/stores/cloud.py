@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from obstore.store import ClientConfig, RetryConfig, S3Config
 
 #: Objects larger than this are sent as multipart uploads.
-_WHOLE_BYTES: Final = 32 * 1024 * 1024
+_SINGLE_PART_BYTES: Final = 32 * 1024 * 1024
 #: Bytes in flight during a multipart upload. obstore sends 12 parts of 5 MiB concurrently, so they share the available
 #: bandwidth.
 _PARTS_BYTES: Final = 12 * 5 * 1024 * 1024
@@ -91,7 +91,7 @@ class CloudStore:
         url: str,
         *,
         seconds_max: float = 60.0,
-        whole_bytes: int = _WHOLE_BYTES,
+        single_part_bytes: int = _SINGLE_PART_BYTES,
         may_ask_metadata: bool = False,
     ) -> None:
         """Configure the store without connecting to it.
@@ -99,14 +99,14 @@ class CloudStore:
         Args:
             url: an ``s3``, ``gs`` or ``az`` URL.
             seconds_max: the maximum time to spend retrying a request.
-            whole_bytes: the maximum object size to upload in a single request.
+            single_part_bytes: the maximum object size to upload in a single request.
             may_ask_metadata: whether to query the platform's metadata service if the environment has no credentials.
 
         Raises:
             InvalidArgument: credentials are missing, or a setting is invalid.
         """
         self._url = url
-        self._whole_bytes = whole_bytes
+        self._single_part_bytes = single_part_bytes
         scheme = urlsplit(url).scheme
         check_credentials(scheme, os.environ, may_ask_metadata=may_ask_metadata)
         self._options = cast("ClientConfig", client_options(scheme, os.environ))
@@ -128,39 +128,41 @@ class CloudStore:
         #: Whether the server is assumed to honor ``If-None-Match``. Some servers ignore the header, and some reject it.
         self._has_conditions = True
         try:
-            self._store = self._opened(self._options)
+            self._store = self._open(self._options)
         except (BaseError, ValueError) as error:
-            raise InvalidArgument(self._explained(error)) from None
+            raise InvalidArgument(self._explain_error(error)) from None
 
-    def _explained(self, error: BaseException) -> str:
+    def _explain_error(self, error: BaseException) -> str:
         secrets = [(name, os.environ[name]) for name in SECRETS if os.environ.get(name)]
-        return f"{self._url}: {explained(error, secrets)}"
+        return f"{self._url}: {explain_error(error, secrets)}"
 
     @contextmanager
-    def _answers(self, *, is_of_object: bool = False) -> Iterator[None]:
+    def _translate_errors(self, *, is_of_object: bool = False) -> Iterator[None]:
         """Convert obstore errors to `OSError`. Only object lookups can raise `FileNotFoundError`."""
         try:
             yield
         except FileNotFoundError as error:
             is_missing = is_of_object and not NO_BUCKET.search(str(error))
-            raise (FileNotFoundError if is_missing else OSError)(self._explained(error)) from None
+            raise (FileNotFoundError if is_missing else OSError)(
+                self._explain_error(error)
+            ) from None
         except (BaseError, NotImplementedError) as error:
             if self._may_add_checksums and NEEDS_CHECKSUM.search(str(error)):
                 self._add_checksums()
             kind = PermissionError if _DENIED.search(str(error)) else OSError
-            raise kind(self._explained(error)) from None
+            raise kind(self._explain_error(error)) from None
         except BaseException as error:
             # The exception class for Rust panics cannot be imported, so match it by name.
             if type(error).__name__ != "PanicException":
                 raise
-            raise OSError(f"{self._explained(error)}: check the endpoint and region") from None
+            raise OSError(f"{self._explain_error(error)}: check the endpoint and region") from None
 
     def _add_checksums(self) -> None:
         self._may_add_checksums = False
         self._s3["checksum_algorithm"] = "SHA256"
-        self._store = self._opened(self._options)
+        self._store = self._open(self._options)
 
-    def _opened(self, options: ClientConfig) -> LibraryStore:
+    def _open(self, options: ClientConfig) -> LibraryStore:
         if urlsplit(self._url).scheme != "s3":
             return from_url(self._url, client_options=options, retry_config=self._retries)
         return from_url(
@@ -170,7 +172,7 @@ class CloudStore:
     def _store_for(self, bytes_count: int) -> LibraryStore:
         """Return a store whose timeout allows a transfer of the given size to finish over a slow connection."""
         timeout = longer_timeout(urlsplit(self._url).scheme, os.environ, bytes_count)
-        return self._opened({**self._options, "timeout": timeout}) if timeout else self._store
+        return self._open({**self._options, "timeout": timeout}) if timeout else self._store
 
     def check(self, name: str) -> None:
         if self.put(name, [_CHECK_CONTENT]) and self.put(name, [_CHECK_CONTENT]):
@@ -179,7 +181,7 @@ class CloudStore:
             is_kept = self.read(name, 2 * len(_CHECK_CONTENT)) == _CHECK_CONTENT
         except FileNotFoundError:
             is_kept = False
-        if not is_kept or name not in [each.name for each in self.listed(name[:-1])]:
+        if not is_kept or name not in [each.name for each in self.list_objects(name[:-1])]:
             raise OSError(
                 f"{self._url}: the object store accepted {name}, but a subsequent read or listing did not return "
                 "what was written: use a store with read-after-write consistency"
@@ -200,27 +202,27 @@ class CloudStore:
         return False
 
     def put(self, name: str, parts: Iterable[bytes]) -> bool:
-        left, begun, size = iter(parts), list[bytes](), 0
+        left, started, size = iter(parts), list[bytes](), 0
         for part in left:
-            begun.append(part)
+            started.append(part)
             size += len(part)
-            if size > self._whole_bytes:
-                return self._put_large(name, chain(begun, left))
-        content = b"".join(begun)
+            if size > self._single_part_bytes:
+                return self._put_large(name, chain(started, left))
+        content = b"".join(started)
         # A failure can reveal that the server needs checksums or rejects conditions. Each setting changes only once.
         while True:
             store, had_conditions = self._store, self._has_conditions
             try:
-                return self._put_whole(name, content)
+                return self._put_single_part(name, content)
             except OSError:
                 if self._store is store and self._has_conditions == had_conditions:
                     raise
 
-    def _put_whole(self, name: str, content: bytes) -> bool:
+    def _put_single_part(self, name: str, content: bytes) -> bool:
         is_conditional = self._has_conditions
         if not is_conditional and self._exists(name):
             return False
-        with self._answers():
+        with self._translate_errors():
             try:
                 store = self._store_for(len(content))
                 obstore.put(store, name, content, mode="create" if is_conditional else "overwrite")
@@ -249,7 +251,7 @@ class CloudStore:
                 raise
 
         try:
-            with self._answers():
+            with self._translate_errors():
                 obstore.put(self._store_for(_PARTS_BYTES), name, noted(), use_multipart=True)
         except Exception:
             if failures:
@@ -260,19 +262,19 @@ class CloudStore:
     def read(self, name: str, size: int, offset: int = 0) -> bytes:
         if not size:
             return b""
-        with self._answers(is_of_object=True):
+        with self._translate_errors(is_of_object=True):
             return bytes(obstore.get_range(self._store_for(size), name, start=offset, length=size))
 
     def size(self, name: str) -> int:
-        with self._answers(is_of_object=True):
+        with self._translate_errors(is_of_object=True):
             return obstore.head(self._store, name)["size"]
 
-    def listed(self, prefix: str = "") -> list[StoredObject]:
+    def list_objects(self, prefix: str = "") -> list[StoredObject]:
         # obstore can only list entire folders. The listing is sorted, so use an offset to skip the names that sort
         # before the prefix.
         folder, _, beginning = prefix.rpartition("/")
         found: list[StoredObject] = []
-        with self._answers():
+        with self._translate_errors():
             for chunk in obstore.list(
                 self._store, folder or None, offset=prefix if beginning else None, chunk_size=1000
             ):
@@ -280,18 +282,18 @@ class CloudStore:
         return sorted(each for each in found if each.name.startswith(prefix))
 
     def folders(self) -> list[str]:
-        with self._answers():
+        with self._translate_errors():
             return sorted(obstore.list_with_delimiter(self._store)["common_prefixes"])
 
     def delete(self, name: str) -> None:
-        with suppress(FileNotFoundError), self._answers(is_of_object=True):
+        with suppress(FileNotFoundError), self._translate_errors(is_of_object=True):
             obstore.delete(self._store, name)
 
     def remove_leftovers(self) -> None:
         """Do nothing. Cleaning up incomplete uploads is left to the bucket's lifecycle rules."""
 
 
-def explained(error: BaseException, secrets: Iterable[tuple[str, str]]) -> str:
+def explain_error(error: BaseException, secrets: Iterable[tuple[str, str]]) -> str:
     """Format an error as a single line with the cause, a suggested fix and obstore's original message.
 
     The values in ``secrets`` are redacted.

@@ -22,7 +22,7 @@ _PARTIAL_SUFFIX: Final = ".partial"
 #: Number of bytes to write between syncs. If a member's log is on the same disk, each sync delays writes to that log.
 _SYNC_BYTES: Final = 4 * 1024 * 1024
 #: A partial file is considered abandoned if it has not been modified for this long.
-_LEFT_SECONDS: Final = 86_400.0
+_LEFTOVER_SECONDS: Final = 86_400.0
 _NEXT_STEPS: Final = {
     errno.ENOSPC: "free up disk space, or run zetcd backup prune",
     errno.EDQUOT: "increase the disk quota, or run zetcd backup prune",
@@ -79,19 +79,19 @@ class DirectoryStore:
             return False
         if not path.parent.is_dir():
             self._files.make_directory(str(path.parent))
-            self._give_to_owner(path.parent)
+            self._inherit_owner(path.parent)
         partial = path.with_name(f"{path.name}.{secrets.token_hex(8)}{_PARTIAL_SUFFIX}")
         try:
             _write(partial, parts)
-            self._give_to_owner(partial)
-            is_new = _give_name(partial, path)
+            self._inherit_owner(partial)
+            is_new = _publish(partial, path)
         finally:
             with suppress(OSError):
                 partial.unlink(missing_ok=True)
         self._files.sync_directory(str(path.parent))
         return is_new
 
-    def _give_to_owner(self, path: Path) -> None:
+    def _inherit_owner(self, path: Path) -> None:
         """If running as root, give ``path`` the same owner as the cluster's folder.
 
         This allows the folder's owner to continue archiving.
@@ -112,7 +112,7 @@ class DirectoryStore:
     def size(self, name: str) -> int:
         return (self._root / name).stat().st_size
 
-    def listed(self, prefix: str = "") -> list[StoredObject]:
+    def list_objects(self, prefix: str = "") -> list[StoredObject]:
         self._require_disk(prefix)
         folder = self._root / prefix.rpartition("/")[0]
         found = []
@@ -138,7 +138,7 @@ class DirectoryStore:
         """Remove partial files left behind by crashes, once they are at least a day old."""
         for path in self._root.rglob(f"*{_PARTIAL_SUFFIX}"):
             with suppress(FileNotFoundError):
-                if path.stat().st_mtime < time.time() - _LEFT_SECONDS:
+                if path.stat().st_mtime < time.time() - _LEFTOVER_SECONDS:
                     path.unlink()
 
 
@@ -163,7 +163,7 @@ def _write(path: Path, parts: Iterable[bytes]) -> None:
         os.fsync(descriptor)
 
 
-def _give_name(partial: Path, path: Path) -> bool:
+def _publish(partial: Path, path: Path) -> bool:
     """Give a completed file its final name. Return False if that name is already taken."""
     try:
         path.hardlink_to(partial)

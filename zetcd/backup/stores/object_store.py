@@ -50,7 +50,7 @@ class ObjectStore(Protocol):
         """
         ...
 
-    def listed(self, prefix: str = "") -> list[StoredObject]:
+    def list_objects(self, prefix: str = "") -> list[StoredObject]:
         """Return the objects whose names begin with ``prefix``, sorted by name."""
         ...
 

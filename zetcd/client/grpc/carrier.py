@@ -15,7 +15,7 @@ import threading
 from typing import Final
 
 from zetcd.api.http2.frames import SETTINGS
-from zetcd.client.forks import Owner
+from zetcd.client.forks import OwnerProcess
 from zetcd.client.ports import advice
 from zetcd.client.web import WebAddress
 
@@ -30,7 +30,7 @@ _UNLIMITED: Final = 2**62
 _KIND_OFFSET: Final = 3
 
 
-class Carrier:
+class Relay:
     """A server connection managed by a relay thread. The client reads from the non-blocking `socket`."""
 
     def __init__(
@@ -46,7 +46,7 @@ class Carrier:
         """
         self.socket, self._other = socket.socketpair()
         self.socket.setblocking(False)
-        self._owner = Owner()
+        self._owner = OwnerProcess()
         self._address = address
         self._tls = tls
         self._seconds = seconds
@@ -54,7 +54,7 @@ class Carrier:
         #: The reason the connection failed or was closed. Only valid once `socket` has reached EOF.
         self.reason = "the connection was lost"
         #: Whether the failure is permanent, meaning that a retry would fail in the same way.
-        self.is_hopeless = False
+        self.is_permanent_failure = False
         threading.Thread(target=self._run, name="zetcd-carrier", daemon=True).start()
 
     def send(self, data: bytearray) -> None:
@@ -76,9 +76,9 @@ class Carrier:
             stack.callback(_end, self._other)
             stack.callback(self._owner.halt_if_inherited)
             try:
-                server = self._connected()
+                server = self._connect()
                 try:
-                    is_http2 = self._carry(server)
+                    is_http2 = self._relay(server)
                 finally:
                     _end(server)
                 if not is_http2:
@@ -89,9 +89,7 @@ class Carrier:
                     )
                     self._explain(f"the server closed the connection without responding{hint}")
             except ssl.SSLCertVerificationError as error:
-                self._give_up(
-                    f"the server's certificate failed verification: {error.verify_message}"
-                )
+                self._fail(f"the server's certificate failed verification: {error.verify_message}")
             except ssl.SSLError as error:
                 self._on_tls_error(error)
             except TimeoutError:
@@ -99,16 +97,16 @@ class Carrier:
             except OSError as error:
                 self.reason = (error.strerror or str(error)).lower()
 
-    def _give_up(self, reason: str) -> None:
+    def _fail(self, reason: str) -> None:
         self.reason = reason
-        self.is_hopeless = True
+        self.is_permanent_failure = True
 
     def _explain(self, reason: str) -> None:
         """Diagnose a failure by checking whether a different kind of service is listening on the address."""
         address = self._address
         told = advice(address.scheme, address.host, address.port)
         if told:
-            self._give_up(told)
+            self._fail(told)
         else:
             self.reason = reason
 
@@ -118,11 +116,11 @@ class Carrier:
             what = " (specify --cert and --key)" if "certificate" in reason else ""
             if "expired" in reason:
                 what = " (renew the client certificate, then restart the client)"
-            self._give_up(f"the server rejected the TLS connection: {reason}{what}")
+            self._fail(f"the server rejected the TLS connection: {reason}{what}")
         else:
             self._explain(f"the TLS connection failed: {reason}")
 
-    def _connected(self) -> socket.socket:
+    def _connect(self) -> socket.socket:
         plain = socket.create_connection((self._address.host, self._address.port), self._seconds)
         self._owner.halt_if_inherited()
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -134,7 +132,7 @@ class Carrier:
             plain.close()
             raise
 
-    def _carry(self, server: socket.socket) -> bool:
+    def _relay(self, server: socket.socket) -> bool:
         """Relay data in both directions until either side closes the connection.
 
         Return False if the server does not speak HTTP/2.

@@ -4,7 +4,7 @@ This module does no I/O; the owner of the socket sends and receives the bytes. I
 HTTP2".
 
 Invariants
-    - `Ended` is always the last event for a call, after which its stream is discarded.
+    - `CallEnded` is always the last event for a call, after which its stream is discarded.
     - The server is always allowed to finish a message that it has started sending. Flow control blocks further messages
       once a call has accumulated `UNREAD_BYTES_MAX` bytes of unread data.
 """
@@ -70,14 +70,14 @@ _CODES_OF_RESETS: Final = {
 }
 
 
-class Received(NamedTuple):
+class MessageReceived(NamedTuple):
     """A message received from the server as part of a call."""
 
     stream_id: int
     message: bytes
 
 
-class Ended(NamedTuple):
+class CallEnded(NamedTuple):
     """Signals that a call has finished."""
 
     stream_id: int
@@ -90,13 +90,13 @@ class Pong(NamedTuple):
     """The server's response to a ping."""
 
 
-class Leaving(NamedTuple):
+class GoAwayReceived(NamedTuple):
     """Signals that the server is no longer accepting new calls on this connection."""
 
     reason: str
 
 
-Event = Received | Ended | Pong | Leaving
+Event = MessageReceived | CallEnded | Pong | GoAwayReceived
 
 
 class _Stream:
@@ -290,7 +290,7 @@ class Connection:
             reason = (
                 payload[8:].decode("utf-8", "replace") or "the server is no longer accepting calls"
             )
-            self._leave(unpack_number(payload) & LOW_31_BITS, reason)
+            self._on_goaway(unpack_number(payload) & LOW_31_BITS, reason)
 
     def _data(self, flags: int, stream_id: int, payload: bytes) -> None:
         size = len(payload)
@@ -308,10 +308,10 @@ class Connection:
                 message := take_message(stream.assembly, _MESSAGE_BYTES_MAX, is_gzip=False)
             ) is not None:
                 stream.unread += len(message)
-                self._events.append(Received(stream_id, message))
+                self._events.append(MessageReceived(stream_id, message))
         except BadMessage as error:
             self.cancel(stream_id)
-            self._events.append(Ended(stream_id, error.status))
+            self._events.append(CallEnded(stream_id, error.status))
             return
         if flags & END_STREAM:
             self._end(stream_id, GrpcStatus(Code.INTERNAL, "the call ended without a status"))
@@ -319,7 +319,7 @@ class Connection:
             self._open_window(stream_id, stream)
 
     def _open_window(self, stream_id: int, stream: _Stream) -> None:
-        more = _more_window(stream)
+        more = _window_increment(stream)
         if more:
             self.output += pack_window_update(stream_id, more)
             stream.receive_window += more
@@ -360,17 +360,17 @@ class Connection:
         for stream_id, stream in self._streams.items():
             self._flush(stream_id, stream)
 
-    def _leave(self, last_stream_id: int, reason: str) -> None:
+    def _on_goaway(self, last_stream_id: int, reason: str) -> None:
         for stream_id in [each for each in self._streams if each > last_stream_id]:
             self._end(stream_id, GrpcStatus(Code.UNAVAILABLE, reason), is_untouched=True)
-        self._events.append(Leaving(reason))
+        self._events.append(GoAwayReceived(reason))
 
     def _end(self, stream_id: int, status: GrpcStatus, *, is_untouched: bool = False) -> None:
         if self._streams.pop(stream_id, None) is not None:
-            self._events.append(Ended(stream_id, status, is_untouched))
+            self._events.append(CallEnded(stream_id, status, is_untouched))
 
 
-def _more_window(stream: _Stream) -> int:
+def _window_increment(stream: _Stream) -> int:
     """Return the number of bytes to add to the stream's receive window."""
     if stream.unread < UNREAD_BYTES_MAX:
         more = _CALL_WINDOW_BYTES - stream.receive_window

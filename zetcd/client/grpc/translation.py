@@ -32,8 +32,15 @@ import msgspec
 from zetcd.api.calls import CALLS
 from zetcd.api.http2.codes import GrpcStatus
 from zetcd.api.protobuf import decode, encode
-from zetcd.client.call import is_repeatable
-from zetcd.client.grpc.connection import Connection, Ended, Event, Leaving, Pong, Received
+from zetcd.client.call import is_idempotent
+from zetcd.client.grpc.connection import (
+    CallEnded,
+    Connection,
+    Event,
+    GoAwayReceived,
+    MessageReceived,
+    Pong,
+)
 from zetcd.client.requests import Request
 from zetcd.common.varint import bytes_field, read_fields
 from zetcd.errors import (
@@ -105,7 +112,7 @@ _TXN_OPS_MAX: Final = 2**31 - 1
 _SNAPSHOT_PART_BYTES: Final = 1024 * 1024
 _DIGEST_BYTES: Final = 32
 #: Status codes that indicate a transient failure, after which a watch can be resumed later or on another member.
-_PASSING: Final = (Code.UNAVAILABLE, Code.INTERNAL, Code.OK, Code.CANCELED)
+_TRANSIENT_CODES: Final = (Code.UNAVAILABLE, Code.INTERNAL, Code.OK, Code.CANCELED)
 #: Protobuf field numbers in WatchRequest.
 _CREATE, _PROGRESS = 1, 3
 #: Protobuf field numbers in AuthenticateRequest.
@@ -182,12 +189,12 @@ class _Request:
 
     request_id: int
     kind: type[Message]
-    is_repeatable: bool
+    is_idempotent: bool
     response: bytes | None = None
 
 
 @dataclass(slots=True)
-class _Greeting:
+class _HandshakeCall:
     """A call made during the session handshake."""
 
     path: str
@@ -219,7 +226,7 @@ class _Snapshot:
     status: GrpcStatus | None = None
 
 
-class Translation:
+class GrpcAdapter:
     """Adapts an etcd API connection for use by a single native protocol session."""
 
     def __init__(self, connection: Connection, *, user: str = "", password: str = "") -> None:
@@ -230,16 +237,16 @@ class Translation:
         self._has_password = bool(user)
         self._metadata: dict[str, str] = {}
         #: The active calls, keyed by HTTP/2 stream id.
-        self._calls: dict[int, _Request | _Greeting | _Watch | _Snapshot] = {}
+        self._calls: dict[int, _Request | _HandshakeCall | _Watch | _Snapshot] = {}
         #: Maps each request id and watch stream id to its gRPC call.
         self._of_frames: dict[int, int] = {}
         self._snapshots: dict[int, _Snapshot] = {}
         self._frames: list[bytes] = []
         #: The reason the session is closing. Once this is set, no more requests are sent.
-        self._farewell = ""
+        self._goaway_reason = ""
         #: Requests with this id or higher have not been sent. Request ids always increase within a session.
         self._first_unread_id = 1
-        self._has_left = False
+        self._is_closed = False
 
     # --- frames from the session --------------------------------------------------------------------
 
@@ -262,7 +269,7 @@ class Translation:
                     self._connection.ping()
                 else:
                     self._frames.append(pack_frame(FrameType.PONG, 0))
-        self._leave_when_settled()
+        self._close_when_idle()
 
     def _hello(self, token: str) -> None:
         """Start the session handshake.
@@ -274,18 +281,20 @@ class Translation:
         if self._user and not token:
             self._authenticate()
         else:
-            self._greet(STATUS)
+            self._start_handshake_call(STATUS)
 
     def _authenticate(self) -> None:
         self._metadata = {}
         name, password = self._user.encode(), self._password.encode()
-        self._greet(AUTHENTICATE, bytes_field(_NAME, name) + bytes_field(_PASSWORD, password))
+        self._start_handshake_call(
+            AUTHENTICATE, bytes_field(_NAME, name) + bytes_field(_PASSWORD, password)
+        )
 
-    def _greet(self, path: str, message: bytes = b"") -> None:
-        self._calls[self._connection.call(path, message, self._metadata)] = _Greeting(path)
+    def _start_handshake_call(self, path: str, message: bytes = b"") -> None:
+        self._calls[self._connection.call(path, message, self._metadata)] = _HandshakeCall(path)
 
     def _request(self, header: FrameHeader, request: Request) -> None:
-        if self._farewell:
+        if self._goaway_reason:
             return
         self._first_unread_id = header.request_id + 1
         if isinstance(request, SnapshotReadRequest):
@@ -308,7 +317,7 @@ class Translation:
         if header.deadline_ms:
             metadata = {**metadata, "grpc-timeout": _timeout(header.deadline_ms)}
         stream_id = self._connection.call(path, encode(request), metadata)
-        self._calls[stream_id] = _Request(header.request_id, kind, is_repeatable(request))
+        self._calls[stream_id] = _Request(header.request_id, kind, is_idempotent(request))
         self._of_frames[header.request_id] = stream_id
 
     def _watch(self, request: WatchRequest) -> None:
@@ -352,14 +361,14 @@ class Translation:
             try:
                 self._on_event(event)
             except ValueError as error:
-                self._leave(f"the server's response is not valid protobuf: {error}")
-        self._leave_when_settled()
+                self._close_session(f"the server's response is not valid protobuf: {error}")
+        self._close_when_idle()
         return self.take_frames()
 
     @property
     def is_logging_in(self) -> bool:
         """Whether the session handshake is waiting for a login response."""
-        return next(iter(self._calls.values()), None) == _Greeting(AUTHENTICATE)
+        return next(iter(self._calls.values()), None) == _HandshakeCall(AUTHENTICATE)
 
     @property
     def has_frames(self) -> bool:
@@ -374,9 +383,9 @@ class Translation:
     def _on_event(self, event: Event) -> None:
         if isinstance(event, Pong):
             self._frames.append(pack_frame(FrameType.PONG, 0))
-        elif isinstance(event, Leaving):
-            self._farewell = event.reason
-        elif isinstance(event, Received):
+        elif isinstance(event, GoAwayReceived):
+            self._goaway_reason = event.reason
+        elif isinstance(event, MessageReceived):
             call = self._calls.get(event.stream_id)
             if isinstance(call, _Watch):
                 self._on_watch(call, event.message)
@@ -387,42 +396,42 @@ class Translation:
         else:
             self._on_end(event)
 
-    def _on_end(self, event: Ended) -> None:
+    def _on_end(self, event: CallEnded) -> None:
         call = self._calls.pop(event.stream_id, None)
         if isinstance(call, _Request):
             self._of_frames.pop(call.request_id, None)
             if event.status.code is Code.OK and call.response is not None:
-                self._answer(call.request_id, decode(call.kind, call.response))
+                self._respond(call.request_id, decode(call.kind, call.response))
             else:
                 self._refuse(
                     call.request_id, error_body(_of_call(event), is_untouched=event.is_untouched)
                 )
-        elif isinstance(call, _Greeting):
-            self._on_greeting(call, event)
+        elif isinstance(call, _HandshakeCall):
+            self._on_handshake(call, event)
         elif isinstance(call, _Snapshot):
             call.status = event.status
-            self._answer_snapshot(event.stream_id, call)
+            self._respond_snapshot(event.stream_id, call)
         elif isinstance(call, _Watch):
             self._of_frames.pop(call.stream_id, None)
-            is_passing = event.status.code in _PASSING
+            is_passing = event.status.code in _TRANSIENT_CODES
             if not is_passing or (call.needs_leader and event.status.message == NoLeader.text):
                 self._refuse(call.stream_id, error_body(event.status))
-            elif not self._farewell:
-                self._leave(event.status.message or "the server closed a watch stream")
+            elif not self._goaway_reason:
+                self._close_session(event.status.message or "the server closed a watch stream")
 
-    def _on_greeting(self, call: _Greeting, event: Ended) -> None:
+    def _on_handshake(self, call: _HandshakeCall, event: CallEnded) -> None:
         if event.status.code is not Code.OK:
-            self._greeting_refused(call, error_body(event.status))
+            self._on_handshake_error(call, error_body(event.status))
         elif call.path == AUTHENTICATE:
             self._user = ""
-            self._answer(0, decode(AuthenticateResponse, call.response))
-            self._greet(STATUS)
+            self._respond(0, decode(AuthenticateResponse, call.response))
+            self._start_handshake_call(STATUS)
         else:
             self._welcome(call.response)
 
-    def _greeting_refused(self, call: _Greeting, error: ErrorBody) -> None:
+    def _on_handshake_error(self, call: _HandshakeCall, error: ErrorBody) -> None:
         if call.path == AUTHENTICATE and error.number == AuthNotEnabled.number:
-            self._greet(STATUS)
+            self._start_handshake_call(STATUS)
         elif self._user and error.number in (InvalidAuthToken.number, AuthOldRevision.number):
             self._authenticate()
         elif call.path == STATUS and not self._has_password and error.number in _NO_USER:
@@ -468,7 +477,7 @@ class Translation:
         frame = pack_frame(FrameType.WATCH, watch.stream_id, pack_body(response))
         self._frames.append(frame)
 
-    def _answer(self, request_id: int, response: Message) -> None:
+    def _respond(self, request_id: int, response: Message) -> None:
         if isinstance(response, AuthenticateResponse):
             self._metadata = {"token": response.token}
         self._frames.append(pack_frame(FrameType.RES, request_id, pack_body(response)))
@@ -476,16 +485,18 @@ class Translation:
     def _refuse(self, request_id: int, error: ErrorBody) -> None:
         self._frames.append(pack_frame(FrameType.ERR, request_id, pack_body(error)))
 
-    def _leave_when_settled(self) -> None:
+    def _close_when_idle(self) -> None:
         """If the server has sent GOAWAY, close the session once no writes are awaiting a response."""
         calls = self._calls.values()
-        if self._farewell and all(each.is_repeatable for each in calls if type(each) is _Request):
-            self._leave(self._farewell)
+        if self._goaway_reason and all(
+            each.is_idempotent for each in calls if type(each) is _Request
+        ):
+            self._close_session(self._goaway_reason)
 
-    def _leave(self, reason: str) -> None:
+    def _close_session(self, reason: str) -> None:
         """Close the session, causing the client to reconnect to the same or a different endpoint."""
-        if not self._has_left:
-            self._has_left, self._farewell = True, reason
+        if not self._is_closed:
+            self._is_closed, self._goaway_reason = True, reason
             goaway = GoAway(reason, first_unread_id=self._first_unread_id)
             self._frames.append(pack_frame(FrameType.GOAWAY, 0, pack_body(goaway)))
 
@@ -508,16 +519,16 @@ class Translation:
             return
         snapshot.request_id = request_id
         self._of_frames[request_id] = stream_id
-        self._answer_snapshot(stream_id, snapshot)
+        self._respond_snapshot(stream_id, snapshot)
 
     def _on_snapshot(self, stream_id: int, snapshot: _Snapshot, message: bytes) -> None:
         part = decode(_SnapshotMessage, message)
         if not snapshot.total_bytes:
             snapshot.total_bytes = len(part.blob) + part.remaining_bytes + _DIGEST_BYTES
         snapshot.messages.append((len(message), part))
-        self._answer_snapshot(stream_id, snapshot)
+        self._respond_snapshot(stream_id, snapshot)
 
-    def _answer_snapshot(self, stream_id: int, snapshot: _Snapshot) -> None:
+    def _respond_snapshot(self, stream_id: int, snapshot: _Snapshot) -> None:
         """Respond to the pending request with the snapshot data received so far."""
         if not snapshot.request_id or not (snapshot.messages or snapshot.status):
             return
@@ -538,10 +549,10 @@ class Translation:
         response = SnapshotReadResponse(
             message.header, stream_id, snapshot.total_bytes, b"".join(blobs), message.version
         )
-        self._answer(request_id, response)
+        self._respond(request_id, response)
 
 
-def _of_call(event: Ended) -> GrpcStatus:
+def _of_call(event: CallEnded) -> GrpcStatus:
     if event.status.code is Code.OK:
         return GrpcStatus(Code.INTERNAL, "the call ended without a response")
     return event.status

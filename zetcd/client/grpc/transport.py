@@ -9,9 +9,9 @@ from typing import Final
 
 from zetcd import __version__
 from zetcd.api.http2.codes import ConnectionFault
-from zetcd.client.grpc.carrier import Carrier
+from zetcd.client.grpc.carrier import Relay
 from zetcd.client.grpc.connection import Connection
-from zetcd.client.grpc.translation import Translation
+from zetcd.client.grpc.translation import GrpcAdapter
 from zetcd.client.options import ClientOptions
 from zetcd.client.transport import not_connected
 from zetcd.client.web import TlsOptions, parse_web_address
@@ -37,9 +37,9 @@ class GrpcTransport:
         self._tls = (tls or tls_context(options.tls)) if has_tls else None
         self.number = 0
         self._endpoint = ""
-        self._carrier: Carrier | None = None
+        self._relay: Relay | None = None
         self._connection: Connection | None = None
-        self._translation: Translation | None = None
+        self._adapter: GrpcAdapter | None = None
         self._fault = ""
         #: A socket pair used to wake the client. The first socket is readable whenever locally generated frames are
         #: pending.
@@ -55,102 +55,100 @@ class GrpcTransport:
 
     def open(self, number: int, endpoint: str) -> None:
         """Start connecting to ``endpoint``, replacing any previous connection."""
-        self.shut()
+        self.disconnect()
         options = self.options
         address = parse_web_address(endpoint)
         tls = self._tls if address.scheme == "https" else None
-        self._carrier = Carrier(address, tls, options.connect_timeout, options.tls.server_name)
+        self._relay = Relay(address, tls, options.connect_timeout, options.tls.server_name)
         self._wakeup, self._is_woken = socket.socketpair(), False
         self._connection = Connection(
             authority=address.authority,
             scheme=address.scheme,
             agent=f"{options.client}/{__version__}",
         )
-        self._translation = Translation(
-            self._connection, user=options.user, password=options.password
-        )
+        self._adapter = GrpcAdapter(self._connection, user=options.user, password=options.password)
         self.number, self._endpoint, self._fault = number, endpoint, ""
 
     @property
     def sockets(self) -> tuple[socket.socket, ...]:
         """The sockets to poll for input."""
-        return () if self._carrier is None else (self._carrier.socket, self._wakeup[0])
+        return () if self._relay is None else (self._relay.socket, self._wakeup[0])
 
     def send(self, frames: list[bytes]) -> None:
         """Send the frames in order."""
-        if self._translation is not None:
-            self._translation.send(frames)
+        if self._adapter is not None:
+            self._adapter.send(frames)
             self._flush()
-            if self._translation.has_frames and not self._is_woken:
+            if self._adapter.has_frames and not self._is_woken:
                 self._wakeup[1].send(b"\0")
                 self._is_woken = True
 
     def _flush(self) -> None:
-        """Pass the connection's outgoing bytes to the `Carrier`, which buffers them without limit."""
-        assert self._carrier is not None
+        """Pass the connection's outgoing bytes to the `Relay`, which buffers them without limit."""
+        assert self._relay is not None
         assert self._connection is not None
         output, self._connection.output = self._connection.output, bytearray()
         try:
-            self._carrier.send(output)
+            self._relay.send(output)
         except OSError:
-            return  # The connection is closed; `loss` will report it.
+            return  # The connection is closed; `disconnect_reason` will report it.
 
     def receive(self) -> list[bytes]:
         """Return any frames that have been received."""
-        if self._carrier is None or self._translation is None:
+        if self._relay is None or self._adapter is None:
             return []
         if self._is_woken:
             self._wakeup[0].recv(1)
             self._is_woken = False
         try:
-            data = self._carrier.socket.recv(_READ_BYTES)
+            data = self._relay.socket.recv(_READ_BYTES)
         except BlockingIOError:
             data = b""
         except OSError:
             return []
         try:
-            frames = self._translation.receive(data)
+            frames = self._adapter.receive(data)
         except ConnectionFault as error:
             self._fault = f"the server violated the HTTP/2 protocol: {error.reason}"
             return []
         self._flush()
-        if data and self._translation.is_logging_in:
+        if data and self._adapter.is_logging_in:
             # Synthesize a PONG, so that the session does not assume that the server is down while a login is waiting
             # for a quorum.
             frames.append(pack_frame(FrameType.PONG, 0))
-        if self._carrier.is_hopeless and self._is_over():
-            frames.append(not_connected(f"{self._endpoint}: {self._carrier.reason}"))
+        if self._relay.is_permanent_failure and self._is_done():
+            frames.append(not_connected(f"{self._endpoint}: {self._relay.reason}"))
         return frames
 
-    def loss(self) -> str:
+    def disconnect_reason(self) -> str:
         """Return the reason for the disconnect, or "" if the connection has not been lost."""
         if self._fault:
             return self._fault
-        if self._carrier is None or self._carrier.is_hopeless or not self._is_over():
+        if self._relay is None or self._relay.is_permanent_failure or not self._is_done():
             return ""
-        return self._carrier.reason
+        return self._relay.reason
 
-    def _is_over(self) -> bool:
+    def _is_done(self) -> bool:
         """Return whether the connection has been closed and all of its data has been read."""
-        assert self._carrier is not None
+        assert self._relay is not None
         try:
-            return not self._carrier.socket.recv(1, socket.MSG_PEEK)
+            return not self._relay.socket.recv(1, socket.MSG_PEEK)
         except BlockingIOError:
             return False
         except OSError:
             return True
 
-    def shut(self) -> None:
+    def disconnect(self) -> None:
         """Close the current connection, if any."""
-        if self._carrier is not None:
-            self._carrier.close()
+        if self._relay is not None:
+            self._relay.close()
             for end in self._wakeup:
                 end.close()
-            self._carrier = self._connection = self._translation = None
+            self._relay = self._connection = self._adapter = None
             self.number = 0
 
     def close(self) -> None:
-        self.shut()
+        self.disconnect()
 
 
 def tls_context(options: TlsOptions) -> ssl.SSLContext:

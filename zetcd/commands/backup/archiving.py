@@ -23,19 +23,19 @@ from zetcd.commands.backup.options import (
     REVISION,
     SCRATCH,
     TO_TIME,
-    Source,
-    WithConnection,
+    ArchiveSource,
+    ConnectedCommand,
     duration_of,
+    exit_on_error,
     for_each,
-    needing_age,
-    note,
-    progress_shown,
-    reading,
-    refusing,
+    print_note,
     report_point,
+    require_age,
     retention_of,
     running_cluster,
+    show_progress,
     target_of,
+    with_archive_options,
 )
 from zetcd.errors import InvalidArgument, NotArchived
 
@@ -113,7 +113,7 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
     from zetcd.backup.run import RunOptions, archive_once, follow  # noqa: PLC0415
     from zetcd.telemetry import log as telemetry  # noqa: PLC0415
 
-    with refusing():
+    with exit_on_error():
         config = _member(given["config_file"], given["data_dir"], given["wal_dir"])
         options = RunOptions(
             given["every"],
@@ -128,7 +128,9 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
             )
         own = config.encryption_key_file
         key_file = given["disk_key_file"] or (Path(own) if own else None)
-        source = Source(given["url"], "", given["identity"], key_file, given["may_ask_metadata"])
+        source = ArchiveSource(
+            given["url"], "", given["identity"], key_file, given["may_ask_metadata"]
+        )
         store, options = _destination(config, source, given["recipients"], options)
         keys = source.keys(given["recipients"])
         level = "warn" if given["once"] else config.log_level
@@ -144,7 +146,7 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
 
 
 def _destination(
-    config: Config, source: Source, recipients: tuple[str, ...], options: RunOptions
+    config: Config, source: ArchiveSource, recipients: tuple[str, ...], options: RunOptions
 ) -> tuple[ObjectStore, RunOptions]:
     """Open the archive. If ``init`` or ``join`` set the member up, also guard what the recovery file needs."""
     from zetcd.backup.recoverable import mounted_archive, why_unrestorable  # noqa: PLC0415
@@ -178,7 +180,7 @@ def end_command(config_file: Path | None, data_dir: Path | None, wal_dir: Path |
     """
     from zetcd.backup.end import end_archiving  # noqa: PLC0415
 
-    with refusing():
+    with exit_on_error():
         end_archiving(_member(config_file, data_dir, wal_dir))
     click.echo(
         "Archiving is now disabled for this member. It is also disabled for the cluster, unless it is still "
@@ -198,8 +200,8 @@ def choose_command(url: str, cluster: str, *, may_ask_metadata: bool) -> None:
     """
     from zetcd.backup.lines import choose  # noqa: PLC0415
 
-    with refusing():
-        found = Source(url, cluster, may_ask_metadata=may_ask_metadata).archives()
+    with exit_on_error():
+        found = ArchiveSource(url, cluster, may_ask_metadata=may_ask_metadata).archives()
         if len(found) > 1:
             names = ", ".join(each.name for each in found)
             raise InvalidArgument(f"CLUSTER must be one of {names}, not {cluster!r}")
@@ -228,7 +230,7 @@ def key_command(file: Path) -> None:
 
     The secret key is written to FILE, and the public key is printed.
     """
-    with refusing(), needing_age():
+    with exit_on_error(), require_age():
         from zetcd.backup.stores.age_keys import write_identity  # noqa: PLC0415
 
         click.echo(write_identity(file))
@@ -239,9 +241,9 @@ def key_command(file: Path) -> None:
 @RECIPIENTS
 @TO_TIME
 @SCRATCH
-@reading
+@with_archive_options
 def now_command(
-    source: Source, recipients: tuple[str, ...], to_time: str | None, scratch: Path | None
+    source: ArchiveSource, recipients: tuple[str, ...], to_time: str | None, scratch: Path | None
 ) -> None:
     """Write a base backup of the latest archived state.
 
@@ -263,13 +265,13 @@ def now_command(
     archive.keys = keys._replace(disk_key_file=archive.keys.disk_key_file)
     target = target_of("to", {"to_time": to_time}, archive)
     point = find(archive, target)
-    with progress_shown() as progress:
+    with show_progress() as progress:
         revision, size = write_base(archive, point, scratch, progress)
     report_point(target, point, revision)
     click.echo(f"Base backup written: revision {revision}, {size_text(size)}")
 
 
-@click.command("mark", cls=WithConnection)
+@click.command("mark", cls=ConnectedCommand)
 @click.argument("url")
 @click.argument("name")
 @CLUSTER
@@ -296,16 +298,16 @@ def mark_command(
 
     The mark covers every write made before this command was run. To restore to the mark, pass NAME to --to-mark.
     """
-    from zetcd.backup.mark import is_archived, present_of, put_mark  # noqa: PLC0415
+    from zetcd.backup.mark import current_position, is_archived, put_mark  # noqa: PLC0415
     from zetcd.core.archive.named_points import object_of  # noqa: PLC0415
 
-    with refusing():
+    with exit_on_error():
         object_of(name)
         seconds, index = duration_of(wait, "--wait"), 0
-        source = Source(url, cluster, may_ask_metadata=may_ask_metadata)
+        source = ArchiveSource(url, cluster, may_ask_metadata=may_ask_metadata)
         if to_revision is None:
             with running_cluster() as client:
-                to_revision, index = present_of(client)
+                to_revision, index = current_position(client)
                 archive = source.archive_of(client)
         else:
             archive = source.archive()
@@ -318,7 +320,7 @@ def mark_command(
                 f"the mark {name} was saved, but its revision was not archived within {wait}: check that the "
                 "archiver (zetcd backup run) is running"
             )
-        note(
+        print_note(
             f"{name} cannot be restored until its revision has been archived; use --wait 30s to wait for the archiver"
         )
 
@@ -336,9 +338,9 @@ def mark_command(
 @click.option(
     "--yes", is_flag=True, help="Remove the files. Without this flag, the command only counts them."
 )
-@reading
+@with_archive_options
 def prune_command(
-    source: Source, keep: str, keep_daily: int, keep_weekly: int, *, yes: bool
+    source: ArchiveSource, keep: str, keep_daily: int, keep_weekly: int, *, yes: bool
 ) -> None:
     """Remove archive files that are no longer needed.
 
@@ -355,7 +357,7 @@ def prune_command(
     assert retention is not None
 
     def prune_one(prefix: str, archive: StoredArchive) -> None:
-        with progress_shown() as progress:
+        with show_progress() as progress:
             done = prune(archive, retention, time.time(), progress, removes=yes)
         verb, hint = (
             ("Removed", "")
@@ -364,15 +366,15 @@ def prune_command(
         )
         click.echo(f"{prefix}{verb} {done.files} files, {size_text(done.bytes)}{hint}")
         if done.long_term:
-            note(
+            print_note(
                 f"{prefix}{done.long_term} of these files are daily or weekly base backups: see --keep-daily and "
                 "--keep-weekly"
             )
         if done.marks:
-            note(
+            print_note(
                 f"the following marks are older than the earliest retained restore point: {', '.join(done.marks)}"
             )
-        if done.lacks_bases:
+        if done.has_too_few_bases:
             click.echo(
                 f"{prefix}Older restore points cannot be removed until at least two base backups predate the "
                 "retention period; to write a base backup, run 'zetcd backup now'"

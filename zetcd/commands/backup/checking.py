@@ -11,20 +11,20 @@ import click
 from zetcd.commands.backup.options import (
     METADATA,
     SCRATCH,
-    Source,
-    WithConnection,
+    ArchiveSource,
+    ConnectedCommand,
     duration_of,
+    exit_on_error,
     for_each,
-    note,
-    progress_shown,
-    reading,
-    refusing,
+    print_note,
     running_cluster,
+    show_progress,
+    with_archive_options,
 )
 from zetcd.errors import CorruptArchive, MissingEncryptionKey, NotArchived
 
 if TYPE_CHECKING:
-    from zetcd.backup.prove import Live, Proof
+    from zetcd.backup.prove import LiveCluster, Proof
     from zetcd.backup.replay import Progress
     from zetcd.backup.repository import StoredArchive
 
@@ -44,11 +44,11 @@ def list_command(url: str, *, is_json: bool, may_ask_metadata: bool) -> None:
     import msgspec  # noqa: PLC0415
 
     from zetcd.backup.catalog import archives_in  # noqa: PLC0415
-    from zetcd.backup.listing import listed, text_of  # noqa: PLC0415
+    from zetcd.backup.listing import list_archive, text_of  # noqa: PLC0415
 
-    with refusing():
-        store = Source(url, may_ask_metadata=may_ask_metadata).store()
-        found = [listed(each.archive, name=each.name) for each in archives_in(store)]
+    with exit_on_error():
+        store = ArchiveSource(url, may_ask_metadata=may_ask_metadata).store()
+        found = [list_archive(each.archive, name=each.name) for each in archives_in(store)]
         if is_json:
             click.echo(msgspec.json.format(msgspec.json.encode(found), indent=2).decode())
         else:
@@ -58,8 +58,8 @@ def list_command(url: str, *, is_json: bool, may_ask_metadata: bool) -> None:
 @click.command("verify")
 @click.argument("url")
 @SCRATCH
-@reading
-def verify_command(source: Source, scratch: Path | None) -> None:
+@with_archive_options
+def verify_command(source: ArchiveSource, scratch: Path | None) -> None:
     """Check that an archive is intact and can be restored.
 
     This command reads every file in the archive at URL and restores the data into a temporary directory. All clusters
@@ -71,7 +71,7 @@ def verify_command(source: Source, scratch: Path | None) -> None:
     from zetcd.backup.verify import gaps_between, verify  # noqa: PLC0415
 
     def verify_one(prefix: str, archive: StoredArchive) -> None:
-        with progress_shown() as progress:
+        with show_progress() as progress:
             proved = verify(archive, scratch, progress)
         for each in proved:
             click.echo(
@@ -79,12 +79,14 @@ def verify_command(source: Source, scratch: Path | None) -> None:
                 f"revision matched the member's at {each.compared} points in the log"
             )
         for first, last in gaps_between(proved):
-            note(f"{prefix}the archive has a gap: entries {first} to {last} cannot be restored")
+            print_note(
+                f"{prefix}the archive has a gap: entries {first} to {last} cannot be restored"
+            )
 
     for_each(source.archives(), verify_one)
 
 
-@click.command("prove", cls=WithConnection)
+@click.command("prove", cls=ConnectedCommand)
 @click.argument("url")
 @SCRATCH
 @click.option(
@@ -101,8 +103,10 @@ def verify_command(source: Source, scratch: Path | None) -> None:
     type=click.Path(path_type=Path, dir_okay=False),
     help="Write the result to this node_exporter metrics file (for example, …/zetcd.prom).",
 )
-@reading
-def prove_command(source: Source, scratch: Path | None, wait: str, file: Path | None) -> None:
+@with_archive_options
+def prove_command(
+    source: ArchiveSource, scratch: Path | None, wait: str, file: Path | None
+) -> None:
     """Compare a trial restore with the running cluster.
 
     This command restores the latest state from the archive at URL. It exits with code 0 if the restored keys match the
@@ -112,16 +116,16 @@ def prove_command(source: Source, scratch: Path | None, wait: str, file: Path | 
     If --identity is the recovery file from zetcd init, only the disk keys that are stored in the archive are used,
     because a restore would have no others.
     """
-    from zetcd.backup.mark import present_of  # noqa: PLC0415
-    from zetcd.backup.prove import Live, recording, write_metrics  # noqa: PLC0415
+    from zetcd.backup.mark import current_position  # noqa: PLC0415
+    from zetcd.backup.prove import LiveCluster, proof_recorder, write_metrics  # noqa: PLC0415
 
-    patience = duration_of(wait, "--wait")
+    timeout = duration_of(wait, "--wait")
     with running_cluster() as client:
-        revision, _ = present_of(client)
-        live = Live(revision, lambda at: client.hash_kv(at, timeout=_HASH_SECONDS), patience)
+        revision, _ = current_position(client)
+        live = LiveCluster(revision, lambda at: client.hash_kv(at, timeout=_HASH_SECONDS), timeout)
         archive = source.archive_of(client)
         try:
-            with recording(archive, note) as record, progress_shown() as progress:
+            with proof_recorder(archive, print_note) as record, show_progress() as progress:
                 proof = record(_prove_as_restore(source, archive, live, scratch, progress))
         except (CorruptArchive, NotArchived):
             if file is not None:
@@ -133,7 +137,11 @@ def prove_command(source: Source, scratch: Path | None, wait: str, file: Path | 
 
 
 def _prove_as_restore(
-    source: Source, archive: StoredArchive, live: Live, scratch: Path | None, progress: Progress
+    source: ArchiveSource,
+    archive: StoredArchive,
+    live: LiveCluster,
+    scratch: Path | None,
+    progress: Progress,
 ) -> Proof:
     """Run a trial restore. With a recovery file, use nothing that ``zetcd init --restore`` would lack."""
     from zetcd.backup.prove import prove  # noqa: PLC0415
@@ -143,7 +151,7 @@ def _prove_as_restore(
     if not url:
         return prove(archive, live, scratch, progress)
     if url != destination_of(source.url):
-        note(
+        print_note(
             f"the recovery file points to {url}. To restore from this archive, pass --archive {source.url} to "
             "zetcd init --restore"
         )

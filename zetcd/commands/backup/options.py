@@ -26,10 +26,10 @@ from zetcd.errors import (
 )
 
 if TYPE_CHECKING:
-    from zetcd.backup.catalog import Named
+    from zetcd.backup.catalog import NamedArchive
     from zetcd.backup.inspect import KeyRange
-    from zetcd.backup.points import RestorePoint, Target
-    from zetcd.backup.repository import Keys, StoredArchive
+    from zetcd.backup.points import RestorePoint, RestoreTarget
+    from zetcd.backup.repository import ArchiveKeys, StoredArchive
     from zetcd.backup.stores.object_store import ObjectStore
     from zetcd.client import Client
     from zetcd.common.scalars import Index, Revision
@@ -95,13 +95,13 @@ KEEP_WEEKLY: Final = click.option(
 )
 
 
-def note(text: str) -> None:
+def print_note(text: str) -> None:
     """Print a note to stderr, so that it does not mix with the command's output."""
     if text:
         click.echo(f"Note: {text}", err=True)
 
 
-class Source(NamedTuple):
+class ArchiveSource(NamedTuple):
     """The archive location and keys specified on the command line."""
 
     url: str
@@ -116,17 +116,17 @@ class Source(NamedTuple):
 
         return open_store(self.url, field, may_ask_metadata=self.may_ask_metadata)
 
-    def keys(self, recipients: tuple[str, ...] = ()) -> Keys:
+    def keys(self, recipients: tuple[str, ...] = ()) -> ArchiveKeys:
         """Return the keys used to decrypt the archive and to encrypt data for ``recipients``."""
-        from zetcd.backup.repository import Keys  # noqa: PLC0415
+        from zetcd.backup.repository import ArchiveKeys  # noqa: PLC0415
 
-        keys = Keys(disk_key_file=str(self.disk_key_file or ""))
+        keys = ArchiveKeys(disk_key_file=str(self.disk_key_file or ""))
         if not recipients and self.identity is None:
             return keys
-        with needing_age():
-            from zetcd.backup.stores.age_keys import Identities, sealing_for  # noqa: PLC0415
+        with require_age():
+            from zetcd.backup.stores.age_keys import Identities, encryptor_for  # noqa: PLC0415
         return keys._replace(
-            seal=sealing_for(recipients) if recipients else None,
+            seal=encryptor_for(recipients) if recipients else None,
             recipients=tuple(sorted(set(recipients))),
             unseal=None if self.identity is None else Identities(self.identity).unseal,
         )
@@ -135,13 +135,13 @@ class Source(NamedTuple):
         """Open the archive selected by the command-line options."""
         from zetcd.backup.catalog import newest_history  # noqa: PLC0415
 
-        return newest_history(self.archives(), self.url, note)
+        return newest_history(self.archives(), self.url, print_note)
 
-    def archives(self) -> list[Named]:
+    def archives(self) -> list[NamedArchive]:
         """Open all archives, or only those that match ``--cluster``."""
-        from zetcd.backup.catalog import archives_in, selected  # noqa: PLC0415
+        from zetcd.backup.catalog import archives_in, select_archives  # noqa: PLC0415
 
-        found = selected(archives_in(self.store(), self.keys()), self.url, self.cluster)
+        found = select_archives(archives_in(self.store(), self.keys()), self.url, self.cluster)
         for each in found:
             self._complete_keys(each.archive)
         return found
@@ -175,17 +175,17 @@ class Source(NamedTuple):
         if self.cluster:
             return self.archive()
         archive = archive_of(client, self.store(), self.url, self.keys())
-        archive.note = note
+        archive.note = print_note
         self._complete_keys(archive)
         return archive
 
-    def of(self, client: Client) -> Source:
+    def archive_for_client(self, client: Client) -> ArchiveSource:
         """Select the archive for the cluster that ``client`` is connected to, unless ``--cluster`` overrides it."""
         return self._replace(cluster=self.cluster or f"{client.cluster_id:x}")
 
 
-def reading(command: Callable[..., None]) -> Callable[..., None]:
-    """Add options for selecting an archive and its keys, and pass their values to the command as a `Source`."""
+def with_archive_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Add options for selecting an archive and its keys, and pass their values to the command as a `ArchiveSource`."""
 
     @wraps(command)
     def with_source(
@@ -196,13 +196,13 @@ def reading(command: Callable[..., None]) -> Callable[..., None]:
         may_ask_metadata: bool,
         **more: object,
     ) -> None:
-        with refusing():
-            command(Source(url, cluster, identity, disk_key_file, may_ask_metadata), **more)
+        with exit_on_error():
+            command(ArchiveSource(url, cluster, identity, disk_key_file, may_ask_metadata), **more)
 
     return CLUSTER(IDENTITY(DISK_KEYS(METADATA(with_source))))
 
 
-def for_each(archives: list[Named], work: Callable[[str, StoredArchive], None]) -> None:
+def for_each(archives: list[NamedArchive], work: Callable[[str, StoredArchive], None]) -> None:
     """Call ``work`` for each archive, passing an output prefix and the archive.
 
     If one call fails, continue with the remaining archives.
@@ -223,9 +223,9 @@ def for_each(archives: list[Named], work: Callable[[str, StoredArchive], None]) 
 
 def duration_of(text: str | None, field: str) -> float:
     """Convert a duration option to seconds, or return 0 if the option was omitted."""
-    from zetcd.backup.typed_times import typed_duration  # noqa: PLC0415
+    from zetcd.backup.typed_times import parse_user_duration  # noqa: PLC0415
 
-    return 0.0 if text is None else typed_duration(text, field)
+    return 0.0 if text is None else parse_user_duration(text, field)
 
 
 def retention_of(keep: str | None, daily: int, weekly: int) -> Retention | None:
@@ -253,7 +253,7 @@ def _cleaning_up_on_sigterm() -> Iterator[None]:
 
 
 @contextmanager
-def refusing() -> Iterator[None]:
+def exit_on_error() -> Iterator[None]:
     """Report errors as one-line messages, and exit with the corresponding exit code."""
     try:
         with _cleaning_up_on_sigterm():
@@ -297,7 +297,7 @@ def running_cluster() -> Iterator[Client]:
         cli.close()
 
 
-class WithConnection(click.Command):
+class ConnectedCommand(click.Command):
     """A command that accepts zetcdctl's connection flags. The flags are created lazily."""
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:
@@ -320,7 +320,7 @@ TO_MARK: Final = click.option(
 PREFIX: Final = click.option("--prefix", is_flag=True, help="Select all keys that start with KEY.")
 
 
-def keys_named(key: str, *, is_prefix: bool) -> KeyRange:
+def selected_keys(key: str, *, is_prefix: bool) -> KeyRange:
     """Return the key range selected by a key or prefix argument."""
     from zetcd.backup.inspect import KeyRange  # noqa: PLC0415
     from zetcd.client.requests import prefix_end  # noqa: PLC0415
@@ -331,10 +331,12 @@ def keys_named(key: str, *, is_prefix: bool) -> KeyRange:
     return KeyRange(start, prefix_end(start) if is_prefix else b"")
 
 
-def target_of(end: str, points: dict[str, int | str | None], archive: StoredArchive) -> Target:
+def target_of(
+    end: str, points: dict[str, int | str | None], archive: StoredArchive
+) -> RestoreTarget:
     """Return the restore target specified by the ``--from-…`` or ``--to-…`` options."""
-    from zetcd.backup.points import Target  # noqa: PLC0415
-    from zetcd.backup.typed_times import typed_time  # noqa: PLC0415
+    from zetcd.backup.points import RestoreTarget  # noqa: PLC0415
+    from zetcd.backup.typed_times import parse_user_time  # noqa: PLC0415
 
     given = {
         each: points[each]
@@ -346,16 +348,16 @@ def target_of(end: str, points: dict[str, int | str | None], archive: StoredArch
         raise InvalidArgument(f"{names} cannot be used together")
     for name, value in given.items():
         if name.endswith("_time"):
-            return Target(wall_ms=typed_time(str(value), f"--{end}-time", time.time()))
+            return RestoreTarget(wall_ms=parse_user_time(str(value), f"--{end}-time", time.time()))
         if name.endswith("_mark"):
             mark = archive.named_point(str(value))
-            return Target(mark.revision, index=mark.index)
-        return Target(int(str(value)))
-    return Target()
+            return RestoreTarget(mark.revision, index=mark.index)
+        return RestoreTarget(int(str(value)))
+    return RestoreTarget()
 
 
 @contextmanager
-def needing_age() -> Iterator[None]:
+def require_age() -> Iterator[None]:
     """Tell the user what to install if support for age encryption is missing."""
     try:
         yield
@@ -367,13 +369,15 @@ def needing_age() -> Iterator[None]:
         ) from None
 
 
-def report_point(target: Target, point: RestorePoint, revision: Revision) -> None:
+def report_point(target: RestoreTarget, point: RestorePoint, revision: Revision) -> None:
     """Print the time and revision that ``--to-time`` resolved to, and any caveat about the restore point."""
     from zetcd.core.archive.times import exact_time_text  # noqa: PLC0415
 
     if target.wall_ms is not None:
-        note(f"--to-time {exact_time_text(target.wall_ms)} corresponds to revision {revision}")
-    note(point.note)
+        print_note(
+            f"--to-time {exact_time_text(target.wall_ms)} corresponds to revision {revision}"
+        )
+    print_note(point.note)
 
 
 def _logged_progress() -> Callable[[Index], None]:
@@ -383,13 +387,13 @@ def _logged_progress() -> Callable[[Index], None]:
         nonlocal due
         if time.monotonic() >= due:
             due = time.monotonic() + _PROGRESS_SECONDS
-            note(f"reading the archive: {f'entry {index}' if index else 'base backup'}")
+            print_note(f"reading the archive: {f'entry {index}' if index else 'base backup'}")
 
     return report
 
 
 @contextmanager
-def progress_shown() -> Iterator[Callable[[Index], None]]:
+def show_progress() -> Iterator[Callable[[Index], None]]:
     """Show replay progress as a live status line on a terminal, or as periodic messages otherwise."""
     if not sys.stderr.isatty():
         yield _logged_progress()

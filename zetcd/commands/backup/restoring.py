@@ -16,15 +16,15 @@ from zetcd.commands.backup.options import (
     TO_MARK,
     TO_REVISION,
     TO_TIME,
-    Source,
-    WithConnection,
-    keys_named,
-    note,
-    progress_shown,
-    reading,
+    ArchiveSource,
+    ConnectedCommand,
+    print_note,
     report_point,
     running_cluster,
+    selected_keys,
+    show_progress,
     target_of,
+    with_archive_options,
 )
 from zetcd.commands.zetcdutl.new_member import bump_of, how_to_start, member_of, member_options
 from zetcd.errors import InvalidArgument
@@ -32,7 +32,7 @@ from zetcd.errors import InvalidArgument
 if TYPE_CHECKING:
     from zetcd.backup.inspect import KeyRange
     from zetcd.backup.repository import StoredArchive
-    from zetcd.backup.revert import Reverted
+    from zetcd.backup.revert import RevertResult
     from zetcd.common.scalars import Revision
     from zetcd.messages.kv import KeyValue
 
@@ -52,9 +52,9 @@ _Points = dict[str, int | str | None]
 @click.option(
     "--json", "is_json", is_flag=True, help="Print each change as JSON, including the value."
 )
-@reading
+@with_archive_options
 def log_command(
-    source: Source, wanted: str, *, prefix: bool, is_json: bool, **points: int | str | None
+    source: ArchiveSource, wanted: str, *, prefix: bool, is_json: bool, **points: int | str | None
 ) -> None:
     """Show the archived change history of KEY. If KEY is omitted, show changes to all keys.
 
@@ -63,10 +63,10 @@ def log_command(
     from zetcd.backup.inspect import changes  # noqa: PLC0415
     from zetcd.common.go_text import quote  # noqa: PLC0415
 
-    archive, keys = source.archive(), keys_named(wanted, is_prefix=prefix)
+    archive, keys = source.archive(), selected_keys(wanted, is_prefix=prefix)
     since, until = (target_of(end, points, archive) for end in ("from", "to"))
-    with progress_shown() as progress:
-        for each in changes(archive, since, until, keys, progress, note=note):
+    with show_progress() as progress:
+        for each in changes(archive, since, until, keys, progress, note=print_note):
             if is_json:
                 click.echo(_json(each.event.kv, time=each.time, is_delete=each.is_delete))
             else:
@@ -88,9 +88,9 @@ def log_command(
     is_flag=True,
     help="Print a transaction that you can pipe to zetcdctl txn to restore the keys.",
 )
-@reading
+@with_archive_options
 def get_command(
-    source: Source,
+    source: ArchiveSource,
     wanted: str,
     *,
     prefix: bool,
@@ -99,7 +99,7 @@ def get_command(
     **points: int | str | None,
 ) -> None:
     """Show the value of KEY at a given revision or time. If KEY is omitted, show all keys."""
-    with _keys_at(source, points, keys_named(wanted, is_prefix=prefix)) as found:
+    with _keys_at(source, points, selected_keys(wanted, is_prefix=prefix)) as found:
         if is_txn:
             _print_txn(found)
             return
@@ -108,7 +108,9 @@ def get_command(
 
 
 @contextmanager
-def _keys_at(source: Source, points: _Points, keys: KeyRange) -> Iterator[Iterator[KeyValue]]:
+def _keys_at(
+    source: ArchiveSource, points: _Points, keys: KeyRange
+) -> Iterator[Iterator[KeyValue]]:
     from zetcd.backup.inspect import keys_at  # noqa: PLC0415
     from zetcd.backup.points import find  # noqa: PLC0415
 
@@ -116,7 +118,7 @@ def _keys_at(source: Source, points: _Points, keys: KeyRange) -> Iterator[Iterat
     target = target_of("to", points, archive)
     point = find(archive, target)
     with ExitStack() as opened:
-        with progress_shown() as progress:
+        with show_progress() as progress:
             revision, found = opened.enter_context(keys_at(archive, point, keys, progress))
         report_point(target, point, revision)
         yield found
@@ -133,13 +135,13 @@ def _print_txn(found: Iterable[KeyValue]) -> None:
         count += 1
         click.echo(f"put -- {quote(each.key)} {quote(each.value)}")
         if each.lease:
-            note(
+            print_note(
                 f"{quote(each.key)} was attached to a lease, but will never expire if you restore it with this "
                 "transaction"
             )
     click.echo("\n")
     if count > TXN_OPS:
-        note(
+        print_note(
             f"a transaction can write at most {TXN_OPS} keys; use zetcd backup revert, which splits the keys "
             "across multiple transactions"
         )
@@ -153,7 +155,7 @@ def _json(kv: KeyValue, **more: object) -> str:
     return msgspec.json.encode(fields | more).decode()
 
 
-@click.command("revert", cls=WithConnection)
+@click.command("revert", cls=ConnectedCommand)
 @click.argument("url")
 # This parameter cannot be named "key", because that would clash with the --key option.
 @click.argument("wanted", metavar="KEY", default="")
@@ -178,9 +180,9 @@ def _json(kv: KeyValue, **more: object) -> str:
     is_flag=True,
     help="Write the keys to the cluster. Without this flag, the command only counts them.",
 )
-@reading
+@with_archive_options
 def revert_command(  # noqa: PLR0913 - one for each option
-    source: Source,
+    source: ArchiveSource,
     wanted: str,
     *,
     prefix: bool,
@@ -211,13 +213,15 @@ def revert_command(  # noqa: PLR0913 - one for each option
         )
     with running_cluster() as client:
         client.status()
-        with _keys_at(source.of(client), points, keys_named(wanted, is_prefix=prefix)) as old:
+        with _keys_at(
+            source.archive_for_client(client), points, selected_keys(wanted, is_prefix=prefix)
+        ) as old:
             options = RevertOptions(overwrite, leased_keys, writes=yes)
             done = revert(client, old, options, lambda key, how: click.echo(f"{quote(key)} {how}"))
     _print_reverted(done, is_written=yes)
 
 
-def _print_reverted(done: Reverted, *, is_written: bool) -> None:
+def _print_reverted(done: RevertResult, *, is_written: bool) -> None:
     if is_written:
         click.echo(f"Keys restored: {done.written}")
     else:
@@ -230,7 +234,7 @@ def _print_reverted(done: Reverted, *, is_written: bool) -> None:
     if done.skipped:
         click.echo(f"Keys skipped because they had a lease: {done.skipped}; see --leased-keys")
     if not any(done):
-        note(
+        print_note(
             "no matching key existed at the restore point: run zetcd backup log to see the key's history"
         )
 
@@ -241,8 +245,8 @@ def _print_reverted(done: Reverted, *, is_written: bool) -> None:
 @TO_REVISION
 @TO_TIME
 @TO_MARK
-@reading
-def export_command(source: Source, file: Path, **points: int | str | None) -> None:
+@with_archive_options
+def export_command(source: ArchiveSource, file: Path, **points: int | str | None) -> None:
     """Export a snapshot from the archive to FILE.
 
     The snapshot can be restored with either zetcdutl or etcdutl.
@@ -256,11 +260,11 @@ def export_command(source: Source, file: Path, **points: int | str | None) -> No
     archive = source.archive()
     target = target_of("to", points, archive)
     point = find(archive, target)
-    with progress_shown() as progress:
+    with show_progress() as progress:
         revision, size = export(archive, point, file, progress)
     report_point(target, point, revision)
     if source.identity or disk_keys(archive.keys.disk_key_file) is not None:
-        note(EXPORT_NOTE)
+        print_note(EXPORT_NOTE)
     click.echo(f"Snapshot saved at {file}, {size_text(size)}")
 
 
@@ -294,9 +298,9 @@ def export_command(source: Source, file: Path, **points: int | str | None) -> No
     help="Repeat the --bump-revision increase until the restored cluster's revision is higher than that of "
     "any cluster in the archive.",
 )
-@reading
+@with_archive_options
 def restore_command(
-    source: Source,
+    source: ArchiveSource,
     to_revision: int | None,
     to_time: str | None,
     to_mark: str | None,
@@ -310,7 +314,7 @@ def restore_command(
     the restore point to use for the remaining members.
     """
     from zetcd.backup.catalog import exact_name  # noqa: PLC0415
-    from zetcd.backup.points import Target, find  # noqa: PLC0415
+    from zetcd.backup.points import RestoreTarget, find  # noqa: PLC0415
     from zetcd.backup.restore import repeated_bump, restore  # noqa: PLC0415
     from zetcd.core.archive.times import time_text  # noqa: PLC0415
 
@@ -319,7 +323,7 @@ def restore_command(
         raise InvalidArgument("--above-archive requires --bump-revision")
     if to_entry and (to_time or to_mark):
         raise InvalidArgument("--to-entry cannot be used with --to-time or --to-mark")
-    archive, above = _to_restore(source, is_above=is_above)
+    archive, above = _select_archive(source, is_above=is_above)
     points = {"to_revision": to_revision, "to_time": to_time, "to_mark": to_mark}
     target = target_of("to", points, archive)
     target = replace(target, index=to_entry or target.index)
@@ -327,13 +331,13 @@ def restore_command(
     if not member["initial_cluster_token"]:
         member["initial_cluster_token"] = f"{archive.name}-{point.token}"
     config = member_of(member)
-    with progress_shown() as progress:
+    with show_progress() as progress:
         revision = restore(archive, point, config, bump, progress, above=above)
     report_point(target, point, revision)
-    if target == Target():
+    if target == RestoreTarget():
         last_ms = archive.time_of(point.index, archive.contents())
         when = f"; the most recent change was at {time_text(last_ms)}" if last_ms else ""
-        note(f"restored the latest state in the archive{when}")
+        print_note(f"restored the latest state in the archive{when}")
     if len(config.initial_members()) > 1:
         # Print the exact restore point, because a live archive keeps changing. Its last entry and highest revision
         # advance, and a recent timestamp may later resolve to a different entry.
@@ -341,7 +345,7 @@ def restore_command(
         same += "" if point.revision is None else f" --to-revision {point.revision}"
         same += f" --bump-revision {repeated_bump(revision, bump, above)}" if is_above else ""
         instead = " and --above-archive" if is_above else ""
-        note(
+        print_note(
             f"when you restore the other members, replace any restore point options{instead} with: {same}"
         )
     click.echo(
@@ -351,15 +355,15 @@ def restore_command(
     )
 
 
-def _to_restore(source: Source, *, is_above: bool) -> tuple[StoredArchive, Revision]:
+def _select_archive(source: ArchiveSource, *, is_above: bool) -> tuple[StoredArchive, Revision]:
     """Return the selected archive and a revision threshold that the bumped revision must exceed."""
     from zetcd.backup import catalog  # noqa: PLC0415
 
     there = catalog.archives_in(source.store("--from"), source.keys())
-    found = catalog.selected(there, source.url, source.cluster)
-    archive = catalog.newest_history(found, source.url, note)
-    catalog.refuse_an_empty_start(found, source.url)
-    return archive, catalog.highest_revision(there, note) if is_above else 0
+    found = catalog.select_archives(there, source.url, source.cluster)
+    archive = catalog.newest_history(found, source.url, print_note)
+    catalog.reject_empty_start(found, source.url)
+    return archive, catalog.highest_revision(there, print_note) if is_above else 0
 
 
 COMMANDS: Final = (log_command, get_command, revert_command, export_command, restore_command)

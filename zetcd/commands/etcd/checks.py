@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.values import PEER_SCHEMES, Value, check_url
-from zetcd.config.urls import is_secure, may_lead_to_the_same, names_file, parse_initial_cluster
+from zetcd.config.urls import is_secure, is_unix_socket, may_resolve_equal, parse_initial_cluster
 
 _ELECTION_MS_MAX: Final = 50_000
 _TLS_VERSIONS: Final = ("", "TLS1.2", "TLS1.3")
@@ -63,7 +63,7 @@ def check(settings: Settings) -> None:
     _check_advertised(settings)
     _check_bootstrap(settings)
     _check_timings(settings)
-    if _is_advertising_forgotten(settings):
+    if _is_advertise_url_missing(settings):
         raise LauncherError(
             "--advertise-client-urls is required when --listen-client-urls is set explicitly"
         )
@@ -87,7 +87,7 @@ def number_of(value: Value) -> int:
 def _check_bind_urls(urls: Iterable[str]) -> None:
     for url in urls:
         host = urlsplit(url).hostname or ""
-        if names_file(url) or host == "localhost":
+        if is_unix_socket(url) or host == "localhost":
             continue
         try:
             ipaddress.ip_address(host)
@@ -105,7 +105,7 @@ def _check_advertised(settings: Settings) -> None:
     ):
         urls = urls_of(settings, name)
         for url in urls:
-            if not names_file(url) and not urlsplit(url).hostname:
+            if not is_unix_socket(url) and not urlsplit(url).hostname:
                 raise LauncherError(
                     f'--{name} "{",".join(urls)}" {form} (unexpected empty host ({url}))'
                 )
@@ -142,7 +142,7 @@ def _check_timings(settings: Settings) -> None:
         )
 
 
-def _is_advertising_forgotten(settings: Settings) -> bool:
+def _is_advertise_url_missing(settings: Settings) -> bool:
     """Return whether ``advertise-client-urls`` is missing.
 
     Setting ``listen-client-urls`` with a flag or environment variable clears the default for ``advertise-client-urls``.
@@ -218,7 +218,7 @@ def check_initial_cluster(settings: Settings) -> None:
             f'couldn\'t find local name "{name}" in the initial cluster configuration'
         )
     advertised = urls_of(settings, "initial-advertise-peer-urls")
-    if may_lead_to_the_same(own, advertised):
+    if may_resolve_equal(own, advertised):
         return
     missing = sorted(set(own) - set(advertised))
     if missing:

@@ -9,7 +9,7 @@ import click
 from zetcd.commands.lean_start import import_structlog_without_rich
 
 
-class _Unparsed(click.Command):
+class _RawArgsCommand(click.Command):
     """A command that parses its own arguments, because etcd's flags follow Go's syntax rather than click's."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -19,7 +19,7 @@ class _Unparsed(click.Command):
 
 
 @click.command(
-    "etcd", cls=_Unparsed, add_help_option=False, short_help="Run a node using etcd's flags."
+    "etcd", cls=_RawArgsCommand, add_help_option=False, short_help="Run a node using etcd's flags."
 )
 def etcd_command(arguments: tuple[str, ...]) -> None:
     """Run a node using etcd's configuration options.

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from zetcd.commands.etcd.flags import ACCEPTED, OWN_SETTINGS, Flag, Kind
+from zetcd.commands.etcd.flags import ACCEPTED, OWN_SETTINGS, Flag, FlagType
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.values import Value, parse, parse_bool
 
@@ -28,7 +28,7 @@ class UsageError(Exception):
     """
 
 
-class HelpWanted(Exception):
+class HelpRequested(Exception):
     """Raised when the user requests the help text."""
 
 
@@ -61,9 +61,9 @@ def _take_flag(argument: str, rest: list[str]) -> tuple[str, Value]:
     flag = ACCEPTED.get(name)
     if flag is None:
         if name in ("help", "h"):
-            raise HelpWanted
+            raise HelpRequested
         raise UsageError(f"flag provided but not defined: -{name}")
-    if flag.kind is Kind.BOOL:
+    if flag.kind is FlagType.BOOL:
         return name, _boolean(name, text) if equals else True
     if not equals:
         if not rest:
@@ -91,7 +91,7 @@ def variable_of(flag: str) -> str:
     return PREFIX + flag.upper().replace("-", "_")
 
 
-class Shadowed(LauncherError):
+class ShadowedVariable(LauncherError):
     """Raised when a setting is specified both as a flag and as an environment variable."""
 
     def __init__(self, variable: str) -> None:
@@ -125,7 +125,7 @@ def add_environment(settings: Settings, environment: Mapping[str, str]) -> dict[
         used[variable] = text
     for variable in environment:
         if variable in on_command_line:
-            raise Shadowed(variable)
+            raise ShadowedVariable(variable)
     return used
 
 

@@ -11,7 +11,7 @@ from typing import Final
 
 import yaml
 
-from zetcd.commands.etcd.flags import ACCEPTED, LISTS, Flag, Kind
+from zetcd.commands.etcd.flags import ACCEPTED, LISTS, Flag, FlagType
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.values import Value, parse, seconds_of_nanoseconds
 
@@ -122,13 +122,13 @@ def _set(settings: Settings, name: str, key: str, value: object) -> None:
 
 def _value(flag: Flag, key: str, value: object) -> Value:
     """Convert a YAML value to a flag value. The YAML value must have the type that etcd's decoder expects."""
-    if isinstance(value, str) and flag.kind not in (Kind.STRING, *LISTS):
+    if isinstance(value, str) and flag.kind not in (FlagType.STRING, *LISTS):
         value = go_scalar(value)
     if value is False and "off" in flag.choices:
         # YAML parses an unquoted "off" as false.
         return "off"
     if isinstance(value, bool):
-        if flag.kind is not Kind.BOOL:
+        if flag.kind is not FlagType.BOOL:
             raise _mismatch(key, "bool", flag)
         return value
     if isinstance(value, float) and value.is_integer():
@@ -137,7 +137,7 @@ def _value(flag: Flag, key: str, value: object) -> Value:
         return _number(flag, key, value)
     if isinstance(value, list) and flag.kind in LISTS:
         return tuple(map(str, value))
-    if isinstance(value, str) and flag.kind in (Kind.STRING, *LISTS):
+    if isinstance(value, str) and flag.kind in (FlagType.STRING, *LISTS):
         try:
             return parse(flag, value)
         except ValueError as error:
@@ -146,9 +146,9 @@ def _value(flag: Flag, key: str, value: object) -> Value:
 
 
 def _number(flag: Flag, key: str, value: int) -> Value:
-    if flag.kind is Kind.DURATION:
+    if flag.kind is FlagType.DURATION:
         return seconds_of_nanoseconds(value)
-    if flag.kind not in (Kind.INT, Kind.UINT, Kind.UINT32):
+    if flag.kind not in (FlagType.INT, FlagType.UINT, FlagType.UINT32):
         raise _mismatch(key, "number", flag)
     try:
         return parse(flag, str(value))
@@ -157,15 +157,15 @@ def _number(flag: Flag, key: str, value: int) -> Value:
 
 
 _GO_TYPES: Final = {
-    Kind.STRING: "string",
-    Kind.BOOL: "bool",
-    Kind.INT: "int64",
-    Kind.UINT: "uint",
-    Kind.UINT32: "uint32",
-    Kind.DURATION: "time.Duration",
-    Kind.URLS: "string",
-    Kind.PEER_URLS: "string",
-    Kind.STRINGS: "string",
+    FlagType.STRING: "string",
+    FlagType.BOOL: "bool",
+    FlagType.INT: "int64",
+    FlagType.UINT: "uint",
+    FlagType.UINT32: "uint32",
+    FlagType.DURATION: "time.Duration",
+    FlagType.URLS: "string",
+    FlagType.PEER_URLS: "string",
+    FlagType.STRINGS: "string",
 }
 
 
@@ -206,7 +206,7 @@ _Loader.yaml_implicit_resolvers = {
 _Loader.add_implicit_resolver(_FLOAT, re.compile(r"[-+]?[0-9]+[eE][-+]?[0-9]+$"), "-+0123456789")
 
 
-def _untagged(loader: _Loader, _tag: str, node: yaml.Node) -> object:
+def _ignore_tag(loader: _Loader, _tag: str, node: yaml.Node) -> object:
     """Ignore an unknown YAML tag, as Go's decoder does."""
     if isinstance(node, yaml.MappingNode):
         return loader.construct_mapping(node, deep=True)
@@ -215,7 +215,7 @@ def _untagged(loader: _Loader, _tag: str, node: yaml.Node) -> object:
     return node.value
 
 
-_Loader.add_multi_constructor("!", _untagged)
+_Loader.add_multi_constructor("!", _ignore_tag)
 
 
 def go_scalar(text: str) -> bool | int | float | str:

@@ -28,7 +28,7 @@ def main(arguments: Sequence[str]) -> NoReturn:
         if found.is_bitnami:
             bitnami.add_defaults(settings)
         mounts = volumes.mounts_of(Path("/proc/self/mountinfo").read_bytes())
-        volumes.place_data(settings, mounts, is_bitnami=found.is_bitnami)
+        volumes.choose_data_dir(settings, mounts, is_bitnami=found.is_bitnami)
         config = running.configure(settings, found.environment)
         volumes.refuse_etcd_volume(config)
     if found.password:

@@ -12,7 +12,7 @@ from enum import Enum
 from typing import Final
 
 
-class Kind(Enum):
+class FlagType(Enum):
     """The type of a flag's value."""
 
     STRING = "text"
@@ -34,7 +34,7 @@ class Kind(Enum):
 #: The name of the flag used to pass zetcd-specific settings.
 OWN_SETTINGS: Final = "zetcd-set"
 #: The flag types whose values are tuples of strings.
-LISTS: Final = (Kind.URLS, Kind.PEER_URLS, Kind.STRINGS)
+LISTS: Final = (FlagType.URLS, FlagType.PEER_URLS, FlagType.STRINGS)
 
 
 class Treatment(Enum):
@@ -50,7 +50,7 @@ class Flag:
     """Describes an etcd 3.6 flag."""
 
     name: str
-    kind: Kind
+    kind: FlagType
     #: The default value in etcd, as a string.
     default: str
     section: str
@@ -69,10 +69,10 @@ class _Table:
         self.flags: list[Flag] = []
         self.section = ""
 
-    def acted(
+    def supported(
         self,
         name: str,
-        kind: Kind,
+        kind: FlagType,
         default: str = "",
         *,
         key: str | None = None,
@@ -84,22 +84,22 @@ class _Table:
         self.flags.append(Flag(name, kind, default, self.section, treatment, where, note, choices))
 
     def ignored(
-        self, name: str, kind: Kind, default: str, note: str, choices: tuple[str, ...] = ()
+        self, name: str, kind: FlagType, default: str, note: str, choices: tuple[str, ...] = ()
     ) -> None:
         self.flags.append(
             Flag(name, kind, default, self.section, Treatment.IGNORED, "", note, choices)
         )
 
     def refused(
-        self, name: str, kind: Kind, default: str, note: str, choices: tuple[str, ...] = ()
+        self, name: str, kind: FlagType, default: str, note: str, choices: tuple[str, ...] = ()
     ) -> None:
         self.flags.append(
             Flag(name, kind, default, self.section, Treatment.REFUSED, "", note, choices)
         )
 
 
-_STRING, _BOOL, _INT, _UINT = Kind.STRING, Kind.BOOL, Kind.INT, Kind.UINT
-_DURATION, _URLS, _STRINGS = Kind.DURATION, Kind.URLS, Kind.STRINGS
+_STRING, _BOOL, _INT, _UINT = FlagType.STRING, FlagType.BOOL, FlagType.INT, FlagType.UINT
+_DURATION, _URLS, _STRINGS = FlagType.DURATION, FlagType.URLS, FlagType.STRINGS
 
 _NO_DISCOVERY: Final = (
     "zetcd does not support discovery, so the members would be unable to find each other"
@@ -112,11 +112,11 @@ _PEER: Final = "peer-transport-security."
 
 def _member(table: _Table) -> None:
     table.section = "Member"
-    table.acted("name", _STRING, "default")
-    table.acted("data-dir", _STRING, note="defaults to NAME.etcd")
-    table.acted("wal-dir", _STRING)
-    table.acted("snapshot-count", _UINT, "10000")
-    table.acted("snapshot-catchup-entries", _UINT, "5000")
+    table.supported("name", _STRING, "default")
+    table.supported("data-dir", _STRING, note="defaults to NAME.etcd")
+    table.supported("wal-dir", _STRING)
+    table.supported("snapshot-count", _UINT, "10000")
+    table.supported("snapshot-catchup-entries", _UINT, "5000")
     table.ignored(
         "max-snapshots",
         _UINT,
@@ -129,25 +129,25 @@ def _member(table: _Table) -> None:
         "5",
         "write-ahead log files are removed once they are covered by checkpoints",
     )
-    table.acted("heartbeat-interval", _UINT, "100")
-    table.acted("election-timeout", _UINT, "1000")
-    table.acted("initial-election-tick-advance", _BOOL, "true")
-    table.acted(
+    table.supported("heartbeat-interval", _UINT, "100")
+    table.supported("election-timeout", _UINT, "1000")
+    table.supported("initial-election-tick-advance", _BOOL, "true")
+    table.supported(
         "listen-peer-urls",
-        Kind.PEER_URLS,
+        FlagType.PEER_URLS,
         "http://localhost:2380",
         note="members communicate over ZeroMQ, using TLS for https URLs; every member of the cluster must "
         "run zetcd",
     )
-    table.acted("listen-client-urls", _URLS, "http://localhost:2379")
-    table.acted("listen-client-http-urls", _URLS)
-    table.acted("listen-metrics-urls", _URLS)
-    table.acted("max-txn-ops", _UINT, "128")
-    table.acted("max-request-bytes", _UINT, "1572864", note="must be at most 32 MiB")
-    table.acted("max-concurrent-streams", Kind.UINT32, "4294967295")
-    table.acted("grpc-keepalive-min-time", _DURATION, "5s")
-    table.acted("grpc-keepalive-interval", _DURATION, "2h0m0s")
-    table.acted("grpc-keepalive-timeout", _DURATION, "20s")
+    table.supported("listen-client-urls", _URLS, "http://localhost:2379")
+    table.supported("listen-client-http-urls", _URLS)
+    table.supported("listen-metrics-urls", _URLS)
+    table.supported("max-txn-ops", _UINT, "128")
+    table.supported("max-request-bytes", _UINT, "1572864", note="must be at most 32 MiB")
+    table.supported("max-concurrent-streams", FlagType.UINT32, "4294967295")
+    table.supported("grpc-keepalive-min-time", _DURATION, "5s")
+    table.supported("grpc-keepalive-interval", _DURATION, "2h0m0s")
+    table.supported("grpc-keepalive-timeout", _DURATION, "20s")
     table.ignored("socket-reuse-port", _BOOL, "false", "members cannot share a port")
     table.ignored("socket-reuse-address", _BOOL, "false", "listeners always use SO_REUSEADDR")
     table.ignored(
@@ -162,23 +162,23 @@ def _member(table: _Table) -> None:
         "5s",
         "dead connections are detected by heartbeats within 3 s",
     )
-    table.acted("quota-backend-bytes", _INT, "0")
+    table.supported("quota-backend-bytes", _INT, "0")
     table.ignored("backend-bbolt-freelist-type", _STRING, "map", _NO_BBOLT)
     table.ignored("backend-batch-interval", _DURATION, "0s", _NO_BBOLT)
     table.ignored("backend-batch-limit", _INT, "0", _NO_BBOLT)
     table.ignored(
         "memory-mlock", _BOOL, "false", "memory is not locked, so pages may be swapped out"
     )
-    table.acted("max-learners", _INT, "1")
+    table.supported("max-learners", _INT, "1")
 
 
 def _clustering(table: _Table) -> None:
     table.section = "Clustering"
-    table.acted("initial-advertise-peer-urls", Kind.PEER_URLS, "http://localhost:2380")
-    table.acted("initial-cluster", _STRING, "default=http://localhost:2380")
-    table.acted("initial-cluster-state", _STRING, "new", choices=("new", "existing"))
-    table.acted("initial-cluster-token", _STRING, "etcd-cluster")
-    table.acted("advertise-client-urls", _URLS, "http://localhost:2379")
+    table.supported("initial-advertise-peer-urls", FlagType.PEER_URLS, "http://localhost:2380")
+    table.supported("initial-cluster", _STRING, "default=http://localhost:2380")
+    table.supported("initial-cluster-state", _STRING, "new", choices=("new", "existing"))
+    table.supported("initial-cluster-token", _STRING, "etcd-cluster")
+    table.supported("advertise-client-urls", _URLS, "http://localhost:2379")
     for name in (
         "discovery-token",
         "discovery-srv",
@@ -208,10 +208,10 @@ def _clustering(table: _Table) -> None:
         "zetcd does not have a v2 proxy; in a configuration file, this key is ignored with a warning",
         choices=("exit", "proxy"),
     )
-    table.acted("strict-reconfig-check", _BOOL, "true")
-    table.acted("pre-vote", _BOOL, "true")
-    table.acted("auto-compaction-retention", _STRING, "0")
-    table.acted("auto-compaction-mode", _STRING, "periodic")
+    table.supported("strict-reconfig-check", _BOOL, "true")
+    table.supported("pre-vote", _BOOL, "true")
+    table.supported("auto-compaction-retention", _STRING, "0")
+    table.supported("auto-compaction-mode", _STRING, "periodic")
     table.ignored(
         "v2-deprecation",
         _STRING,
@@ -224,81 +224,83 @@ def _clustering(table: _Table) -> None:
 def _security(table: _Table) -> None:
     table.section = "Security"
     for name in ("cert-file", "key-file"):
-        table.acted(name, _STRING, key=_CLIENT + name, note="the file is reloaded when it changes")
+        table.supported(
+            name, _STRING, key=_CLIENT + name, note="the file is reloaded when it changes"
+        )
     for name in ("client-cert-file", "client-key-file"):
         table.ignored(name, _STRING, "", "zetcd never connects to its own client port")
-    table.acted(
+    table.supported(
         "trusted-ca-file",
         _STRING,
         key=_CLIENT + "trusted-ca-file",
         note="if set, clients must present a certificate",
     )
-    table.acted("client-crl-file", _STRING, key=_CLIENT + "client-crl-file")
-    table.acted("client-cert-auth", _BOOL, "false", key=_CLIENT + "client-cert-auth")
-    table.acted("client-cert-allowed-hostname", _STRINGS, key=_CLIENT + "allowed-hostname")
-    table.acted("auto-tls", _BOOL, "false", key=_CLIENT + "auto-tls")
+    table.supported("client-crl-file", _STRING, key=_CLIENT + "client-crl-file")
+    table.supported("client-cert-auth", _BOOL, "false", key=_CLIENT + "client-cert-auth")
+    table.supported("client-cert-allowed-hostname", _STRINGS, key=_CLIENT + "allowed-hostname")
+    table.supported("auto-tls", _BOOL, "false", key=_CLIENT + "auto-tls")
     for name in ("cert-file", "key-file", "client-cert-file", "client-key-file"):
-        table.acted(
+        table.supported(
             f"peer-{name}", _STRING, key=_PEER + name, note="the file is reloaded when it changes"
         )
-    table.acted(
+    table.supported(
         "peer-trusted-ca-file",
         _STRING,
         key=_PEER + "trusted-ca-file",
         note="if set, peers must present a certificate",
     )
-    table.acted("peer-crl-file", _STRING, key=_PEER + "client-crl-file")
+    table.supported("peer-crl-file", _STRING, key=_PEER + "client-crl-file")
     for name in ("client-cert-auth", "auto-tls", "skip-client-san-verification"):
-        table.acted(f"peer-{name}", _BOOL, "false", key=_PEER + name)
+        table.supported(f"peer-{name}", _BOOL, "false", key=_PEER + name)
     for name in ("cn", "hostname"):
-        table.acted(f"peer-cert-allowed-{name}", _STRINGS, key=f"{_PEER}allowed-{name}")
-    table.acted("self-signed-cert-validity", _UINT, "1", note="years")
-    table.acted(
+        table.supported(f"peer-cert-allowed-{name}", _STRINGS, key=f"{_PEER}allowed-{name}")
+    table.supported("self-signed-cert-validity", _UINT, "1", note="years")
+    table.supported(
         "cipher-suites",
         _STRINGS,
         note="accepts Go's cipher suite names and applies to TLS versions up to 1.2. RC4 and 3DES suites "
         "are ignored with a warning",
     )
-    table.acted("tls-min-version", _STRING, "TLS1.2")
-    table.acted("tls-max-version", _STRING)
-    table.acted("cors", _STRINGS, "*")
-    table.acted("host-whitelist", _STRINGS, "*")
+    table.supported("tls-min-version", _STRING, "TLS1.2")
+    table.supported("tls-max-version", _STRING)
+    table.supported("cors", _STRINGS, "*")
+    table.supported("host-whitelist", _STRINGS, "*")
     table.section = "Auth"
-    table.acted(
+    table.supported(
         "auth-token",
         _STRING,
         "simple",
         note="key files are reloaded automatically; the pub-key file can contain multiple keys",
     )
-    table.acted("bcrypt-cost", _UINT, "10")
-    table.acted("auth-token-ttl", _UINT, "300", note="0 = 300")
+    table.supported("bcrypt-cost", _UINT, "10")
+    table.supported("auth-token-ttl", _UINT, "300", note="0 = 300")
 
 
 def _observation(table: _Table) -> None:
     table.section = "Profiling and monitoring"
-    table.acted(
+    table.supported(
         "enable-pprof",
         _BOOL,
         "false",
         note="/debug/pprof serves instructions for profiling a process",
     )
-    table.acted("metrics", _STRING, "basic", note="must be basic or extensive")
+    table.supported("metrics", _STRING, "basic", note="must be basic or extensive")
     table.ignored("enable-distributed-tracing", _BOOL, "false", _NO_TRACING)
     table.ignored("distributed-tracing-address", _STRING, "localhost:4317", _NO_TRACING)
     table.ignored("distributed-tracing-service-name", _STRING, "etcd", _NO_TRACING)
     table.ignored("distributed-tracing-instance-id", _STRING, "", _NO_TRACING)
     table.ignored("distributed-tracing-sampling-rate", _INT, "0", _NO_TRACING)
     table.section = "Logging"
-    table.acted("logger", _STRING, "zap", note="only zap is supported")
-    table.acted(
+    table.supported("logger", _STRING, "zap", note="only zap is supported")
+    table.supported(
         "log-outputs",
         _STRINGS,
         "default",
         note="accepts default, stderr, stdout or file paths; systemd/journal is treated as stderr, which "
         "systemd captures",
     )
-    table.acted("log-level", _STRING, "info")
-    table.acted("log-format", _STRING, "json")
+    table.supported("log-level", _STRING, "info")
+    table.supported("log-format", _STRING, "json")
     table.ignored(
         "enable-log-rotation",
         _BOOL,
@@ -311,24 +313,24 @@ def _observation(table: _Table) -> None:
         '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}',
         "log files are not rotated; use logrotate or a similar tool",
     )
-    table.acted("warning-apply-duration", _DURATION, "100ms")
-    table.acted("warning-unary-request-duration", _DURATION, "300ms")
+    table.supported("warning-apply-duration", _DURATION, "100ms")
+    table.supported("warning-unary-request-duration", _DURATION, "300ms")
 
 
 def _rest(table: _Table) -> None:
     table.section = "Gateway"
-    table.acted("enable-grpc-gateway", _BOOL, "true")
+    table.supported("enable-grpc-gateway", _BOOL, "true")
     table.section = "Integrity, compaction and other settings"
-    table.acted("corrupt-check-time", _DURATION, "0s", note="defaults to one minute in zetcd")
+    table.supported("corrupt-check-time", _DURATION, "0s", note="defaults to one minute in zetcd")
     table.ignored(
         "compact-hash-check-time",
         _DURATION,
         "1m0s",
         "use corrupt-check-time instead; the corruption check compares the same hashes",
     )
-    table.acted("compaction-batch-limit", _INT, "0", note="0 = 1000")
-    table.acted("compaction-sleep-interval", _DURATION, "0s", note="0 = 10ms")
-    table.acted("watch-progress-notify-interval", _DURATION, "0s", note="0 = 10m")
+    table.supported("compaction-batch-limit", _INT, "0", note="0 = 1000")
+    table.supported("compaction-sleep-interval", _DURATION, "0s", note="0 = 10ms")
+    table.supported("watch-progress-notify-interval", _DURATION, "0s", note="0 = 10m")
     table.ignored(
         "downgrade-check-time",
         _DURATION,
@@ -341,25 +343,25 @@ def _rest(table: _Table) -> None:
         "0",
         "zetcd never defragments the store at startup",
     )
-    table.acted("feature-gates", _STRING, key="", note="see below")
+    table.supported("feature-gates", _STRING, key="", note="see below")
     table.section = "Unsafe"
-    table.acted(
+    table.supported(
         "force-new-cluster",
         _BOOL,
         "false",
         key="",
         note="takes effect only once, so leaving the flag set does not remove members that you add later",
     )
-    table.acted("unsafe-no-fsync", _BOOL, "false")
+    table.supported("unsafe-no-fsync", _BOOL, "false")
     table.section = "Other"
-    table.acted(
+    table.supported(
         "config-file",
         _STRING,
         key="",
         note="path to a YAML configuration file; if set, other flags and environment variables are ignored",
     )
-    table.acted("version", _BOOL, "false", key="")
-    table.acted(
+    table.supported("version", _BOOL, "false", key="")
+    table.supported(
         "zetcd-console",
         _STRING,
         "off",
@@ -367,9 +369,9 @@ def _rest(table: _Table) -> None:
         note="enables the console at /console/ (zetcd only)",
         choices=("off", "read", "edit"),
     )
-    table.acted(
+    table.supported(
         OWN_SETTINGS,
-        Kind.STRINGS,
+        FlagType.STRINGS,
         key="",
         note="sets options in any section of zetcd's configuration (see configuration.md), for example "
         "`gateway.streams-max=5000,supervisor.drain-seconds=10` (zetcd only)",
@@ -453,9 +455,11 @@ def _with_aliases() -> dict[str, Flag]:
         flags[EXPERIMENTAL_PREFIX + name] = FLAGS[name]
     for name in EXPERIMENTAL_GATES:
         alias = EXPERIMENTAL_PREFIX + name
-        flags[alias] = Flag(alias, Kind.BOOL, "false", "", Treatment.ACTED_ON, "", "a feature gate")
+        flags[alias] = Flag(
+            alias, FlagType.BOOL, "false", "", Treatment.ACTED_ON, "", "a feature gate"
+        )
     for name in LEGACY_FLAGS:
-        flags[name] = Flag(name, Kind.STRING, "", "", Treatment.IGNORED, "", "has no effect")
+        flags[name] = Flag(name, FlagType.STRING, "", "", Treatment.IGNORED, "", "has no effect")
     return flags
 
 

@@ -13,12 +13,12 @@ from typing import Final
 import structlog
 
 from zetcd.config import Config
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.errors import InvalidArgument
 from zetcd.offline.check.member_lock import MemberPaths
-from zetcd.offline.lone_member import BUMP_REVISION, make_lone
+from zetcd.offline.lone_member import BUMP_REVISION, force_single_member
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.runtime.files.etcd_files import refuse_data_of_etcd
+from zetcd.runtime.files.etcd_files import refuse_etcd_data
 
 _DONE: Final = Path("member") / "new-cluster-forced"
 
@@ -28,11 +28,11 @@ def force_new_cluster(config: Config) -> None:
 
     Raises:
         InvalidArgument: the data directory does not contain any member data.
-        ZetcdError, OSError: see `make_lone`.
+        ZetcdError, OSError: see `force_single_member`.
     """
     log = structlog.get_logger()
-    if not holds_log(config.wal_dir):
-        refuse_data_of_etcd(config)
+    if not contains_log(config.wal_dir):
+        refuse_etcd_data(config)
         raise InvalidArgument(
             f"--force-new-cluster requires existing member data, but none was found in {config.data_dir} (log: "
             f"{config.wal_dir}); check --data-dir and --wal-dir, or remove the flag to bootstrap an empty cluster"
@@ -45,7 +45,7 @@ def force_new_cluster(config: Config) -> None:
             "restart it with the flag",
         )
         return
-    made = make_lone(MemberPaths.of_config(config))
+    made = force_single_member(MemberPaths.of_config(config))
     if made.recovered is not None:
         log.warning(
             "forced a new cluster: this member is the only one now, and has kept its data",
@@ -58,6 +58,6 @@ def force_new_cluster(config: Config) -> None:
     files.sync_directory(str(done.parent))
 
 
-def forget(config: Config) -> None:
+def remove_marker(config: Config) -> None:
     """Delete the marker file, so that ``--force-new-cluster`` takes effect the next time it is specified."""
     (Path(config.data_dir) / _DONE).unlink(missing_ok=True)

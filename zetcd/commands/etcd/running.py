@@ -16,8 +16,8 @@ from zetcd import __version__
 from zetcd.commands.encryption_variables import ignored_variables, is_required
 from zetcd.commands.etcd.checks import check, check_initial_cluster
 from zetcd.commands.etcd.command_line import (
-    HelpWanted,
-    Shadowed,
+    HelpRequested,
+    ShadowedVariable,
     UsageError,
     add_environment,
     read_command_line,
@@ -25,14 +25,14 @@ from zetcd.commands.etcd.command_line import (
     variable_of,
 )
 from zetcd.commands.etcd.config_file import read_config_file
-from zetcd.commands.etcd.flags import FLAGS, LEGACY_FLAGS, LISTS, Flag, Kind, Treatment
+from zetcd.commands.etcd.flags import FLAGS, LEGACY_FLAGS, LISTS, Flag, FlagType, Treatment
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import translate
 from zetcd.common.go_text import os_error_text
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.common.version import API_VERSION
 from zetcd.config import Config, ConfigError, config_from_table
-from zetcd.config.loading import holds_log, read_text
+from zetcd.config.loading import contains_log, read_text
 from zetcd.errors import ExitCode, require_asserts
 from zetcd.telemetry import log as telemetry
 
@@ -88,7 +88,7 @@ def read_arguments(arguments: Sequence[str]) -> tuple[Settings, tuple[str, ...]]
         sys.exit(_FAILED)
     try:
         settings, rest = read_command_line(arguments)
-    except HelpWanted:
+    except HelpRequested:
         _print_error(USAGE)
         sys.stdout.write(help_text() + "\n")
         sys.exit(ExitCode.OK)
@@ -108,7 +108,7 @@ def exit_if_invalid() -> Iterator[None]:
     log = telemetry.get_logger()
     try:
         yield
-    except Shadowed as error:
+    except ShadowedVariable as error:
         log.critical(str(error), **{"environment-variable": error.variable})
         sys.exit(_FAILED)
     except (LauncherError, ConfigError) as error:
@@ -127,7 +127,7 @@ def configure(settings: Settings, environment: Mapping[str, str]) -> Config:
     data_dir = str(settings.value("data-dir") or f"{name}.etcd")
     if not settings.is_set("data-dir"):
         data_dir = _default_data_dir(name)
-    has_data = holds_log(str(settings.value("wal-dir") or f"{data_dir}/wal"))
+    has_data = contains_log(str(settings.value("wal-dir") or f"{data_dir}/wal"))
     translation = translate(settings, has_data=has_data)
     table = translation.table | {"data-dir": data_dir}
     if not has_data:
@@ -152,7 +152,9 @@ def _default_data_dir(name: str) -> str:
     one used by zetcdutl and ``zetcd supervise``.
     """
     own = f"{name}.zetcd"
-    return own if holds_log(f"{own}/wal") and not Path(f"{name}.etcd").exists() else f"{name}.etcd"
+    return (
+        own if contains_log(f"{own}/wal") and not Path(f"{name}.etcd").exists() else f"{name}.etcd"
+    )
 
 
 def with_all_sources(
@@ -188,10 +190,10 @@ def with_all_sources(
 def run_member(config: Config, settings: Settings, environment: Mapping[str, str]) -> NoReturn:
     """Run the member, and then exit the process with the same status as etcd."""
     # Import these lazily, so that help and usage errors are printed quickly.
-    from zetcd.commands.etcd.new_cluster import force_new_cluster, forget  # noqa: PLC0415
+    from zetcd.commands.etcd.new_cluster import force_new_cluster, remove_marker  # noqa: PLC0415
     from zetcd.commands.supervise import run_node  # noqa: PLC0415
 
-    prepare = force_new_cluster if settings.value("force-new-cluster") else forget
+    prepare = force_new_cluster if settings.value("force-new-cluster") else remove_marker
     ending = run_node(
         config,
         notify_socket=environment.get("NOTIFY_SOCKET", ""),
@@ -232,7 +234,7 @@ def help_text() -> str:
         if flag.section != section:
             section = flag.section
             lines += ["", f"{section}:"]
-        lines.append(f"  --{flag.name} {_shown_default(flag)}".rstrip())
+        lines.append(f"  --{flag.name} {_format_default(flag)}".rstrip())
         note = _SHORT[flag.treatment] + flag.note
         if note:
             lines += textwrap.wrap(
@@ -251,7 +253,7 @@ def help_text() -> str:
     return "\n".join(lines[1:])
 
 
-def _shown_default(flag: Flag) -> str:
-    if flag.kind in (Kind.STRING, *LISTS):
+def _format_default(flag: Flag) -> str:
+    if flag.kind in (FlagType.STRING, *LISTS):
         return f"'{flag.default}'"
-    return f"'{flag.default}'" if flag.kind is Kind.BOOL else flag.default
+    return f"'{flag.default}'" if flag.kind is FlagType.BOOL else flag.default

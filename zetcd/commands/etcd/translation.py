@@ -17,7 +17,7 @@ from zetcd.commands.etcd.flags import (
     LEGACY_FLAGS,
     OWN_SETTINGS,
     Flag,
-    Kind,
+    FlagType,
     Treatment,
 )
 from zetcd.commands.etcd.settings import LauncherError, Settings
@@ -37,9 +37,9 @@ _ZERO_IS_DEFAULT: Final = (
     "watch-progress-notify-interval",
 )
 #: Flags for which etcd accepts 0, even though that value would make the member unusable.
-_ZERO_IS_A_MISTAKE: Final = ("max-request-bytes", "max-txn-ops", "self-signed-cert-validity")
+_ZERO_IS_INVALID: Final = ("max-request-bytes", "max-txn-ops", "self-signed-cert-validity")
 #: Flags for which an empty string is a meaningful value rather than a request for the default.
-_EMPTY_IS_MEANT: Final = ("auth-token",)
+_EMPTY_IS_EXPLICIT: Final = ("auth-token",)
 #: Flags that etcd uses only to bootstrap a cluster.
 _DISCOVERY: Final = (
     "discovery",
@@ -109,9 +109,9 @@ def translate(settings: Settings, *, has_data: bool = False) -> Translation:
     }
     for flag_name, value in values.items():
         flag = FLAGS.get(flag_name)
-        is_meant = value not in ("", ()) or flag_name in _EMPTY_IS_MEANT
+        is_meant = value not in ("", ()) or flag_name in _EMPTY_IS_EXPLICIT
         if flag is not None and flag.key and is_meant:
-            _put(table, flag, _usable(flag, value, changed))
+            _put(table, flag, _nearest_supported(flag, value, changed))
     table["initial-cluster"] = initial_cluster_of(settings)
     table["logger"] = "zap"
     if ALLOWED_CN in settings.given:
@@ -176,7 +176,7 @@ def _ignored(settings: Settings, values: dict[str, Value]) -> list[str]:
     return warnings
 
 
-def _usable(flag: Flag, value: Value, warnings: list[str]) -> Value:
+def _nearest_supported(flag: Flag, value: Value, warnings: list[str]) -> Value:
     """Return the value if zetcd supports it. Otherwise, add a warning and return the closest supported value."""
     if flag.name == "metrics" and value not in ("basic", "extensive"):
         warnings.append(f"--metrics={value} is not recognized; using basic instead")
@@ -186,7 +186,7 @@ def _usable(flag: Flag, value: Value, warnings: list[str]) -> Value:
     if value <= 0 and flag.name in _ZERO_IS_DEFAULT:
         return 0
     rule = rule_of(flag.key)
-    if not value and flag.name in _ZERO_IS_A_MISTAKE:
+    if not value and flag.name in _ZERO_IS_INVALID:
         warnings.append(
             f"--{flag.name}=0 would cause all requests to be rejected; using {flag.default} instead"
         )
@@ -196,21 +196,21 @@ def _usable(flag: Flag, value: Value, warnings: list[str]) -> Value:
         warnings.append(f"--bcrypt-cost={value} is out of range; using {flag.default} instead")
         return default_of(flag)
     if nearest != value:
-        show = format_duration if flag.kind is Kind.DURATION else _whole
+        show = format_duration if flag.kind is FlagType.DURATION else _format_integer
         warnings.append(
             f"--{flag.name}={show(value)} is out of range (expected {rule.limit()}); using {show(nearest)} instead"
         )
     return type(value)(nearest)
 
 
-def _whole(number: float) -> str:
+def _format_integer(number: float) -> str:
     return str(int(number))
 
 
 def _put(table: Table, flag: Flag, value: Value) -> None:
     if flag.name in _ZERO_IS_DEFAULT and not value:
         return
-    if flag.kind is Kind.DURATION:
+    if flag.kind is FlagType.DURATION:
         assert isinstance(value, float)
         _at(table, flag.key, format_duration(value))
     elif flag.name == "log-outputs":

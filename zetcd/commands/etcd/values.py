@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 from urllib.parse import urlsplit
 
-from zetcd.commands.etcd.flags import LISTS, Flag, Kind
+from zetcd.commands.etcd.flags import LISTS, Flag, FlagType
 from zetcd.common import go_text
 from zetcd.config.urls import CLIENT_SCHEMES
 
@@ -122,14 +122,14 @@ def check_url(url: str, schemes: Sequence[str] = CLIENT_SCHEMES) -> None:
         raise ValueError(f"URL must not contain a path: {url}")
 
 
-_PARSERS: Final[dict[Kind, Callable[[str], Value]]] = {
-    Kind.STRING: str,
-    Kind.BOOL: parse_bool,
-    Kind.INT: lambda text: _parse_integer(text, -_INT_MAX - 1, _INT_MAX),
-    Kind.UINT: lambda text: _parse_integer(text, 0, _UINT_MAX),
-    Kind.UINT32: lambda text: _parse_integer(text, 0, _UINT32_MAX),
-    Kind.DURATION: parse_duration,
-    Kind.URLS: parse_urls,
-    Kind.PEER_URLS: lambda text: parse_urls(text, PEER_SCHEMES),
-    Kind.STRINGS: _parse_strings,
+_PARSERS: Final[dict[FlagType, Callable[[str], Value]]] = {
+    FlagType.STRING: str,
+    FlagType.BOOL: parse_bool,
+    FlagType.INT: lambda text: _parse_integer(text, -_INT_MAX - 1, _INT_MAX),
+    FlagType.UINT: lambda text: _parse_integer(text, 0, _UINT_MAX),
+    FlagType.UINT32: lambda text: _parse_integer(text, 0, _UINT32_MAX),
+    FlagType.DURATION: parse_duration,
+    FlagType.URLS: parse_urls,
+    FlagType.PEER_URLS: lambda text: parse_urls(text, PEER_SCHEMES),
+    FlagType.STRINGS: _parse_strings,
 }

@@ -17,13 +17,13 @@ import structlog
 
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.config import Config
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.runtime.files.etcd_files import (
     IMPORTED,
-    has_data_of_etcd,
+    block_etcd,
+    has_etcd_data,
     import_advice,
     is_superseded,
-    keep_etcd_out,
 )
 
 #: The data directory of Bitnami's image, and the working directory of etcd's image, relative to the root.
@@ -51,7 +51,7 @@ def mounts_of(mountinfo: bytes) -> Mounts:
     return mounts
 
 
-def place_data(
+def choose_data_dir(
     settings: Settings, mounts: Mounts, *, is_bitnami: bool, root: Path = Path("/")
 ) -> None:
     """Set ``data-dir`` to the directory that has the member's data or, for a new member, to one on its volume.
@@ -70,11 +70,11 @@ def place_data(
         )
     settings.given["data-dir"] = str(chosen)
     imported = chosen / IMPORTED
-    is_own = holds_log(str(chosen / "wal")) or (chosen / "member/stamp").exists()
+    is_own = contains_log(str(chosen / "wal")) or (chosen / "member/stamp").exists()
     if (imported / "member").is_dir() and not is_own:
         _check_import(chosen)
         settings.given["data-dir"] = str(imported)
-        if holds_log(str(imported / "wal")) and settings.given.pop("wal-dir", ""):
+        if contains_log(str(imported / "wal")) and settings.given.pop("wal-dir", ""):
             structlog.get_logger().warning(f"--wal-dir is ignored: the log is in {imported}/wal")
 
 
@@ -94,9 +94,9 @@ def _choices(settings: Settings, root: Path, *, is_bitnami: bool) -> list[Path]:
 def _has_data(directory: Path) -> bool:
     stamps = (directory / "member/stamp", directory / IMPORTED / "member/stamp")
     return (
-        holds_log(str(directory / "wal"))
+        contains_log(str(directory / "wal"))
         or any(each.exists() for each in stamps)
-        or has_data_of_etcd(directory)
+        or has_etcd_data(directory)
     )
 
 
@@ -158,8 +158,8 @@ def _is_unused(volume: Path) -> bool:
 
 def _check_import(directory: Path) -> None:
     """Check that the import in a subdirectory of etcd's data directory is the latest data."""
-    if not has_data_of_etcd(directory):
-        keep_etcd_out(directory, directory / IMPORTED / "wal")
+    if not has_etcd_data(directory):
+        block_etcd(directory, directory / IMPORTED / "wal")
     elif not is_superseded(directory):
         raise LauncherError(
             f"etcd may have run in {directory} since the import into {directory / IMPORTED}, so each may have "
@@ -174,7 +174,7 @@ def refuse_etcd_volume(config: Config) -> None:
     Raises:
         LauncherError: the data directory contains etcd's data and no import of it.
     """
-    if not holds_log(config.wal_dir) and has_data_of_etcd(Path(config.data_dir)):
+    if not contains_log(config.wal_dir) and has_etcd_data(Path(config.data_dir)):
         advice = import_advice(config).partition("   and then start")[0]
         raise LauncherError(
             f"data-dir {config.data_dir} contains etcd data. {advice}   in a container with this image and volume "

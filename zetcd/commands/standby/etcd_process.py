@@ -24,11 +24,11 @@ from zetcd.commands.etcd.command_line import (
     variable_of,
 )
 from zetcd.commands.etcd.config_file import load_yaml, read_config_file
-from zetcd.commands.etcd.flags import ACCEPTED, Kind, Treatment
+from zetcd.commands.etcd.flags import ACCEPTED, FlagType, Treatment
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import translate
 from zetcd.config import Config
-from zetcd.config.loading import founder_from_table, read_text
+from zetcd.config.loading import bootstrap_config_from_table, read_text
 from zetcd.config.standby_checks import pass_target
 from zetcd.config.urls import HostPort
 from zetcd.errors import ConfigError, ExitCode
@@ -101,7 +101,7 @@ def _only_etcd(address: HostPort | None) -> int:
 
 
 def _read(process: psutil.Process) -> LocalEtcd:
-    locate = partial(_located, process)
+    locate = partial(_resolve_path, process)
     settings = read_settings(process.cmdline()[1:], process.environ(), locate)
     started = process.create_time() + _START_SLACK_SECONDS
     if settings.file and Path(settings.file).stat().st_mtime > started:
@@ -111,13 +111,15 @@ def _read(process: psutil.Process) -> LocalEtcd:
     translation = translate(settings, has_data=True)
     table = {key: at for key, at in translation.table.items() if not key.startswith(_BOOTSTRAP)}
     table = with_files(table, lambda files: {name: locate(at) for name, at in files.items()})
-    config = founder_from_table(table | {"initial-advertise-peer-urls": ["http://localhost:2380"]})
+    config = bootstrap_config_from_table(
+        table | {"initial-advertise-peer-urls": ["http://localhost:2380"]}
+    )
     sockets = process.net_connections("tcp")
     ports = frozenset(each.laddr.port for each in sockets if each.status == psutil.CONN_LISTEN)
     return LocalEtcd(process.pid, table, config, translation.warnings, ports, settings.file)
 
 
-def _located(process: psutil.Process, name: str) -> str:
+def _resolve_path(process: psutil.Process, name: str) -> str:
     """Resolve a path from the etcd process's point of view, since it may be running in a container."""
     plain = Path(process.cwd(), name)
     inside = Path(f"/proc/{process.pid}/root{plain}")
@@ -156,7 +158,7 @@ def _flags(arguments: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
         if equals or not rest:
             has_value = False
         elif name in ACCEPTED:
-            has_value = ACCEPTED[name].kind is not Kind.BOOL
+            has_value = ACCEPTED[name].kind is not FlagType.BOOL
         else:
             has_value = not rest[0].startswith("-")
         yield name, [word, rest.pop(0)] if has_value else [word]

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from zetcd.commands.backup.options import FILE, refusing
+from zetcd.commands.backup.options import FILE, exit_on_error
 from zetcd.errors import InvalidArgument
 
 if TYPE_CHECKING:
@@ -69,17 +69,17 @@ def with_source(command: Callable[..., None]) -> Callable[..., None]:
         from zetcd.standby import variables  # noqa: PLC0415
 
         credentials = {name: given.pop(name) for name, _, _ in _CREDENTIALS}
-        with refusing():
+        with exit_on_error():
             stored = variables.read(config_file.parent) if urls is None else {}
             if not (urls := stored.get("from", urls)):
                 raise click.UsageError("Missing option '--from'.")
-            source = source_of(endpoints_of(urls), completed(credentials, stored))
+            source = source_of(endpoints_of(urls), merge_credentials(credentials, stored))
             command(load_config(config_file), source, **given)
 
     return called
 
 
-def completed(*places: Mapping[str, object]) -> dict[str, str]:
+def merge_credentials(*places: Mapping[str, object]) -> dict[str, str]:
     """Merge the credential options from several mappings.
 
     Each group of related options is taken from the first mapping in ``places`` that sets any option in the group.
@@ -104,7 +104,7 @@ def endpoints_of(urls: str) -> tuple[str, ...]:
 def source_of(endpoints: tuple[str, ...], credentials: Mapping[str, str]) -> SourceOptions:
     """Build the connection options for a source cluster. Raise `InvalidArgument` if they are invalid."""
     from zetcd.client.web import TlsOptions  # noqa: PLC0415
-    from zetcd.standby.source import Source, SourceOptions  # noqa: PLC0415
+    from zetcd.standby.source import SourceClient, SourceOptions  # noqa: PLC0415
 
     user, password = credentials["user"], credentials["password"]
     if not password:
@@ -117,5 +117,5 @@ def source_of(endpoints: tuple[str, ...], credentials: Mapping[str, str]) -> Sou
     cacert, cert, key = (each and str(Path(each).absolute()) for each in files)
     tls = TlsOptions(ca_file=cacert, cert_file=cert, key_file=key)
     options = SourceOptions(endpoints, tls, user, password)
-    Source(options).close()  # Check that the certificates can be loaded.
+    SourceClient(options).close()  # Check that the certificates can be loaded.
     return options

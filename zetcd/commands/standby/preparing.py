@@ -8,7 +8,12 @@ from pathlib import Path
 import click
 
 from zetcd.commands.setup import DIR_OPTION, on_host
-from zetcd.commands.standby.options import completed, endpoints_of, source_of, with_credentials
+from zetcd.commands.standby.options import (
+    endpoints_of,
+    merge_credentials,
+    source_of,
+    with_credentials,
+)
 
 
 @click.command("prepare")
@@ -62,7 +67,7 @@ def prepare_command(
     certificate.
     """
     from zetcd.commands.standby.etcd_process import find_etcd  # noqa: PLC0415
-    from zetcd.setup.standby.prepare import Order, Preparation  # noqa: PLC0415
+    from zetcd.setup.standby.prepare import Preparation, PrepareOptions  # noqa: PLC0415
     from zetcd.standby import variables  # noqa: PLC0415
 
     if urls is not None and (restart or port_offset or pid or any(given.values())):
@@ -74,6 +79,6 @@ def prepare_command(
             prepare_replicator(host, endpoints_of(urls))
             return
         of_etcdctl = {name: os.environ.get(f"ETCDCTL_{name.upper()}", "") for name in given}
-        values = completed(given, variables.read(host.directory), of_etcdctl)
-        order = Order(source_of((), values), pid or 0, port_offset or 0, restart)
+        values = merge_credentials(given, variables.read(host.directory), of_etcdctl)
+        order = PrepareOptions(source_of((), values), pid or 0, port_offset or 0, restart)
         Preparation(host, order, find_etcd).run()

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from zetcd.commands.backup.options import FILE, refusing
+from zetcd.commands.backup.options import FILE, exit_on_error
 from zetcd.commands.standby.options import with_source
 
 if TYPE_CHECKING:
@@ -18,12 +18,12 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def _explaining() -> Iterator[None]:
-    from zetcd.standby.command import NotDone  # noqa: PLC0415 - `zetcd --help` must answer at once
+def _report_errors() -> Iterator[None]:
+    from zetcd.standby.command import CommandFailed  # noqa: PLC0415 - `zetcd --help` must answer at once
 
     try:
         yield
-    except NotDone as error:
+    except CommandFailed as error:
         raise click.ClickException(str(error)) from None
 
 
@@ -50,7 +50,7 @@ def cutover_command(config: Config, source: SourceOptions, *, check: bool) -> No
 
     edited_at = click.get_current_context().params["config_file"].stat().st_mtime
     with (
-        _explaining(),
+        _report_errors(),
         closing(Cutover(config, source, click.echo, etcd_behind(config), edited_at)) as cutover,
     ):
         if check:
@@ -83,7 +83,7 @@ def promote_command(config_file: Path, *, lose_writes: bool, rehearsal: bool) ->
     from zetcd.config import load_config  # noqa: PLC0415
     from zetcd.standby.promotion import promote  # noqa: PLC0415
 
-    with refusing(), _explaining():
+    with exit_on_error(), _report_errors():
         promote(
             load_config(config_file), click.echo, loses_writes=lose_writes, is_rehearsal=rehearsal
         )

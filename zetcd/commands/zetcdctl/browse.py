@@ -13,7 +13,7 @@ import click
 import msgspec
 from msgspec.structs import asdict, replace
 
-from zetcd.api.sizes import Largest
+from zetcd.api.sizes import LargestChildren
 from zetcd.commands.progress_bars import show_progress
 from zetcd.commands.zetcdctl.cli import Cli, command, emit, raw_bytes
 from zetcd.commands.zetcdctl.du_text import du_lines, key_text, progress_text
@@ -216,7 +216,7 @@ def du(cli: Cli, *, prefix: bytes, separator: bytes, limit: int, consistency: st
     """
     is_json = _is_json(cli)
     request = browse.SizesRequest(prefix, separator, serializable=consistency == "s")
-    largest = Largest(request, limit)
+    largest = LargestChildren(request, limit)
     try:
         while largest.request is not None:
             page = _call(cli, largest.request, browse.SizesResponse, "0.4.0")

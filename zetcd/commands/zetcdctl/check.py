@@ -87,9 +87,9 @@ def perf(cli: Cli, *, load: str, prefix: str, auto_compact: bool, auto_defrag: b
     if cli.client.get_prefix(base, limit=1).kvs:
         message = f"prefix {prefix!r} has keys. Delete with 'del --prefix {prefix}' first"
         raise CtlError(message, Exit.INVALID_INPUT)
-    begun = time.monotonic()
+    started = time.monotonic()
     tally = asyncio.run(_put_all(cli, chosen, base))
-    elapsed = time.monotonic() - begun
+    elapsed = time.monotonic() - started
     deleted = cli.client.delete_prefix(base, timeout=max(cli.flags.command_timeout, 60.0))
     if auto_compact:
         cli.client.compact(deleted.header.revision, physical=True, timeout=60.0)
@@ -170,10 +170,10 @@ async def _put_paced(
         await asyncio.sleep(due - time.monotonic())
         number += 1
         key = (prefix + b"%d" % number).ljust(_KEY_BYTES, b".")
-        begun = time.monotonic()
+        started = time.monotonic()
         try:
             await client.put(key, _VALUE)
-            tally.seconds.append(time.monotonic() - begun)
+            tally.seconds.append(time.monotonic() - started)
         except ZetcdError as error:
             tally.failed(error)
         due += interval
@@ -193,7 +193,7 @@ async def _show_progress(until: float) -> None:
 check.add_command(perf)
 
 
-def absent(name: str) -> click.Command:
+def unimplemented_command(name: str) -> click.Command:
     """Return a stub command that accepts any arguments and fails with a "not implemented" error."""
 
     @click.command(
@@ -208,4 +208,4 @@ def absent(name: str) -> click.Command:
     return refuse
 
 
-check.add_command(absent("datascale"))
+check.add_command(unimplemented_command("datascale"))

@@ -19,12 +19,12 @@ import click
 from zetcd.client import Client, ClientOptions
 from zetcd.client.curve import CurveOptions
 from zetcd.client.options import is_web, parse_endpoints
-from zetcd.client.ports import misdirected
+from zetcd.client.ports import diagnose_endpoints
 from zetcd.client.web import TlsOptions, parse_web_address
 from zetcd.commands.zetcdctl.etcd_defaults import ETCD_ENDPOINT, is_for_etcd_api, is_native_key
 from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
 from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_profile
-from zetcd.commands.zetcdctl.password import ask
+from zetcd.commands.zetcdctl.password import prompt
 from zetcd.commands.zetcdctl.printer import Origin, Printable, renderer_of
 from zetcd.common.go_text import parse_duration, parse_int, quote, text_bytes
 from zetcd.errors import NotConnected
@@ -272,7 +272,7 @@ class Cli:
             elif user and not password:
                 user, separator, password = user.partition(":")
                 if not separator:
-                    password = ask("Password: ")
+                    password = prompt("Password: ")
             self._credentials = user, password
         return self._credentials
 
@@ -280,7 +280,7 @@ class Cli:
     def client(self) -> Client:
         """The client for this invocation, created on first use."""
         if not self._clients:
-            self._clients.append(self.connected(self.options(self._other_members())))
+            self._clients.append(self.connect(self.options(self._other_members())))
         return self._clients[0]
 
     def _other_members(self) -> list[str]:
@@ -298,14 +298,14 @@ class Cli:
 
     def client_of(self, endpoint: str) -> Client:
         """Return a separate client for a single endpoint. The caller must close it."""
-        return self.connected(self.options((endpoint,)))
+        return self.connect(self.options((endpoint,)))
 
     @staticmethod
-    def connected(options: ClientOptions) -> Client:
+    def connect(options: ClientOptions) -> Client:
         """Return a connected client. If the port is wrong, fail immediately instead of waiting for the timeout."""
         if all(each.startswith("tcp://") for each in options.endpoints):
             has_keys = bool(options.curve.server_keys_file)
-            reason = misdirected(options.endpoints, has_keys=has_keys)
+            reason = diagnose_endpoints(options.endpoints, has_keys=has_keys)
             if reason:
                 raise NotConnected(reason)
         return Client(options=options)
@@ -345,7 +345,7 @@ def read_stdin() -> bytes:
 
 
 @contextmanager
-def opened() -> Iterator[Cli]:
+def open_cli() -> Iterator[Cli]:
     """Yield the `Cli` instance for the current command."""
     yield cast(Cli, click.get_current_context().find_root().obj)
 
@@ -368,7 +368,7 @@ def global_options(*, with_environment: bool) -> list[click.Option]:
                 expose_value=False,
                 hidden=not with_environment,
                 is_eager=True,
-                callback=_note,
+                callback=_record_flag,
                 help=text,
                 **settings,
             )
@@ -376,7 +376,7 @@ def global_options(*, with_environment: bool) -> list[click.Option]:
     return options
 
 
-def _note(context: click.Context, option: click.Parameter, value: object) -> None:
+def _record_flag(context: click.Context, option: click.Parameter, value: object) -> None:
     if value is not None:
         root = context.find_root()
         root.obj = root.obj or Cli()
@@ -435,8 +435,8 @@ def with_flag_values(command: click.Command, context: click.Context, args: list[
             raise CtlError(f'invalid argument {quote(text)} for "{name}" flag: {reason}')
         elif _BOOLEANS[text]:
             shown.append(name)
-        elif flag.callback is _note:
-            _note(context, flag, False)
+        elif flag.callback is _record_flag:
+            _record_flag(context, flag, False)
         else:
             shown += flag.secondary_opts
     return shown

@@ -99,7 +99,7 @@ def run(arguments: list[str]) -> int:
         sys.stdout.write(f"{error.format_message()}\n")
         return Exit.SUCCESS
     except click.ClickException as error:
-        return _end(_in_gos_words(error), Exit.ERROR)
+        return _end(_format_usage_error(error), Exit.ERROR)
     except (KeyboardInterrupt, click.Abort):
         return Exit.INTERRUPTED
     except BrokenPipeError:
@@ -114,7 +114,7 @@ def run(arguments: list[str]) -> int:
     return result if isinstance(result, int) else Exit.SUCCESS
 
 
-def _in_gos_words(error: click.ClickException) -> str:
+def _format_usage_error(error: click.ClickException) -> str:
     """Format a usage error to match etcdctl's wording."""
     if isinstance(error, click.NoSuchOption):
         name = error.option_name

@@ -24,16 +24,16 @@ def defrag(cli: Cli, *, cluster: bool) -> None:
     cli.check()
     failures = 0
     for url in endpoints_of(cli, is_cluster=cluster):
-        begun = time.monotonic()
+        started = time.monotonic()
         try:
             with cli.client_of(url) as client:
                 client.defragment()
         except ZetcdError as error:
             failures += 1
-            took = duration_text(time.monotonic() - begun)
+            took = duration_text(time.monotonic() - started)
             sys.stderr.write(f"Failed to defragment etcd member[{url}]. took {took}. ({error})\n")
         else:
-            took = duration_text(time.monotonic() - begun)
+            took = duration_text(time.monotonic() - started)
             sys.stdout.write(f"Finished defragmenting etcd member[{url}]. took {took}\n")
     if failures:
         raise click.exceptions.Exit(1)

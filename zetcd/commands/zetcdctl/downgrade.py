@@ -21,7 +21,7 @@ def downgrade() -> None:
     """Prepare a downgrade to the previous release of zetcd."""
 
 
-def _ask(cli: Cli, action: DowngradeAction, arguments: tuple[str, ...]) -> DowngradeResponse:
+def _query(cli: Cli, action: DowngradeAction, arguments: tuple[str, ...]) -> DowngradeResponse:
     wanted = 0 if action is DowngradeAction.CANCEL else 1
     if len(arguments) != wanted:
         what = "the target version as its argument" if wanted else "no arguments"
@@ -39,7 +39,7 @@ def validate(cli: Cli, arguments: tuple[str, ...]) -> None:
 
     This command validates the target version and checks that the store has enough space. It makes no changes.
     """
-    _ask(cli, DowngradeAction.VALIDATE, arguments)
+    _query(cli, DowngradeAction.VALIDATE, arguments)
     emit(b"Downgrade validate success\n")
 
 
@@ -62,7 +62,7 @@ def enable(cli: Cli, arguments: tuple[str, ...], wait: float) -> None:
     Members discard anything that the previous release cannot read. If the command exits before they are ready, run it
     again to resume waiting.
     """
-    if not _ask(cli, DowngradeAction.ENABLE, arguments).is_enabled:
+    if not _query(cli, DowngradeAction.ENABLE, arguments).is_enabled:
         emit(b"Nothing to prepare: the cluster writes only formats that the target version reads\n")
     elif wait:
         emit(_wait_until_ready(cli, wait).encode() + b"\n")
@@ -101,7 +101,7 @@ def cancel(cli: Cli, arguments: tuple[str, ...]) -> None:
 
     After you cancel, earlier releases will no longer accept the cluster's data.
     """
-    _ask(cli, DowngradeAction.CANCEL, arguments)
+    _query(cli, DowngradeAction.CANCEL, arguments)
     emit(b"Downgrade cancel success\n")
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.api.sizes import Largest, size_of
+from zetcd.api.sizes import LargestChildren, size_of
 from zetcd.health.top.advice import shell_word
-from zetcd.health.words import counted
+from zetcd.health.words import pluralize
 from zetcd.messages.browse import ChildSize
 from zetcd.messages.request_text import printable
 
@@ -32,10 +32,10 @@ def size_text(size: int) -> str:
 def progress_text(total: ChildSize, keys_left: int) -> str:
     """Return a progress line showing how much data has been scanned so far."""
     percent = min(99, 100 * total.keys // max(1, total.keys + keys_left))
-    return f"{percent}%: {counted(total.keys, 'key', 'keys')}, {size_text(size_of(total))} so far"
+    return f"{percent}%: {pluralize(total.keys, 'key', 'keys')}, {size_text(size_of(total))} so far"
 
 
-def du_lines(largest: Largest, separator: bytes, program: str = "zetcdctl") -> list[str]:
+def du_lines(largest: LargestChildren, separator: bytes, program: str = "zetcdctl") -> list[str]:
     """Return the lines of the size table, followed by a suggested command for inspecting the largest child."""
     total, children = largest.total, largest.children
     if not children:
@@ -44,7 +44,7 @@ def du_lines(largest: Largest, separator: bytes, program: str = "zetcdctl") -> l
     named = [(each, _name(each, separator)) for each in children]
     if others := largest.child_count - len(children):
         rest = [getattr(total, at) - sum(getattr(each, at) for each in children) for at in _NUMBERS]
-        named.append((ChildSize(b"", True, *rest), f"({counted(others, 'other', 'others')})"))
+        named.append((ChildSize(b"", True, *rest), f"({pluralize(others, 'other', 'others')})"))
     named.append((total, "(total)"))
     rows = [_COLUMNS, *(_cells(each, size_of(total)) for each, _ in named)]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]

@@ -94,16 +94,16 @@ def health(cli: Cli, *, cluster: bool) -> None:
 
 
 def _health(cli: Cli, url: str) -> Health:
-    begun = time.monotonic()
+    started = time.monotonic()
     error = ""
     try:
         with cli.client_of(url) as client:
             with suppress(PermissionDenied):  # "Permission denied" still means the cluster is up.
                 client.get(_HEALTH_KEY)
-            took = time.monotonic() - begun
+            took = time.monotonic() - started
             error = _alarms(client)
     except ZetcdError as failure:
-        error, took = str(failure), time.monotonic() - begun
+        error, took = str(failure), time.monotonic() - started
     return Health(url, not error, took, error)
 
 
@@ -139,7 +139,7 @@ def status(cli: Cli, *, cluster: bool) -> None:
         response = client.status()
         return EndpointStatus(url, Origin(client.cluster_id, client.member_id), response)
 
-    found, error = _ask_each(cli, urls, "status", ask)
+    found, error = _query_each(cli, urls, "status", ask)
     cli.show(StatusList(tuple(found)))
     _end(error)
 
@@ -159,12 +159,12 @@ def hashkv(cli: Cli, *, cluster: bool, rev: int) -> None:
         response = client.hash_kv(rev)
         return Hash(url, Origin(client.cluster_id, client.member_id), response)
 
-    found, error = _ask_each(cli, urls, "hash", ask)
+    found, error = _query_each(cli, urls, "hash", ask)
     cli.show(HashList(tuple(found)))
     _end(error)
 
 
-def _ask_each(
+def _query_each(
     cli: Cli, urls: tuple[str, ...], what: str, ask: Callable[[str, Client], T]
 ) -> tuple[list[T], ZetcdError | None]:
     """Query every endpoint, printing failures to stderr. Return the results and the last error, if any."""

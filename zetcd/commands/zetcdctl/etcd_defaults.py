@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.client.options import parse_endpoint
-from zetcd.client.ports import Service, address_of, service_at
+from zetcd.client.ports import PortService, address_of, service_at
 
 ETCD_ENDPOINT: Final = "127.0.0.1:2379"
 #: The ending of etcd's client port and of its customary variations, such as 22379.
@@ -24,7 +24,10 @@ def is_for_etcd_api(endpoints: tuple[str, ...]) -> bool:
     if any(str(port).endswith(_ETCD_PORT) for _, port in bare):
         return True
     services = (service_at(host, port) for host, port in bare)
-    return next((each for each in services if each is not Service.UNKNOWN), None) is Service.ETCD
+    return (
+        next((each for each in services if each is not PortService.UNKNOWN), None)
+        is PortService.ETCD
+    )
 
 
 def is_native_key(path: str) -> bool:

@@ -9,11 +9,11 @@ from zetcd.commands.zetcdctl.printer import (
     AuthChanged,
     HashList,
     HealthList,
+    LeaseRevoked,
     MemberAdded,
     MemberChange,
     Origin,
     Printable,
-    Revoked,
     RolePermissions,
     StatusList,
     TimeToLive,
@@ -163,13 +163,13 @@ def _member_lines(members: Iterable[Member]) -> list[str]:
     return lines
 
 
-def _added(added: MemberAdded, origin: Origin) -> list[str]:
+def _member_added(added: MemberAdded, origin: Origin) -> list[str]:
     response = added.response
     lines = [*_header(response.header, origin), _line("AddedID", response.member.id)]
     return lines + _member_lines(response.members)
 
 
-def _changed(change: MemberChange, origin: Origin) -> list[str]:
+def _member_changed(change: MemberChange, origin: Origin) -> list[str]:
     response = change.response
     return [*_header(response.header, origin), *_member_lines(response.members)]
 
@@ -281,13 +281,13 @@ _WRITERS: Final = cast(
         LeaseKeepAliveResponse: _lease,
         LeaseLeasesResponse: _leases,
         LimitListResponse: _limits,
-        MemberAdded: _added,
-        MemberChange: _changed,
+        MemberAdded: _member_added,
+        MemberChange: _member_changed,
         MemberListResponse: _members,
         PutResponse: _put,
         PutTTLResponse: _put_ttl,
         RangeResponse: _range,
-        Revoked: lambda revoked, origin: _header(revoked.response.header, origin),
+        LeaseRevoked: lambda revoked, origin: _header(revoked.response.header, origin),
         RoleListResponse: _roles,
         RolePermissions: _role,
         StatusList: _statuses,

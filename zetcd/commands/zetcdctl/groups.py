@@ -67,16 +67,16 @@ class CtlGroup(click.Group):
     def _unknown(self, ctx: click.Context, typed: str) -> str:
         path = ctx.command_path
         lines = [f'unknown command "{typed}" for "{path}"']
-        meant = similar(typed, self.list_commands(ctx))
+        meant = similar_commands(typed, self.list_commands(ctx))
         if meant:
             lines += ["", "Did you mean this?", *(f"\t{each}" for each in meant), ""]
         return "\n".join([*lines, f"Run '{path} --help' for usage."])
 
 
-def similar(typed: str, names: Iterable[str]) -> list[str]:
+def similar_commands(typed: str, names: Iterable[str]) -> list[str]:
     """Suggest command names that start with ``typed`` or are spelled similarly.
 
-    >>> similar("gte", ["get", "put", "member"]), similar("com", ["compaction", "completion"])
+    >>> similar_commands("gte", ["get", "put", "member"]), similar_commands("com", ["compaction", "completion"])
     (['get'], ['compaction', 'completion'])
     """
     return [

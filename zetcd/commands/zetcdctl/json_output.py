@@ -16,11 +16,11 @@ from zetcd.commands.zetcdctl.printer import (
     AuthChanged,
     HashList,
     HealthList,
+    LeaseRevoked,
     MemberAdded,
     MemberChange,
     Origin,
     Printable,
-    Revoked,
     RolePermissions,
     StatusList,
     TimeToLive,
@@ -106,7 +106,7 @@ def _kv(kv: KeyValue) -> Fields:
     )
 
 
-def _headed(header: ResponseHeader, origin: Origin | None, **fields: Json) -> Fields:
+def _with_header(header: ResponseHeader, origin: Origin | None, **fields: Json) -> Fields:
     """Prepend a response header to the fields. ``origin`` is None for responses nested in a transaction."""
     shown: Fields = (
         _without_zeros(revision=header.revision) if origin is None else _header(header, origin)
@@ -115,7 +115,7 @@ def _headed(header: ResponseHeader, origin: Origin | None, **fields: Json) -> Fi
 
 
 def _range(response: RangeResponse, origin: Origin | None) -> Fields:
-    return _headed(
+    return _with_header(
         response.header,
         origin,
         kvs=[_kv(kv) for kv in response.kvs],
@@ -126,7 +126,7 @@ def _range(response: RangeResponse, origin: Origin | None) -> Fields:
 
 def _put(response: PutResponse, origin: Origin | None) -> Fields:
     prev_kv = _kv(response.prev_kv) if response.prev_kv is not None else None
-    return _headed(response.header, origin, prev_kv=prev_kv)
+    return _with_header(response.header, origin, prev_kv=prev_kv)
 
 
 def _put_ttl(response: PutTTLResponse, origin: Origin) -> Fields:
@@ -136,12 +136,12 @@ def _put_ttl(response: PutTTLResponse, origin: Origin) -> Fields:
 
 def _delete(response: DeleteRangeResponse, origin: Origin | None) -> Fields:
     prev_kvs: list[Json] = [_kv(kv) for kv in response.prev_kvs]
-    return _headed(response.header, origin, deleted=response.deleted, prev_kvs=prev_kvs)
+    return _with_header(response.header, origin, deleted=response.deleted, prev_kvs=prev_kvs)
 
 
 def _txn(response: TxnResponse, origin: Origin | None) -> Fields:
     responses: list[Json] = [{"Response": _operation(each)} for each in response.responses]
-    return _headed(response.header, origin, succeeded=response.succeeded, responses=responses)
+    return _with_header(response.header, origin, succeeded=response.succeeded, responses=responses)
 
 
 def _operation(response: ResponseOp) -> Fields:
@@ -229,7 +229,7 @@ def _statuses(statuses: StatusList, _origin: Origin) -> list[Json]:
 
 
 def _status(response: StatusResponse, origin: Origin) -> Fields:
-    return _headed(
+    return _with_header(
         response.header,
         origin,
         version=response.version,
@@ -254,7 +254,7 @@ def _hashes(hashes: HashList, _origin: Origin) -> list[Json]:
 
 
 def _hash(response: HashKVResponse, origin: Origin) -> Fields:
-    return _headed(
+    return _with_header(
         response.header,
         origin,
         hash=response.hash,
@@ -267,7 +267,7 @@ def _alarms(response: AlarmResponse, origin: Origin) -> Fields:
     alarms: list[Json] = [
         _without_zeros(memberID=each.member_id, alarm=int(each.alarm)) for each in response.alarms
     ]
-    return _headed(response.header, origin, alarms=alarms)
+    return _with_header(response.header, origin, alarms=alarms)
 
 
 def _health(health: HealthList, _origin: Origin) -> list[Json]:
@@ -284,15 +284,15 @@ def _health(health: HealthList, _origin: Origin) -> list[Json]:
 
 def _auth_status(response: AuthStatusResponse, origin: Origin) -> Fields:
     revision = response.auth_revision
-    return _headed(response.header, origin, enabled=response.is_enabled, authRevision=revision)
+    return _with_header(response.header, origin, enabled=response.is_enabled, authRevision=revision)
 
 
 def _user(user: UserRoles, origin: Origin) -> Fields:
-    return _headed(user.response.header, origin, roles=list(user.response.roles))
+    return _with_header(user.response.header, origin, roles=list(user.response.roles))
 
 
 def _users(response: UserListResponse, origin: Origin) -> Fields:
-    return _headed(response.header, origin, users=list(response.users))
+    return _with_header(response.header, origin, users=list(response.users))
 
 
 def _role(role: RolePermissions, origin: Origin) -> Fields:
@@ -302,11 +302,11 @@ def _role(role: RolePermissions, origin: Origin) -> Fields:
         )
         for each in role.response.permissions
     ]
-    return _headed(role.response.header, origin, perm=permissions)
+    return _with_header(role.response.header, origin, perm=permissions)
 
 
 def _roles(response: RoleListResponse, origin: Origin) -> Fields:
-    return _headed(response.header, origin, roles=list(response.roles))
+    return _with_header(response.header, origin, roles=list(response.roles))
 
 
 def _limits(response: LimitListResponse, origin: Origin) -> Fields:
@@ -330,7 +330,7 @@ def _limits(response: LimitListResponse, origin: Origin) -> Fields:
         if limit.keys or limit.stored_bytes:
             used |= {"keys": use.keys, "bytes": use.stored_bytes, "is_counted": use.is_counted}
         limits.append({**shown, **({"used": used} if used else {})})
-    return _headed(response.header, origin, limits=limits)
+    return _with_header(response.header, origin, limits=limits)
 
 
 _Shaper = Callable[[Printable, Origin], Json]
@@ -338,9 +338,9 @@ _SHAPERS: Final = cast(
     "dict[type, _Shaper]",
     {
         AlarmResponse: _alarms,
-        AuthChanged: lambda changed, origin: _headed(changed.header, origin),
+        AuthChanged: lambda changed, origin: _with_header(changed.header, origin),
         AuthStatusResponse: _auth_status,
-        CompactionResponse: lambda response, origin: _headed(response.header, origin),
+        CompactionResponse: lambda response, origin: _with_header(response.header, origin),
         DeleteRangeResponse: _delete,
         HashList: _hashes,
         HealthList: _health,
@@ -351,7 +351,7 @@ _SHAPERS: Final = cast(
         PutResponse: _put,
         PutTTLResponse: _put_ttl,
         RangeResponse: _range,
-        Revoked: lambda revoked, origin: _headed(revoked.response.header, origin),
+        LeaseRevoked: lambda revoked, origin: _with_header(revoked.response.header, origin),
         RoleListResponse: _roles,
         RolePermissions: _role,
         StatusList: _statuses,

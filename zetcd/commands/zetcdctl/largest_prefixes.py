@@ -10,7 +10,7 @@ import time
 from contextlib import suppress
 from typing import Final
 
-from zetcd.api.sizes import Largest, size_of
+from zetcd.api.sizes import LargestChildren, size_of
 from zetcd.client import Client
 from zetcd.commands.zetcdctl.cli import Cli, emit
 from zetcd.errors import ZetcdError
@@ -54,12 +54,12 @@ def show_largest_prefixes(cli: Cli, verdict: Verdict) -> None:
         emit("".join(f"\n{each}" for each in lines).encode() + b"\n")
 
 
-def _largest(client: Client, prefix: bytes, deadline: float) -> Largest:
+def _largest(client: Client, prefix: bytes, deadline: float) -> LargestChildren:
     """Return the largest children of a prefix.
 
     If the result's ``request`` field is not None, the result is incomplete.
     """
-    largest = Largest(SizesRequest(prefix, b"/", serializable=True), _SHOWN)
+    largest = LargestChildren(SizesRequest(prefix, b"/", serializable=True), _SHOWN)
     while largest.request is not None and (left := deadline - time.monotonic()) > 0:
         largest.add(client.call(largest.request, SizesResponse, left))
     return largest

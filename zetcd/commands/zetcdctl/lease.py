@@ -7,7 +7,7 @@ import click
 from zetcd.commands.zetcdctl.cli import Cli, command, emit, parse_lease
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
 from zetcd.commands.zetcdctl.groups import CtlGroup
-from zetcd.commands.zetcdctl.printer import Revoked, TimeToLive
+from zetcd.commands.zetcdctl.printer import LeaseRevoked, TimeToLive
 from zetcd.common.go_text import parse_int
 from zetcd.errors import LeaseNotFound, NotConnected, ZetcdError
 
@@ -60,7 +60,7 @@ def revoke(cli: Cli, arguments: tuple[str, ...]) -> None:
         response = cli.client.lease_revoke(lease_id)
     except ZetcdError as error:
         raise CtlError(f"failed to revoke lease ({error})", _code(error)) from error
-    cli.show(Revoked(lease_id, response))
+    cli.show(LeaseRevoked(lease_id, response))
 
 
 @command("timetolive", short_help="Get lease information")

@@ -30,7 +30,7 @@ def limit() -> None:
     """
 
 
-def _place(name: str, arguments: tuple[bytes, ...]) -> Limit:
+def _limit_target(name: str, arguments: tuple[bytes, ...]) -> Limit:
     """Return an empty `Limit` for the user or prefix specified in the arguments."""
     if len(arguments) != 2 or arguments[0] not in {b"user", b"prefix"} or not arguments[1]:
         raise bad_arguments(
@@ -110,7 +110,7 @@ def set_limit(cli: Cli, /, arguments: tuple[bytes, ...], **flags: str | None) ->
     Any resource that you do not specify is unlimited.
     """
     cli.check()
-    place = _place("set", arguments)
+    place = _limit_target("set", arguments)
     numbers = {flag: _number(flag.replace("_", "-"), text) for flag, text in flags.items()}
     if not any(numbers.values()):
         raise bad_arguments(
@@ -140,7 +140,7 @@ def set_limit(cli: Cli, /, arguments: tuple[bytes, ...], **flags: str | None) ->
 def remove(cli: Cli, arguments: tuple[bytes, ...]) -> None:
     """Remove the limit for a user or prefix."""
     cli.check()
-    place = _place("remove", arguments)
+    place = _limit_target("remove", arguments)
     response = cli.client.call(LimitSetRequest(place), LimitSetResponse)
     title = _title(place)
     if response.before is None:

@@ -36,9 +36,9 @@ def main() -> None:
         # Objects created during import live until the process exits, so garbage collection would be a waste of time
         # here.
         gc.disable()
-        from zetcd.commands.zetcdctl.secrecy import keep_secrets  # noqa: PLC0415 - see the module
+        from zetcd.commands.zetcdctl.secrecy import hide_secrets  # noqa: PLC0415 - see the module
 
-        keep_secrets(arguments)
+        hide_secrets(arguments)
         from zetcd.commands.zetcdctl.command_line import run  # noqa: PLC0415
 
         gc.freeze()

@@ -13,26 +13,26 @@ from contextlib import contextmanager
 from zetcd.commands.zetcdctl.exits import bad_arguments
 
 
-def ask(question: str) -> str:
+def prompt(question: str) -> str:
     """Prompt with ``question``, and read one line without echoing it."""
     sys.stderr.write(question)
     sys.stderr.flush()
-    with _silent_terminal():
+    with _disable_echo():
         line = _line()
     sys.stderr.write("\n")
     return line.rstrip("\r\n")
 
 
-def ask_twice(user: str) -> str:
+def prompt_new_password(user: str) -> str:
     """Prompt for a new password for ``user``, ask for confirmation, and return the password.
 
     Raises:
         CtlError: the password is empty or does not match the confirmation.
     """
-    password = ask(f"Password of {user}: ")
+    password = prompt(f"Password of {user}: ")
     if not password:
         raise bad_arguments("empty password")
-    if ask(f"Type password of {user} again for confirmation: ") != password:
+    if prompt(f"Type password of {user} again for confirmation: ") != password:
         raise bad_arguments("given passwords are different")
     return password
 
@@ -47,7 +47,7 @@ def _line() -> str:
 
 
 @contextmanager
-def _silent_terminal() -> Iterator[None]:
+def _disable_echo() -> Iterator[None]:
     """Disable echo if stdin is a terminal."""
     if not sys.stdin.isatty():
         yield

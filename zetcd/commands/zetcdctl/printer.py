@@ -37,7 +37,7 @@ class Origin(NamedTuple):
     member_id: int = 0
 
 
-class Revoked(NamedTuple):
+class LeaseRevoked(NamedTuple):
     """The result of revoking a lease."""
 
     lease_id: int
@@ -111,7 +111,7 @@ class MemberAdded(NamedTuple):
     cluster_id: int
     response: MemberAddResponse
     #: Whether the output is intended for a user who will copy the settings by hand, rather than for a script.
-    is_for_people: bool = False
+    is_human_readable: bool = False
     #: Whether the new member is a replacement, in which case it reuses the rest of the old member's settings.
     is_replacement: bool = False
 
@@ -159,7 +159,7 @@ class RolePermissions(NamedTuple):
 
 Printable = (
     Message
-    | Revoked
+    | LeaseRevoked
     | TimeToLive
     | HealthList
     | StatusList

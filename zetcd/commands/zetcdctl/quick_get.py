@@ -29,7 +29,7 @@ _DEFAULT_ENDPOINT: Final = "127.0.0.1:2382"
 _ENDPOINT: Final = r"(?:tcp://)?(localhost|\d+\.\d+\.\d+\.\d+):(\d{1,5})"
 #: The timeout for each step. If the member takes longer, the command falls back to the full client, which supports
 #: failover.
-PATIENCE_SECONDS: Final = 0.5
+TIMEOUT_SECONDS: Final = 0.5
 _FRAME_BYTES_MAX: Final = 4 << 20
 #: The ZMTP 3.0 (RFC 23) greeting for the NULL security mechanism, and the frame flags.
 _GREETING: Final = (b"\xff" + bytes(8) + b"\x7f\x03\x00NULL").ljust(64, b"\0")
@@ -52,7 +52,7 @@ _BYTES: Final = {0xC4: 1, 0xC5: 2, 0xC6: 4}
 def quick_get(arguments: Sequence[str], environment: Mapping[str, str]) -> int | None:
     """Run a simple ``get`` command and return its exit code, or None if the full client is needed."""
     try:
-        address, key, is_value_only = _parsed(arguments, environment)
+        address, key, is_value_only = _parse_arguments(arguments, environment)
         found = _read(address, key)
     except (OSError, ValueError, IndexError, RecursionError):
         return None
@@ -71,7 +71,7 @@ def quick_get(arguments: Sequence[str], environment: Mapping[str, str]) -> int |
     return Exit.SUCCESS
 
 
-def _parsed(
+def _parse_arguments(
     arguments: Sequence[str], environment: Mapping[str, str]
 ) -> tuple[tuple[str, int], bytes, bool]:
     """Parse a simple ``get`` command, raising ValueError for any other command.
@@ -105,7 +105,7 @@ def _read(address: tuple[str, int], key: bytes) -> list[tuple[bytes, bytes]]:
     host, port = address
     client = f"zetcdctl/{__version__}".encode()
     with socket.socket() as connection, connection.makefile("rb") as incoming:
-        connection.settimeout(PATIENCE_SECONDS)
+        connection.settimeout(TIMEOUT_SECONDS)
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         connection.connect(("127.0.0.1" if host == "localhost" else host, port))
         connection.sendall(_GREETING)
@@ -118,7 +118,7 @@ def _read(address: tuple[str, int], key: bytes) -> list[tuple[bytes, bytes]]:
         connection.sendall(_frame(_HELLO, 0, _CLIENT_HELLO + bytes([0xD9, len(client)]) + client))
         _body(incoming, _WELCOME)
         connection.sendall(_frame(_REQ, 1, _RANGE_REQUEST + b"\xc6" + len(key).to_bytes(4) + key))
-        response, _ = _decoded(_body(incoming, _RES), 0)
+        response, _ = _decode(_body(incoming, _RES), 0)
         connection.sendall(_frame(_GOAWAY, 0, b""))
     match response:
         case [tag, _, [], _, 0, *_] if tag == _RANGE_RESPONSE_TAG:
@@ -148,7 +148,7 @@ def _body(incoming: BinaryIO, kind: int) -> bytes:
     return frame[_HEADER.size :]
 
 
-def _decoded(body: bytes, at: int) -> tuple[_Value, int]:
+def _decode(body: bytes, at: int) -> tuple[_Value, int]:
     """Decode a MessagePack value and return it with its end offset.
 
     Multibyte integers are skipped, because the caller only needs the values of single-byte integers.
@@ -166,6 +166,6 @@ def _decoded(body: bytes, at: int) -> tuple[_Value, int]:
         raise ValueError("unexpected MessagePack type in a range response")
     items: list[_Value] = []
     for _ in range(first - 0x90):
-        item, at = _decoded(body, at)
+        item, at = _decode(body, at)
         items.append(item)
     return items, at

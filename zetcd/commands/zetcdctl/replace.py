@@ -15,7 +15,7 @@ from zetcd.client import Client
 from zetcd.commands.zetcdctl.cli import Cli, command
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
 from zetcd.commands.zetcdctl.printer import MemberAdded, unsupported
-from zetcd.commands.zetcdctl.status import POLL_SECONDS, concluded, survey
+from zetcd.commands.zetcdctl.status import POLL_SECONDS, combine_verdicts, survey
 from zetcd.commands.zetcdctl.top import program_of
 from zetcd.errors import (
     Code,
@@ -27,7 +27,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.health import Verdict, Writes
-from zetcd.health.replacement import Action, Move, Order, next_move
+from zetcd.health.replacement import Action, ReplaceRequest, ReplaceStep, next_step
 from zetcd.health.verdict import from_json
 from zetcd.messages.cluster import (
     HealthRequest,
@@ -42,9 +42,9 @@ from zetcd.messages.request_text import printable
 _SETTLE_SECONDS: Final = 2.5
 #: How long to keep retrying after errors, once a replacement has started. Errors can persist during an election, for
 #: example.
-_PATIENCE_SECONDS: Final = 30.0
+_TIMEOUT_SECONDS: Final = 30.0
 #: Errors indicating that the cluster has changed since the step was chosen. The next poll will pick up the new state.
-_OVERTAKEN: Final = (
+_STALE_STEP_ERRORS: Final = (
     UnknownOutcome,
     LearnerNotReady,
     MemberNotFound,
@@ -83,13 +83,13 @@ def replace_member(
         raise unsupported(cli.flags.write_out)
     if len(arguments) != 1:
         raise bad_arguments("member replace requires exactly one argument, the member's name or ID")
-    order = Order(arguments[0], _peer_urls(peer_urls), even_if_running, program_of(cli))
+    order = ReplaceRequest(arguments[0], _peer_urls(peer_urls), even_if_running, program_of(cli))
     replacement = _Replacement(cli, order, waits=not no_wait)
     try:
         replacement.run()
     except KeyboardInterrupt:
         raise CtlError(
-            f"interrupted. To resume, run: {replacement.again}", Exit.INTERRUPTED
+            f"interrupted. To resume, run: {replacement.resume_command}", Exit.INTERRUPTED
         ) from None
     finally:
         replacement.disconnect()
@@ -116,9 +116,9 @@ def _peer_urls(text: str) -> tuple[str, ...]:
 class _Replacement:
     """The state of a single ``member replace`` invocation."""
 
-    def __init__(self, cli: Cli, order: Order, *, waits: bool) -> None:
+    def __init__(self, cli: Cli, request: ReplaceRequest, *, waits: bool) -> None:
         self._cli = cli
-        self._order = order
+        self._request = request
         self._waits = waits
         self._client: Client | None = None
         #: Whether this run or an earlier one may have modified the cluster.
@@ -130,15 +130,15 @@ class _Replacement:
         self._has_shown_settings = False
         #: The most recently chosen step, and the time at which it was first chosen.
         self._found: tuple[Action | None, float] = (None, 0.0)
-        self._said = ""
+        self._printed = ""
 
     @property
-    def again(self) -> str:
+    def resume_command(self) -> str:
         """The command line that the user can run to resume the replacement."""
-        urls = ",".join(self._order.peer_urls)
+        urls = ",".join(self._request.peer_urls)
         flags = [f"--peer-urls={urls}"] if urls else []
-        arguments = printable(shlex.join([self._order.target, *flags]))
-        return f"{self._order.program} member replace {arguments}"
+        arguments = printable(shlex.join([self._request.target, *flags]))
+        return f"{self._request.program} member replace {arguments}"
 
     def run(self) -> None:
         """Run the steps until the replacement is complete.
@@ -153,11 +153,11 @@ class _Replacement:
                     return
                 worked_at = time.monotonic()
             except (CtlError, ZetcdError) as error:
-                patience = _PATIENCE_SECONDS if self._has_begun else _SETTLE_SECONDS
-                if not _may_pass(error) or time.monotonic() - worked_at >= patience:
+                timeout = _TIMEOUT_SECONDS if self._has_begun else _SETTLE_SECONDS
+                if not _is_transient(error) or time.monotonic() - worked_at >= timeout:
                     if not self._has_begun:
                         raise
-                    raise CtlError(f"{error}\nTo resume, run: {self.again}") from error
+                    raise CtlError(f"{error}\nTo resume, run: {self.resume_command}") from error
                 self.disconnect()
             time.sleep(POLL_SECONDS)
 
@@ -173,7 +173,9 @@ class _Replacement:
         # Fetch the member list first, so that the health verdict is never older than the list.
         listed = client.member_list()
         response = client.call(HealthRequest(), HealthResponse)
-        move = next_move(self._order, from_json(response.verdict), listed.members, response.removed)
+        move = next_step(
+            self._request, from_json(response.verdict), listed.members, response.removed
+        )
         is_settled, name = self._is_settled(move.action), printable(move.member.name)
         if move.action is Action.REFUSE:
             raise self._refusal(move.text)
@@ -182,19 +184,19 @@ class _Replacement:
                 raise self._refusal(
                     f"the replacement for {name} was promoted but is not responding"
                 )
-            if is_settled or self._order.even_if_running:
+            if is_settled or self._request.even_if_running:
                 self._change(lambda: client.member_remove(move.member.id))
-                self._say(f"Removed old member {name} (ID {move.member.id:x}).")
+                self._print_line(f"Removed old member {name} (ID {move.member.id:x}).")
             return False
         if move.action is Action.DONE and not self._has_begun:
             if is_settled:
-                self._say(
+                self._print_line(
                     f"Nothing to do: {name} has already been replaced and is a voting member. {move.text}"
                 )
             return is_settled
         self._is_old_gone = True
-        self._order = self._order._replace(even_if_running=False)
-        return self._bring_in(client, move, listed)
+        self._request = self._request._replace(even_if_running=False)
+        return self._advance_new_member(client, move, listed)
 
     def _is_settled(self, action: Action) -> bool:
         """Return whether the proposed next step has been stable for long enough to act on.
@@ -206,7 +208,9 @@ class _Replacement:
             self._found = (action, now)
         return now - self._found[1] >= _SETTLE_SECONDS
 
-    def _bring_in(self, client: Client, move: Move, listed: MemberListResponse) -> bool:
+    def _advance_new_member(
+        self, client: Client, move: ReplaceStep, listed: MemberListResponse
+    ) -> bool:
         """Take the next step for the new member, and return whether the command is finished.
 
         The step is to add the member, wait for it or promote it.
@@ -215,7 +219,7 @@ class _Replacement:
         if move.action is Action.ADD:
             self._has_added = True
             self._change(lambda: client.member_add(member.peer_urls, is_learner=True))
-            self._say(f"Added a learner to replace {name}.")
+            self._print_line(f"Added a learner to replace {name}.")
             return False
         self._has_begun = True
         if move.action is Action.WAIT:
@@ -223,7 +227,7 @@ class _Replacement:
             return self._wait(move, added, client.cluster_id)
         if move.action is Action.PROMOTE:
             self._change(lambda: client.member_promote(member.id))
-        self._say(f"{name} has been replaced. The new member {member.id:x} is now a voter.")
+        self._print_line(f"{name} has been replaced. The new member {member.id:x} is now a voter.")
         return True
 
     def _change(self, call: Callable[[], object]) -> None:
@@ -234,35 +238,39 @@ class _Replacement:
             raise
         self._has_begun = True
 
-    def _wait(self, move: Move, added: MemberAddResponse, cluster_id: int) -> bool:
+    def _wait(self, move: ReplaceStep, added: MemberAddResponse, cluster_id: int) -> bool:
         name = move.member.name
         has_started = any(each.id == move.member.id and each.name for each in added.members)
         if not (has_started or self._has_shown_settings):
             self._has_shown_settings = True
             if not self._has_added:
-                self._say(
+                self._print_line(
                     f"Resuming: a learner has already been added to replace {printable(name)}."
                 )
             urls = ",".join(move.member.peer_urls)
             self._cli.show(
                 MemberAdded(name, urls, cluster_id, added, sys.stdout.isatty(), is_replacement=True)
             )
-            self._say(f"Start {printable(name)} with these settings and an empty data directory.")
-        self._say(
+            self._print_line(
+                f"Start {printable(name)} with these settings and an empty data directory."
+            )
+        self._print_line(
             move.text
             if self._waits
-            else (f"Once the new member is running, finish the replacement with: {self.again}")
+            else (
+                f"Once the new member is running, finish the replacement with: {self.resume_command}"
+            )
         )
         return not self._waits
 
     def _connect(self) -> Client:
         """Connect to a voter that is not being replaced."""
-        answers = survey(self._cli)
-        verdict = concluded(answers)
+        responses = survey(self._cli)
+        verdict = combine_verdicts(responses)
         if verdict.writes in (Writes.STOPPED, Writes.UNKNOWN):
-            code = Exit.ERROR if any(each.verdict for each in answers) else Exit.BAD_CONNECTION
+            code = Exit.ERROR if any(each.verdict for each in responses) else Exit.BAD_CONNECTION
             raise self._refusal(why_unusable(verdict), code)
-        for each in answers:
+        for each in responses:
             if each.verdict is not None and self._stays(each.verdict):
                 return self._cli.client_of(each.endpoint)
         if verdict.voters == 1:
@@ -275,17 +283,19 @@ class _Replacement:
         own = next((each for each in verdict.members if each.id == verdict.seen_by), None)
         if own is None or not own.votes or verdict.writes not in (Writes.WORK, Writes.REFUSED):
             return False
-        target = self._order.target
+        target = self._request.target
         is_target = target == own.name or target.lower().lstrip("0") == own.id
-        return not (is_target and self._order.even_if_running)
+        return not (is_target and self._request.even_if_running)
 
     def _refusal(self, text: str, code: int = Exit.ERROR) -> CtlError:
         unchanged = "" if self._has_begun else "\nNo changes were made."
-        return CtlError(f"cannot replace {printable(self._order.target)}: {text}{unchanged}", code)
+        return CtlError(
+            f"cannot replace {printable(self._request.target)}: {text}{unchanged}", code
+        )
 
-    def _say(self, text: str) -> None:
-        if text != self._said:
-            self._said = text
+    def _print_line(self, text: str) -> None:
+        if text != self._printed:
+            self._printed = text
             sys.stderr.write(f"{text.rstrip()}\n")
 
 
@@ -302,8 +312,8 @@ def why_unusable(verdict: Verdict) -> str:
     return " ".join(["cannot reach any member that has a quorum.", verdict.summary, *found])
 
 
-def _may_pass(error: CtlError | ZetcdError) -> bool:
+def _is_transient(error: CtlError | ZetcdError) -> bool:
     """Return whether the error may be transient."""
-    if isinstance(error, (CtlError, *_OVERTAKEN)):
+    if isinstance(error, (CtlError, *_STALE_STEP_ERRORS)):
         return True
     return error.code in (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.RESOURCE_EXHAUSTED)

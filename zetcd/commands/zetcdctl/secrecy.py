@@ -19,15 +19,15 @@ _SHOWN: Final = "zetcdctl (arguments hidden)"
 _PR_SET_DUMPABLE: Final = 4
 
 
-def keep_secrets(arguments: Sequence[str]) -> None:
+def hide_secrets(arguments: Sequence[str]) -> None:
     """Disable core dumps, and hide the process's command line if ``arguments`` might contain a secret."""
     if sys.platform == "linux":
-        if any(map(_may_come_with_secret, arguments)):
+        if any(map(_may_contain_secret, arguments)):
             show_command_line(_SHOWN)
         ctypes.CDLL(None).prctl(_PR_SET_DUMPABLE, ctypes.c_ulong(0))
 
 
-def _may_come_with_secret(argument: str) -> bool:
+def _may_contain_secret(argument: str) -> bool:
     """Return whether an argument is either the ``user`` command or a flag that takes a secret.
 
     The command may be abbreviated.

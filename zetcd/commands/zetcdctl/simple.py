@@ -15,11 +15,11 @@ from zetcd.commands.zetcdctl.printer import (
     HashList,
     HealthList,
     LeaderMoved,
+    LeaseRevoked,
     MemberAdded,
     MemberChange,
     Origin,
     Printable,
-    Revoked,
     RolePermissions,
     StatusList,
     TimeToLive,
@@ -81,15 +81,15 @@ def render(what: Printable, _origin: Origin, is_hex: bool) -> bytes:
 
 def render_values(response: RangeResponse, is_hex: bool) -> bytes:
     """Render only the values, one per line."""
-    return b"".join(_shown(kv.value, is_hex) + b"\n" for kv in response.kvs)
+    return b"".join(_format_bytes(kv.value, is_hex) + b"\n" for kv in response.kvs)
 
 
-def _shown(value: bytes, is_hex: bool) -> bytes:
+def _format_bytes(value: bytes, is_hex: bool) -> bytes:
     return b"".join(b"\\x%02x" % byte for byte in value) if is_hex else value
 
 
 def _kv(kv: KeyValue, is_hex: bool) -> list[bytes]:
-    return [_shown(kv.key, is_hex), _shown(kv.value, is_hex)]
+    return [_format_bytes(kv.key, is_hex), _format_bytes(kv.value, is_hex)]
 
 
 def _range(response: RangeResponse, is_hex: bool) -> list[bytes]:
@@ -139,7 +139,7 @@ def _grant(response: LeaseGrantResponse, _is_hex: bool) -> list[bytes]:
     return [b"lease %016x granted with TTL(%ds)" % (response.id, response.ttl)]
 
 
-def _revoked(revoked: Revoked, _is_hex: bool) -> list[bytes]:
+def _revoked(revoked: LeaseRevoked, _is_hex: bool) -> list[bytes]:
     return [b"lease %016x revoked" % revoked.lease_id]
 
 
@@ -164,27 +164,27 @@ def _leases(response: LeaseLeasesResponse, _is_hex: bool) -> list[bytes]:
 
 
 def _members(response: MemberListResponse, _is_hex: bool) -> list[bytes]:
-    return _joined(member_rows(response))
+    return _join_rows(member_rows(response))
 
 
-def _added(added: MemberAdded, _is_hex: bool) -> list[bytes]:
+def _member_added(added: MemberAdded, _is_hex: bool) -> list[bytes]:
     return [line.encode() for line in added_lines(added)]
 
 
-def _changed(change: MemberChange, _is_hex: bool) -> list[bytes]:
+def _member_changed(change: MemberChange, _is_hex: bool) -> list[bytes]:
     ids = (change.member_id, change.done.encode(), change.cluster_id)
     return [b"Member %16x %s cluster %16x" % ids]
 
 
 def _statuses(statuses: StatusList, _is_hex: bool) -> list[bytes]:
-    return _joined(status_rows(statuses))
+    return _join_rows(status_rows(statuses))
 
 
 def _hashes(hashes: HashList, _is_hex: bool) -> list[bytes]:
-    return _joined(hash_rows(hashes))
+    return _join_rows(hash_rows(hashes))
 
 
-def _joined(rows: list[tuple[str, ...]]) -> list[bytes]:
+def _join_rows(rows: list[tuple[str, ...]]) -> list[bytes]:
     return [", ".join(row).encode() for row in rows]
 
 
@@ -200,7 +200,7 @@ def _health(health: HealthList, _is_hex: bool) -> list[bytes]:
     ]
 
 
-def _moved(moved: LeaderMoved, _is_hex: bool) -> list[bytes]:
+def _leader_moved(moved: LeaderMoved, _is_hex: bool) -> list[bytes]:
     return [b"Leadership transferred from %x to %x" % moved]
 
 
@@ -273,18 +273,18 @@ _WRITERS: Final = cast(
         DeleteRangeResponse: _delete,
         HashList: _hashes,
         HealthList: _health,
-        LeaderMoved: _moved,
+        LeaderMoved: _leader_moved,
         LeaseGrantResponse: _grant,
         LeaseKeepAliveResponse: _keep_alive,
         LeaseLeasesResponse: _leases,
         LimitListResponse: _limits,
-        MemberAdded: _added,
-        MemberChange: _changed,
+        MemberAdded: _member_added,
+        MemberChange: _member_changed,
         MemberListResponse: _members,
         PutResponse: _put,
         PutTTLResponse: _put,
         RangeResponse: _range,
-        Revoked: _revoked,
+        LeaseRevoked: _revoked,
         RoleListResponse: lambda response, _is_hex: _names(*response.roles),
         RolePermissions: _role,
         StatusList: _statuses,
@@ -310,8 +310,10 @@ def settings(added: MemberAdded) -> dict[str, str | list[str]]:
     scheme = _client_scheme(added)
     return {
         "name": added.name,
-        "listen-peer-urls": [_url(each.scheme, _listening(each), _port(each)) for each in peers],
-        "listen-client-urls": [_url(scheme, _listening(first), _port(first, _CLIENT_PORT))],
+        "listen-peer-urls": [
+            _url(each.scheme, _listen_address(each), _port(each)) for each in peers
+        ],
+        "listen-client-urls": [_url(scheme, _listen_address(first), _port(first, _CLIENT_PORT))],
         "listen-native-client-urls": [_url("tcp", "127.0.0.1", _port(first, _NATIVE_PORT))],
         "initial-advertise-peer-urls": list(added.response.member.peer_urls),
         "advertise-client-urls": [_url(scheme, _host(first), _port(first, _CLIENT_PORT))],
@@ -335,24 +337,24 @@ def lines(added: MemberAdded) -> Iterator[str]:
     yield f"ETCD_INITIAL_CLUSTER={quote(added.initial_cluster())}"
     yield f"ETCD_INITIAL_ADVERTISE_PEER_URLS={quote(added.peer_urls)}"
     yield 'ETCD_INITIAL_CLUSTER_STATE="existing"'
-    has_guesses = not (added.is_replacement and added.is_for_people)
+    has_guesses = not (added.is_replacement and added.is_human_readable)
     if has_guesses:
         for name in _GUESSED_VARIABLES:
             yield f"ETCD_{name.upper().replace('-', '_')}={quote(','.join(chosen[name]))}"
     yield ""
     if has_guesses:
         yield "# Check the listen URLs and client URLs before use. They were guessed from the peer URLs."
-    mark = "" if added.is_for_people else "# "
+    mark = "" if added.is_human_readable else "# "
     yield "# Settings for the zetcd configuration file:"
     for name, value in chosen.items():
         if added.is_replacement and name in _GUESSED:
             continue
         shown = quote(value) if isinstance(value, str) else f"[{', '.join(map(quote, value))}]"
         yield f"{mark}{name} = {shown}"
-    yield from _still_needed(added, chosen)
+    yield from _missing_settings(added, chosen)
 
 
-def _still_needed(added: MemberAdded, chosen: dict[str, str | list[str]]) -> Iterator[str]:
+def _missing_settings(added: MemberAdded, chosen: dict[str, str | list[str]]) -> Iterator[str]:
     """Yield comment lines describing the settings that cannot be retrieved from the cluster."""
     if added.is_replacement:
         yield "# Keep the old member's other settings, such as its listen URLs and client URLs."
@@ -376,7 +378,7 @@ def _host(url: SplitResult) -> str:
     return url.hostname or "127.0.0.1"
 
 
-def _listening(url: SplitResult) -> str:
+def _listen_address(url: SplitResult) -> str:
     """Return the IP address to listen on. Host names are avoided because they could resolve to any address."""
     try:
         return str(ipaddress.ip_address(_host(url)))

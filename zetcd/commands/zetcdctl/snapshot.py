@@ -59,7 +59,7 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
     sys.stdout.write(f"Snapshot saved at {path}\n")
     if version:
         sys.stdout.write(f"Server version {version}\n")
-    if _log_holds_more(cli):
+    if _has_unapplied_entries(cli):
         sys.stderr.write(
             "Warning: this member has no leader, and its log has entries that are not in the snapshot. They may "
             "include acknowledged writes. To save them too, stop the member and run: "
@@ -80,7 +80,7 @@ def _download(cli: Cli, file: BinaryIO) -> str:
         show_progress("")
 
 
-def _log_holds_more(cli: Cli) -> bool:
+def _has_unapplied_entries(cli: Cli) -> bool:
     """Return whether a zetcd member without a leader has entries that it has not applied."""
     with suppress(ZetcdError):
         status = cli.client.status()

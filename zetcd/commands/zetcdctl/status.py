@@ -17,7 +17,7 @@ from zetcd.commands.zetcdctl.largest_prefixes import show_largest_prefixes
 from zetcd.commands.zetcdctl.printer import unsupported
 from zetcd.commands.zetcdctl.top import program_of
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
-from zetcd.health import Finding, Severity, Status, Step, Verdict, most_informed, unknown
+from zetcd.health import Finding, Severity, Status, Step, Verdict, most_informed, unknown_verdict
 from zetcd.health.verdict import EXIT_CODES
 from zetcd.health.verdict.text import verdict_text
 from zetcd.messages.request_text import printable
@@ -27,7 +27,7 @@ POLL_SECONDS: Final = 0.5
 _TOO_OLD: Final = "the endpoint is not running zetcd 0.3.0 or later."
 
 
-class EndpointAnswer(NamedTuple):
+class EndpointResponse(NamedTuple):
     """An endpoint's response to a health request."""
 
     endpoint: str
@@ -36,42 +36,42 @@ class EndpointAnswer(NamedTuple):
     error: str = ""
 
 
-def survey(cli: Cli) -> list[EndpointAnswer]:
+def survey(cli: Cli) -> list[EndpointResponse]:
     """Query all endpoints concurrently. Authentication is skipped because it would require a quorum."""
     with ThreadPoolExecutor(len(cli.endpoints)) as threads:
-        return list(threads.map(lambda endpoint: _ask(cli, endpoint), cli.endpoints))
+        return list(threads.map(lambda endpoint: _query(cli, endpoint), cli.endpoints))
 
 
-def _ask(cli: Cli, endpoint: str) -> EndpointAnswer:
+def _query(cli: Cli, endpoint: str) -> EndpointResponse:
     options = cli.anonymous_options((endpoint,))
     if "command_timeout" not in cli.given:
         # Use a short timeout so that a dead member does not delay the verdict. This is long enough because members
         # serve the request from memory.
         options = replace(options, timeout=options.connect_timeout)
     try:
-        with cli.connected(options) as client:
-            return EndpointAnswer(endpoint, client.health())
+        with cli.connect(options) as client:
+            return EndpointResponse(endpoint, client.health())
     except ZetcdError as error:
         is_old = isinstance(error, (NotCapable, UnknownMessage)) or error.code is Code.UNIMPLEMENTED
-        return EndpointAnswer(endpoint, None, _TOO_OLD if is_old else str(error))
+        return EndpointResponse(endpoint, None, _TOO_OLD if is_old else str(error))
 
 
-def concluded(answers: list[EndpointAnswer]) -> Verdict:
+def combine_verdicts(responses: list[EndpointResponse]) -> Verdict:
     """Return the best-informed verdict, adding a note for each endpoint that did not return one."""
-    verdicts = [each.verdict for each in answers if each.verdict is not None]
+    verdicts = [each.verdict for each in responses if each.verdict is not None]
     notes = [
         Finding(
             "no-verdict",
             Severity.NOTE,
             f"Could not get a health report from {each.endpoint}: {each.error}",
         )
-        for each in answers
+        for each in responses
         if each.verdict is None
     ]
     if verdicts:
         best = most_informed(verdicts)
         return msgspec.structs.replace(best, findings=(*best.findings, *notes))
-    if all(each.error == _TOO_OLD for each in answers):
+    if all(each.error == _TOO_OLD for each in responses):
         step = Step(
             "For etcd or earlier versions of zetcd, run:", "zetcdctl endpoint status -w table"
         )
@@ -80,7 +80,7 @@ def concluded(answers: list[EndpointAnswer]) -> Verdict:
             "Check --endpoints, or run the following command on a member's host:", "zetcd status"
         )
     notes[-1] = msgspec.structs.replace(notes[-1], steps=(step,))
-    return unknown("None of the endpoints returned a health report.", notes)
+    return unknown_verdict("None of the endpoints returned a health report.", notes)
 
 
 def with_program(verdict: Verdict, program: str) -> Verdict:
@@ -121,8 +121,8 @@ def status(cli: Cli, *, check: bool, wait: float | None) -> int:
     cli.check()
     if cli.flags.write_out not in ("simple", "table", "json"):
         raise unsupported(cli.flags.write_out)
-    answers = _wait_until_healthy(cli, wait or 0.0)
-    verdict = concluded(answers)
+    responses = _wait_until_healthy(cli, wait or 0.0)
+    verdict = combine_verdicts(responses)
     if cli.flags.write_out == "json":
         emit(msgspec.json.encode(verdict) + b"\n")
     else:
@@ -131,18 +131,18 @@ def status(cli: Cli, *, check: bool, wait: float | None) -> int:
         return EXIT_CODES[verdict.status]
     if cli.flags.write_out != "json":
         show_largest_prefixes(cli, verdict)
-    return Exit.SUCCESS if any(each.verdict for each in answers) else Exit.BAD_CONNECTION
+    return Exit.SUCCESS if any(each.verdict for each in responses) else Exit.BAD_CONNECTION
 
 
-def _wait_until_healthy(cli: Cli, seconds: float) -> list[EndpointAnswer]:
+def _wait_until_healthy(cli: Cli, seconds: float) -> list[EndpointResponse]:
     """Wait for the cluster to become healthy and return the latest responses. Progress is printed to stderr."""
     deadline = time.monotonic() + seconds
     said: set[str] = set()
     while True:
-        answers = survey(cli)
-        verdict = concluded(answers)
+        responses = survey(cli)
+        verdict = combine_verdicts(responses)
         if verdict.status is Status.HEALTHY or time.monotonic() >= deadline:
-            return answers
+            return responses
         reason = verdict.findings[0].text if verdict.findings else verdict.summary
         if reason not in said:
             sys.stderr.write(f"Waiting: {printable(reason)}\n")

@@ -21,7 +21,7 @@ from zetcd.commands.zetcdctl.du_text import size_text
 from zetcd.commands.zetcdctl.printer import unsupported
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health.top import ROWS_MAX, Row, Top, from_json
-from zetcd.health.top.advice import shell_word, shown_prefix
+from zetcd.health.top.advice import format_prefix, shell_word
 from zetcd.health.verdict import Step
 from zetcd.health.verdict.text import table
 from zetcd.messages.request_text import printable
@@ -54,38 +54,38 @@ def top(cli: Cli, *, once: bool) -> None:
     if cli.flags.write_out not in ("simple", "table", "json"):
         raise unsupported(cli.flags.write_out)
     if cli.flags.write_out == "json":
-        emit(msgspec.json.encode(_ask(cli)) + b"\n")
+        emit(msgspec.json.encode(_query(cli)) + b"\n")
     elif once or not sys.stdout.isatty():
-        emit(top_text(_ask(cli)).encode())
+        emit(top_text(_query(cli)).encode())
     else:
         with suppress(KeyboardInterrupt):
             _show_live(cli)
 
 
 def _show_live(cli: Cli) -> None:
-    found = _ask(cli)
+    found = _query(cli)
     while True:
         rows = max(3, (shutil.get_terminal_size().lines - _OTHER_LINES) // 3)
         emit(f"{_CLEAR}{top_text(found, rows)}".encode())
         time.sleep(_REFRESH_SECONDS)
         while True:
             try:
-                found = _ask(cli)
+                found = _query(cli)
                 break
             except ZetcdError as error:
                 emit(f"Failed to refresh the table: {printable(str(error))}\n".encode())
                 time.sleep(_REFRESH_SECONDS)
 
 
-def _ask(cli: Cli) -> Top:
+def _query(cli: Cli) -> Top:
     if "command_timeout" not in cli.given:
         cli.flags.command_timeout = _TIMEOUT_SECONDS
-    found = _ask_client(cli.client)
+    found = _fetch_top(cli.client)
     # Try the other endpoints. During a rolling upgrade, one of them may already support this request.
     for endpoint in cli.endpoints if len(cli.endpoints) > 1 else ():
         if found is None:
             with suppress(ZetcdError), cli.client_of(endpoint) as client:
-                found = _ask_client(client)
+                found = _fetch_top(client)
     if found is None:
         raise NotCapable("this command requires a member running zetcd 0.4.0 or later")
     load_advice = None if found.load_advice is None else _typed(found.load_advice, cli)
@@ -96,7 +96,7 @@ def _typed(step: Step, cli: Cli) -> Step:
     return replace(step, command=step.command.replace("zetcdctl", program_of(cli), 1))
 
 
-def _ask_client(client: Client) -> Top | None:
+def _fetch_top(client: Client) -> Top | None:
     """Fetch the load statistics, or return None if the member does not support the request."""
     try:
         return from_json(client.call(TopRequest(), TopResponse).top)
@@ -146,7 +146,7 @@ def top_text(found: Top, rows_max: int = ROWS_MAX + 1) -> str:
 
 def _name(row: Row) -> str:
     if row.prefix is not None:
-        return shown_prefix(row.prefix) or "(none)"
+        return format_prefix(row.prefix) or "(none)"
     name = row.address if row.user is None else row.user
     return "(others)" if name is None else printable(name) or "(none)"
 

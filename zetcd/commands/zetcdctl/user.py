@@ -7,7 +7,7 @@ import click
 from zetcd.commands.zetcdctl.cli import Cli, command, emit
 from zetcd.commands.zetcdctl.exits import bad_arguments
 from zetcd.commands.zetcdctl.groups import CtlGroup
-from zetcd.commands.zetcdctl.password import ask_twice, read_word
+from zetcd.commands.zetcdctl.password import prompt_new_password, read_word
 from zetcd.commands.zetcdctl.printer import AuthChanged, UserRoles
 from zetcd.commands.zetcdctl.role import show_role
 from zetcd.errors import AuthFailed, ZetcdError
@@ -72,7 +72,7 @@ def add(
         if separator and not name:
             raise bad_arguments("empty user name is not allowed")
         if not separator:
-            password = ask_twice(name) if interactive else read_word()
+            password = prompt_new_password(name) if interactive else read_word()
     request = UserAddRequest(name, password, no_password)
     response = cli.client.call(request, UserAddResponse)
     cli.show(AuthChanged(f"User {name} created".encode(), response.header))
@@ -132,7 +132,7 @@ def passwd(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
     """Change a user's password."""
     cli.check()
     name = _name("passwd", arguments)
-    password = ask_twice(name) if interactive else read_word()
+    password = prompt_new_password(name) if interactive else read_word()
     request = UserChangePasswordRequest(name, password)
     response = cli.client.call(request, UserChangePasswordResponse)
     cli.show(AuthChanged(b"Password updated", response.header))
@@ -147,7 +147,7 @@ def passwd(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
 def _is_rejected(cli: Cli, name: str, password: str) -> bool:
     """Return whether a login fails. As in etcd, a password change succeeds even if the user cannot have a password."""
     try:
-        with cli.connected(cli.anonymous_options()) as client:
+        with cli.connect(cli.anonymous_options()) as client:
             client.authenticate(name, password)
     except ZetcdError as error:
         return isinstance(error, AuthFailed)

@@ -32,7 +32,7 @@ from zetcd.messages.kv import EventType
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
 #: How long to block on a single watch before polling stdin and the other watches.
-_TURN_SECONDS: Final = 0.05
+_ITERATION_SECONDS: Final = 0.05
 _USAGE: Final = "watch command requires a key, either as an argument or in ETCDCTL_WATCH_KEY"
 
 
@@ -48,7 +48,7 @@ class WatchFlags(TypedDict):
 
 
 @dataclass(slots=True)
-class Watching:
+class ActiveWatch:
     """An open watch and an optional program to run for each event."""
 
     watch: Watch
@@ -96,7 +96,7 @@ def watch(cli: Cli, **flags: Unpack[WatchFlags]) -> None:
         return
     program = rest_of_line()
     # Like etcdctl, treat everything after -- as the program, even if no key was given.
-    watching = Watching(cli.client.open_watch(watch_create_request(flags)), program)
+    watching = ActiveWatch(cli.client.open_watch(watch_create_request(flags)), program)
     try:
         for response in watching.watch:
             _handle(cli, watching, response)
@@ -112,7 +112,7 @@ def _compacted(error: WatchCompacted) -> CtlError:
     return CtlError("watch is canceled by the server", Exit.INTERRUPTED)
 
 
-def _handle(cli: Cli, watching: Watching, response: WatchResponse) -> None:
+def _handle(cli: Cli, watching: ActiveWatch, response: WatchResponse) -> None:
     """Print a response, and run the program for each of its events."""
     if cli.is_simple and not response.events:
         emit(b"progress notify: %d\n" % response.header.revision)
@@ -148,15 +148,15 @@ def _variable(value: bytes) -> bytes:
 
 def _interact(cli: Cli) -> None:
     """Run interactive mode, alternating between reading commands from stdin and printing watch responses."""
-    watchings: list[Watching] = []
+    watchings: list[ActiveWatch] = []
     try:
         for line in _lines(cli, watchings):
-            _obey(cli, line, watchings)
+            _execute_line(cli, line, watchings)
     except WatchCompacted as error:
         raise _compacted(error) from error
 
 
-def _lines(cli: Cli, watchings: list[Watching]) -> Iterator[str]:
+def _lines(cli: Cli, watchings: list[ActiveWatch]) -> Iterator[str]:
     """Yield lines from stdin as they arrive, printing watch responses while waiting for input."""
     from select import select  # noqa: PLC0415 - needed here only
 
@@ -175,22 +175,22 @@ def _lines(cli: Cli, watchings: list[Watching]) -> Iterator[str]:
         _serve(cli, watchings)
 
 
-def _drain(cli: Cli, watchings: list[Watching]) -> None:
+def _drain(cli: Cli, watchings: list[ActiveWatch]) -> None:
     """Keep printing watch responses after stdin reaches EOF, as etcdctl does."""
     while watchings:
         _serve(cli, watchings)
 
 
-def _serve(cli: Cli, watchings: list[Watching]) -> None:
+def _serve(cli: Cli, watchings: list[ActiveWatch]) -> None:
     """Print the pending responses from all watches, blocking briefly on the first watch only."""
     for position, watching in enumerate(watchings):
-        response = watching.watch.next(0 if position else _TURN_SECONDS)
+        response = watching.watch.next(0 if position else _ITERATION_SECONDS)
         while response is not None:
             _handle(cli, watching, response)
             response = watching.watch.next(0)
 
 
-def _obey(cli: Cli, line: str, watchings: list[Watching]) -> None:
+def _execute_line(cli: Cli, line: str, watchings: list[ActiveWatch]) -> None:
     """Execute one line of interactive input."""
     words = split_line(line)
     if not words:
@@ -207,4 +207,4 @@ def _obey(cli: Cli, line: str, watchings: list[Watching]) -> None:
         request = watch_create_request(cast(WatchFlags, context.params))
     except click.ClickException as error:
         raise bad_arguments(error.format_message()) from None
-    watchings.append(Watching(cli.client.open_watch(request), words[position + 1 :]))
+    watchings.append(ActiveWatch(cli.client.open_watch(request), words[position + 1 :]))

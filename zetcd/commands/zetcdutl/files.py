@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.common.go_text import os_error_text
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.core.etcd_snapshot.bolt import BoltReader
 from zetcd.core.etcd_snapshot.buckets import DIGEST_BYTES, SECTOR_BYTES
 from zetcd.errors import CorruptSnapshot
-from zetcd.runtime.files.etcd_files import has_store_of_etcd
+from zetcd.runtime.files.etcd_files import has_etcd_store
 from zetcd.telemetry.progress import Progress, no_progress
 
 _CHUNK_BYTES: Final = 4 * 1024 * 1024
@@ -35,7 +35,7 @@ class UnreadableFile(Exception):
 
 
 @contextmanager
-def opened(
+def open_snapshot(
     path: Path,
     *,
     verifies: bool,
@@ -84,9 +84,9 @@ def store_in(directory: Path) -> Path:
         UnreadableFile: the directory belongs to zetcd rather than etcd.
     """
     file = directory / "member" / "snap" / "db"
-    if has_store_of_etcd(directory):
+    if has_etcd_store(directory):
         return file
-    if holds_log(str(directory / "wal")) and (directory / "member").is_dir():
+    if contains_log(str(directory / "wal")) and (directory / "member").is_dir():
         raise UnreadableFile(
             f"{directory} is a zetcd data directory, not an etcd data directory; {_EXPORT}"
         )

@@ -15,7 +15,7 @@ import click
 import zetcd
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.commands.zetcdctl.table import draw
-from zetcd.commands.zetcdutl.files import UnreadableFile, opened, store_in
+from zetcd.commands.zetcdutl.files import UnreadableFile, open_snapshot, store_in
 from zetcd.commands.zetcdutl.new_member import (
     DEFAULT_TOKEN,
     bump_of,
@@ -29,12 +29,12 @@ from zetcd.core.etcd_snapshot import ImportOptions, hash_kv, status_of
 from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError
 from zetcd.messages.raft import HistoryOrigin
 from zetcd.offline.check.member_lock import MemberPaths
-from zetcd.offline.etcd_source import has_log, log_beside, missing_members, missing_writes
-from zetcd.offline.lone_member import BUMP_REVISION, BUMP_REVISION_MAX, make_lone
+from zetcd.offline.etcd_source import default_wal_dir, has_log, missing_members, missing_writes
+from zetcd.offline.lone_member import BUMP_REVISION, BUMP_REVISION_MAX, force_single_member
 from zetcd.offline.new_history import dismiss
 from zetcd.offline.restore import restore, restore_standby
 from zetcd.offline.stopped import defragment, export
-from zetcd.runtime.files.etcd_files import note_import
+from zetcd.runtime.files.etcd_files import record_import
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
@@ -56,7 +56,7 @@ _FALSE: Final = ("0", "f", "false")
 _HELP: Final = "help"
 
 
-def as_click_wants(root: click.Group, arguments: list[str]) -> list[str]:
+def normalize_arguments(root: click.Group, arguments: list[str]) -> list[str]:
     """Normalize ``arguments`` for click by expanding command names and moving them to the front.
 
     etcdutl is more lenient than click about argument order and syntax. This conversion lets zetcdutl accept the same
@@ -80,10 +80,10 @@ def as_click_wants(root: click.Group, arguments: list[str]) -> list[str]:
         elif word == _HELP and command is root:
             flags.append("--help")
         else:
-            name = _whole_name(command, word)
+            name = _expand_name(command, word)
             words.append(name)
             command = command.commands.get(name, click.Command(name))
-    return words + list(_with_truth(flags + rest, takes_value))
+    return words + list(_expand_boolean_flags(flags + rest, takes_value))
 
 
 def _options(command: click.Command) -> Iterator[click.Option]:
@@ -94,7 +94,7 @@ def _options(command: click.Command) -> Iterator[click.Option]:
             yield from _options(each)
 
 
-def _whole_name(group: click.Group, word: str) -> str:
+def _expand_name(group: click.Group, word: str) -> str:
     """Expand an abbreviated command name. An unknown name is returned unchanged so that click can report it."""
     fitting = sorted(name for name in group.commands if name.startswith(word))
     if word in fitting or not fitting:
@@ -104,7 +104,7 @@ def _whole_name(group: click.Group, word: str) -> str:
     return fitting[0]
 
 
-def _with_truth(arguments: list[str], takes_value: Mapping[str, bool]) -> Iterator[str]:
+def _expand_boolean_flags(arguments: list[str], takes_value: Mapping[str, bool]) -> Iterator[str]:
     """Yield the arguments, replacing ``--flag=true`` with ``--flag`` and dropping ``--flag=false``."""
     for position, argument in enumerate(arguments):
         if argument == "--":
@@ -156,7 +156,7 @@ def status(file: Path, write_out: str) -> None:
 
     The output includes the hash, revision, key count, size and version of FILE.
     """
-    with opened(file, verifies=True, is_looked_up=True) as reader:
+    with open_snapshot(file, verifies=True, is_looked_up=True) as reader:
         found = status_of(reader)
     _show(
         write_out,
@@ -188,7 +188,7 @@ def hashkv(file: Path, revision: int, write_out: str) -> None:
 
     The result differs from the hash that zetcd members compute for the same key history.
     """
-    with opened(file, verifies=False, is_looked_up=True) as reader:
+    with open_snapshot(file, verifies=False, is_looked_up=True) as reader:
         found = hash_kv(reader, revision)
     _show(
         write_out,
@@ -221,7 +221,7 @@ def restore_command(file: Path, *, skip_hash_check: bool, standby: bool, **membe
     Run this command once for each member of the new cluster, using the same FILE.
     """
     if skip_hash_check:
-        _check_etcd_log(file, log_beside(file), is_refused=False)
+        _check_etcd_log(file, default_wal_dir(file), is_refused=False)
     _restore(
         file,
         member,
@@ -255,12 +255,12 @@ def import_command(
     file = store_in(directory) if directory.is_dir() else source
     if etcd_wal_dir is not None and not has_log(etcd_wal_dir):
         raise InvalidArgument(f"--etcd-wal-dir {etcd_wal_dir} does not contain any etcd WAL files")
-    _check_etcd_log(file, etcd_wal_dir or log_beside(file), is_refused=not skip_wal_check)
+    _check_etcd_log(file, etcd_wal_dir or default_wal_dir(file), is_refused=not skip_wal_check)
     _restore(file, member, verifies=True, needs_digest=False, origin=HistoryOrigin.IMPORTED)
     if isinstance(destination := member["data_dir"], Path):
-        note_import(destination)
+        record_import(destination)
     if directory.is_dir():
-        _say(
+        _print_note(
             f"etcd's files in {directory} are stale as soon as zetcd accepts a write, and etcd would serve them "
             "without a warning. To return to etcd with all writes, run zetcdutl export and restore that file with etcd"
         )
@@ -273,9 +273,9 @@ def _check_etcd_log(file: Path, directory: Path | None, *, is_refused: bool) -> 
     """
     if directory is None:
         return
-    with opened(file, verifies=False) as reader:
+    with open_snapshot(file, verifies=False) as reader:
         if not has_log(directory):
-            _say(
+            _print_note(
                 f"no etcd WAL was found in {directory}. If etcd was killed, its most recent writes exist only in "
                 "the WAL; use zetcdutl import --etcd-wal-dir to check for them"
             )
@@ -286,7 +286,7 @@ def _check_etcd_log(file: Path, directory: Path | None, *, is_refused: bool) -> 
                 "--skip-wal-check"
             )
         elif reason:
-            _say(f"{reason}. These writes will not be restored")
+            _print_note(f"{reason}. These writes will not be restored")
 
 
 def _restore(
@@ -309,20 +309,22 @@ def _restore(
     note = ""
     with (
         ProgressBars() as bars,
-        opened(file, verifies=verifies, needs_digest=needs_digest, progress=bars.note) as reader,
+        open_snapshot(
+            file, verifies=verifies, needs_digest=needs_digest, progress=bars.record
+        ) as reader,
     ):
         if is_standby:
-            state = restore_standby(config, reader, bars.note)
+            state = restore_standby(config, reader, bars.record)
             note = (
                 "the member was restored as a standby, and will replicate its source cluster as long as the "
                 "replicator (zetcd standby run) is running"
             )
         else:
-            state = restore(config, reader, options, origin, bars.note)
+            state = restore(config, reader, options, origin, bars.record)
             if not needs_digest:
                 note = missing_members(reader, config)
     if note:
-        _say(note)
+        _print_note(note)
     sys.stdout.write(
         f"Restored {file} into {config.data_dir}: member {config.member_id():x} of cluster "
         f"{config.cluster_id():x}, revision {state.current_revision}\n{how_to_start(config)}"
@@ -335,7 +337,7 @@ for _command in (restore_command, import_command):
     member_options(_command)
 
 
-def _say(sentence: str) -> None:
+def _print_note(sentence: str) -> None:
     """Print a note to stderr, so that it does not mix with the command's output."""
     sys.stderr.write(f"Note: {sentence}\n")
 
@@ -364,9 +366,11 @@ def export_command(file: Path, data_dir: Path, wal_dir: Path | None, min_index: 
     The file can be restored with either zetcdutl or etcdutl.
     """
     with ProgressBars() as bars:
-        size = export(MemberPaths.of_data_dir(data_dir, wal_dir), file, _say, bars.note, min_index)
+        size = export(
+            MemberPaths.of_data_dir(data_dir, wal_dir), file, _print_note, bars.record, min_index
+        )
     if keys_of_environment() is not None:
-        _say(EXPORT_NOTE)
+        _print_note(EXPORT_NOTE)
     sys.stdout.write(f"Snapshot saved at {file}, {size_text(size)}\n")
 
 
@@ -379,10 +383,10 @@ def export_command(file: Path, data_dir: Path, wal_dir: Path | None, min_index: 
 )
 def defrag(data_dir: Path, wal_dir: Path | None) -> None:
     """Defragment a stopped member's store."""
-    begun = time.monotonic()
+    started = time.monotonic()
     with ProgressBars() as bars:
-        before, after = defragment(MemberPaths.of_data_dir(data_dir, wal_dir), bars.note)
-    took = duration_text(time.monotonic() - begun)
+        before, after = defragment(MemberPaths.of_data_dir(data_dir, wal_dir), bars.record)
+    took = duration_text(time.monotonic() - started)
     sys.stdout.write(
         f"Finished defragmenting {data_dir}, {size_text(before)} to {size_text(after)}. took {took}\n"
     )
@@ -415,8 +419,8 @@ def force_new_cluster(
     start the member as usual and add new members.
     """
     with ProgressBars() as bars:
-        made = make_lone(
-            MemberPaths.of_data_dir(data_dir, wal_dir), bump_revision, min_index, bars.note
+        made = force_single_member(
+            MemberPaths.of_data_dir(data_dir, wal_dir), bump_revision, min_index, bars.record
         )
     member = f"Member {made.member_id:x}"
     if made.recovered is None:
@@ -430,11 +434,11 @@ def force_new_cluster(
         "Start the member as usual, then add new members with: zetcdctl member add\n"
         "If the cluster was set up with zetcd init, run this on each new machine instead: zetcd join join.secret\n"
     )
-    _say(
+    _print_note(
         f"log entries up to index {made.recovered.index} were recovered from: {', '.join(made.recovered.sources)}"
     )
     if bump_revision:
-        _say(
+        _print_note(
             f"the revision will increase by {bump_revision} and earlier revisions will be compacted, so clients "
             "with watches will need to list their keys again"
         )
@@ -498,7 +502,7 @@ def add(command: click.Command) -> None:
 def run(arguments: list[str]) -> int:
     """Run zetcdutl with the given arguments and return the exit code."""
     try:
-        root.main(as_click_wants(root, arguments), prog_name="zetcdutl", standalone_mode=False)
+        root.main(normalize_arguments(root, arguments), prog_name="zetcdutl", standalone_mode=False)
     except ZetcdError as error:
         sys.stderr.write(f"Error: {error}\n")
         return int(error.exit_code or ExitCode.FAILED)

@@ -10,8 +10,8 @@ from typing import Final, TypeVar
 import click
 
 from zetcd.config import Config
-from zetcd.config.loading import founder_from_table
-from zetcd.config.rules import shown
+from zetcd.config.loading import bootstrap_config_from_table
+from zetcd.config.rules import format_value
 from zetcd.errors import DataDirMismatch, InvalidArgument
 
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
@@ -84,7 +84,7 @@ def member_of(options: dict[str, object]) -> Config:
                 f"{other} already contains data, so the zetcd etcd command would use that directory instead of "
                 f"{data_dir}; move the existing directory elsewhere, or pass --data-dir {data_dir} explicitly"
             )
-    return founder_from_table(
+    return bootstrap_config_from_table(
         {
             "name": name,
             "data-dir": str(data_dir),
@@ -104,7 +104,7 @@ def how_to_start(config: Config, *, with_token: bool = False) -> str:
     if with_token:
         settings["initial-cluster-token"] = config.initial_cluster_token
     flags = shlex.join(word for key, value in settings.items() for word in (f"--{key}", value))
-    lines = ", ".join(f"{key} = {shown(value)}" for key, value in settings.items())
+    lines = ", ".join(f"{key} = {format_value(value)}" for key, value in settings.items())
     return (
         f"To start the member, add its URL flags to the following command: zetcd etcd {flags}\nTo use a "
         f"configuration file instead, run zetcd supervise FILE, where FILE sets {lines}\n"

@@ -20,7 +20,7 @@ from typing import NamedTuple
 from zetcd.common.keys.encryption import CLEAR, EncryptionKeys
 
 
-class Agreement(NamedTuple):
+class KeySelection(NamedTuple):
     """The encryption keys selected for the store and the log. `CLEAR` means no encryption."""
 
     store_key: int
@@ -32,14 +32,14 @@ class Agreement(NamedTuple):
     refusal: str = ""
 
 
-def agree(
+def select_keys(
     keys: EncryptionKeys,
     others: Mapping[str, Collection[int]],
     store_key: int,
     *,
     is_caught_up: bool,
     is_required: bool,
-) -> Agreement:
+) -> KeySelection:
     """Select the encryption keys for the store and the log.
 
     Args:
@@ -49,17 +49,19 @@ def agree(
         is_caught_up: whether ``others`` is up to date. During log replay, it reflects an earlier state.
         is_required: the value of ``encryption-required``.
     """
-    common = keys.choice([each for each in keys.ids if all(each in ids for ids in others.values())])
+    common = keys.preferred_key(
+        [each for each in keys.ids if all(each in ids for ids in others.values())]
+    )
     if common != CLEAR:
         is_kept = store_key != CLEAR and not is_caught_up
-        return Agreement(store_key if is_kept else common, common)
+        return KeySelection(store_key if is_kept else common, common)
     if keys.allows_clear:
-        return Agreement(CLEAR, CLEAR)
-    first = keys.choice(keys.ids)
+        return KeySelection(CLEAR, CLEAR)
+    first = keys.preferred_key(keys.ids)
     lacking = tuple(sorted(name for name, ids in others.items() if first not in ids))
     if is_required:
         refusal = f"encryption-required is set, but the key has not been installed on {', '.join(lacking)} yet"
-        return Agreement(store_key or first, first, lacking, refusal)
+        return KeySelection(store_key or first, first, lacking, refusal)
     if not is_caught_up:
-        return Agreement(store_key, first, lacking, "the member is still starting")
-    return Agreement(store_key, CLEAR, lacking)
+        return KeySelection(store_key, first, lacking, "the member is still starting")
+    return KeySelection(store_key, CLEAR, lacking)

@@ -33,7 +33,7 @@ _SIGNS_CERTIFICATES: Final = x509.KeyUsage(
 )
 
 
-class Pair(NamedTuple):
+class CertificatePair(NamedTuple):
     """A certificate and its private key."""
 
     certificate: x509.Certificate
@@ -55,7 +55,7 @@ def new_key() -> PrivateKey:
     return ec.generate_private_key(ec.SECP256R1())
 
 
-def new_authority(common_name: str, now: float, expires: float) -> Pair:
+def new_authority(common_name: str, now: float, expires: float) -> CertificatePair:
     """Create a self-signed CA that is not allowed to sign intermediate CAs."""
     key, subject = new_key(), _name(common_name)
     builder = (
@@ -63,10 +63,10 @@ def new_authority(common_name: str, now: float, expires: float) -> Pair:
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_SIGNS_CERTIFICATES, critical=True)
     )
-    return Pair(builder.sign(key, hashes.SHA256()), key)
+    return CertificatePair(builder.sign(key, hashes.SHA256()), key)
 
 
-def new_self_signed(hosts: Sequence[str], now: float, expires: float) -> Pair:
+def new_self_signed(hosts: Sequence[str], now: float, expires: float) -> CertificatePair:
     """Create a self-signed server and client certificate with the same subject as etcd's."""
     key, subject = new_key(), x509.Name([x509.NameAttribute(NameOID.ORGANIZATION_NAME, "etcd")])
     usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
@@ -76,10 +76,12 @@ def new_self_signed(hosts: Sequence[str], now: float, expires: float) -> Pair:
         .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
     )
-    return Pair(builder.sign(key, hashes.SHA256()), key)
+    return CertificatePair(builder.sign(key, hashes.SHA256()), key)
 
 
-def issue(issuer: Pair, subject: Subject, key: PrivateKey, now: float, expires: float) -> Pair:
+def issue(
+    issuer: CertificatePair, subject: Subject, key: PrivateKey, now: float, expires: float
+) -> CertificatePair:
     """Issue a certificate for ``key``, signed by ``issuer``."""
     usages = [ExtendedKeyUsageOID.SERVER_AUTH] if subject.hosts else []
     usages += [ExtendedKeyUsageOID.CLIENT_AUTH] if subject.is_client else []
@@ -92,7 +94,7 @@ def issue(issuer: Pair, subject: Subject, key: PrivateKey, now: float, expires: 
     builder = _builder(_name(subject.common_name), issuer.certificate.subject, key, now, expires)
     for each in extensions:
         builder = builder.add_extension(each, critical=False)
-    return Pair(builder.sign(issuer.key, hashes.SHA256()), key)
+    return CertificatePair(builder.sign(issuer.key, hashes.SHA256()), key)
 
 
 def load_key(pem: bytes) -> PrivateKey:
@@ -104,9 +106,9 @@ def load_key(pem: bytes) -> PrivateKey:
     raise ValueError("expected an unencrypted elliptic-curve key")
 
 
-def load_pair(certificate: bytes, key: bytes) -> Pair:
+def load_pair(certificate: bytes, key: bytes) -> CertificatePair:
     """Parse a PEM-encoded certificate and private key. Raise `ValueError` if they do not match."""
-    pair = Pair(x509.load_pem_x509_certificate(certificate), load_key(key))
+    pair = CertificatePair(x509.load_pem_x509_certificate(certificate), load_key(key))
     if pair.key.public_key() != pair.certificate.public_key():
         raise ValueError("the private key does not match the certificate")
     return pair

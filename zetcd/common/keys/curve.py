@@ -32,7 +32,7 @@ _KEY_CHARACTERS: Final = 40
 _KEY_BYTES: Final = 32
 #: The maximum size of a key file. This is enough for a million clients.
 _FILE_BYTES_MAX: Final = 128 * 1024 * 1024
-_MAKE: Final = "generate a key pair with: zetcd keys NAME"
+_CREATE_HINT: Final = "generate a key pair with: zetcd keys NAME"
 _WRITABLE: Final = "use --dir to specify an existing, writable directory"
 
 
@@ -100,7 +100,7 @@ def write_keys(directory: Path, name: str) -> tuple[Path, Path]:
             "is not a valid file name",
             "use only printable characters and no slashes",
         )
-    _need_encryption(name)
+    _require_encryption(name)
     pair = KeyPair.new(name)
     secret, public = directory / f"{name}.key", directory / f"{name}.pub"
     for file in (secret, public):
@@ -144,7 +144,7 @@ def read_pair(path: str) -> KeyPair:
     secrets = [line for line in lines if line.kind == _SECRET]
     if not secrets:
         why = "contains only public keys" if lines else "contains no keys"
-        raise UnusableKeys(path, why, f"specify the .key file, or {_MAKE}")
+        raise UnusableKeys(path, why, f"specify the .key file, or {_CREATE_HINT}")
     if len(secrets) > 1:
         raise UnusableKeys(path, f"contains {len(secrets)} secret keys", "remove all but one")
     found = secrets[0]
@@ -168,7 +168,7 @@ def read_public(path: str) -> dict[bytes, str]:
     return found
 
 
-def _need_encryption(path: str) -> None:
+def _require_encryption(path: str) -> None:
     """Raise an error if ZeroMQ was built without encryption support."""
     if not zmq.has("curve"):
         why = "cannot be used because ZeroMQ was built without encryption support"
@@ -178,18 +178,18 @@ def _need_encryption(path: str) -> None:
 
 
 def _lines(path: str) -> Iterator[_Line]:
-    _need_encryption(path)
+    _require_encryption(path)
     for number, text in enumerate(_content(path).splitlines(), 1):
         text = text.strip()
         if not text or text.startswith("#"):
             continue
         if text.startswith("-----BEGIN "):
             why = "contains TLS certificates or keys, which are meant for https:// endpoints"
-            raise UnusableKeys(path, why, _MAKE)
+            raise UnusableKeys(path, why, _CREATE_HINT)
         kind, key, name = (*text.split(maxsplit=2), "", "", "")[:3]
         if kind not in (_PUBLIC, _SECRET) or not _is_key(key) or not name.isprintable():
             why = f'line {number} is not of the form "{_PUBLIC} KEY NAME", where KEY is 40 characters long'
-            raise UnusableKeys(path, why, _MAKE)
+            raise UnusableKeys(path, why, _CREATE_HINT)
         yield _Line(number, kind, key.encode("ascii"), name)
 
 
@@ -206,7 +206,7 @@ def _content(path: str) -> str:
             return data.decode("utf-8")
     except UnicodeDecodeError:
         pass
-    raise UnusableKeys(path, "is not a valid plain-text key file", _MAKE)
+    raise UnusableKeys(path, "is not a valid plain-text key file", _CREATE_HINT)
 
 
 def _is_key(text: str) -> bool:

@@ -77,7 +77,7 @@ _MESSAGES_PER_SALT: Final = 2**32
 _CIPHERS_MAX: Final = 1024
 #: The maximum size of a key file.
 _FILE_BYTES_MAX: Final = 64 * 1024
-_MAKE: Final = "generate a key with: openssl rand -base64 32"
+_CREATE_HINT: Final = "generate a key with: openssl rand -base64 32"
 
 
 def key_name(key_id: int) -> str:
@@ -129,7 +129,7 @@ class EncryptionKeys:
         """Return a copy that has the same keys but selects its current key independently."""
         return EncryptionKeys([self._keys.get(each) for each in self._preferred], self._source)
 
-    def choice(self, known: Collection[int]) -> int:
+    def preferred_key(self, known: Collection[int]) -> int:
         """Return the id of the preferred encryption key that all readers have, or `CLEAR` for no encryption.
 
         ``known`` contains the ids of the keys that are available to all readers.
@@ -226,7 +226,7 @@ def read_keys(path: str, *, is_required: bool = False) -> EncryptionKeys | None:
         key = None if text == "clear" else _key(text)
         if key is not None and len(key) != _KEY_BYTES:
             raise _unusable(
-                path, f"line {number} is not a base64-encoded {_KEY_BYTES}-byte key", _MAKE
+                path, f"line {number} is not a base64-encoded {_KEY_BYTES}-byte key", _CREATE_HINT
             )
         if key is None and is_required:
             raise _unusable(
@@ -238,7 +238,7 @@ def read_keys(path: str, *, is_required: bool = False) -> EncryptionKeys | None:
             )
         keys.append(key)
     if not any(keys):
-        raise _unusable(path, "contains no keys", _MAKE)
+        raise _unusable(path, "contains no keys", _CREATE_HINT)
     return EncryptionKeys(keys, path)
 
 
@@ -255,7 +255,7 @@ def keys_of_environment(configured: str = "") -> EncryptionKeys | None:
     """
     keys = read_keys(configured or os.environ.get(KEY_FILE_VARIABLE, ""))
     if keys is not None:
-        keys.use(keys.choice(keys.ids))
+        keys.use(keys.preferred_key(keys.ids))
     return keys
 
 
@@ -281,7 +281,7 @@ def _text(path: str) -> str:
         raise _unusable(path, f"cannot be read: {error.strerror}", advice_for(error)) from None
     except ValueError:
         pass
-    raise _unusable(path, "is not a valid plain-text key file", _MAKE)
+    raise _unusable(path, "is not a valid plain-text key file", _CREATE_HINT)
 
 
 def _unusable(path: str, why: str, advice: str) -> ConfigError:

@@ -38,7 +38,7 @@ Limits
 from zetcd.core.apply.applier import Applier, ApplierOptions
 from zetcd.core.apply.lease_proposals import LeaseProposalLimits, lease_proposals
 from zetcd.core.apply.lease_queries import LeaseQueries
-from zetcd.core.apply.output import ApplyCounts, ApplyOutput, ResultsDue
+from zetcd.core.apply.output import ApplyCounts, ApplyOutput, PendingResults
 from zetcd.core.apply.tables import Identity, adopt, initialise
 
 __all__ = [
@@ -49,7 +49,7 @@ __all__ = [
     "Identity",
     "LeaseProposalLimits",
     "LeaseQueries",
-    "ResultsDue",
+    "PendingResults",
     "adopt",
     "initialise",
     "lease_proposals",

@@ -14,7 +14,7 @@ import struct
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from zetcd.api.calls import Forbidden, kinds_with
+from zetcd.api.calls import AlarmPolicy, kinds_with
 from zetcd.common.scalars import NodeID
 from zetcd.core.mvcc.backend import ReadTransaction, Table, WriteTransaction
 from zetcd.errors import Corrupt, InvalidArgument, NoSpace
@@ -26,8 +26,8 @@ from zetcd.messages.node import Proposal
 _KEY: Final = struct.Struct(">IQ")
 _DECODER: Final = decoder_of(AlarmMember)
 
-_FORBIDDEN_BY_CORRUPT: Final = kinds_with(Forbidden.IF_CORRUPT, Forbidden.IF_CORRUPT_OR_FULL)
-_NEED_ROOM: Final = kinds_with(Forbidden.IF_CORRUPT_OR_FULL)
+_FORBIDDEN_BY_CORRUPT: Final = kinds_with(AlarmPolicy.IF_CORRUPT, AlarmPolicy.IF_CORRUPT_OR_FULL)
+_SPACE_CONSUMING: Final = kinds_with(AlarmPolicy.IF_CORRUPT_OR_FULL)
 
 #: Member ids are unsigned 64-bit integers.
 _MEMBER_ID_MAX: Final = 2**64 - 1
@@ -69,7 +69,7 @@ class Alarms:
     @property
     def is_corrupt(self) -> bool:
         """Whether the CORRUPT alarm is active."""
-        return bool(self.active) and self._is_on(AlarmType.CORRUPT)
+        return bool(self.active) and self._is_active(AlarmType.CORRUPT)
 
     @property
     def forbids_revoking(self) -> bool:
@@ -82,12 +82,12 @@ class Alarms:
         Raises:
             Corrupt, NoSpace: the corresponding alarm blocks the request, as in etcd.
         """
-        if type(request) in _FORBIDDEN_BY_CORRUPT and self._is_on(AlarmType.CORRUPT):
+        if type(request) in _FORBIDDEN_BY_CORRUPT and self._is_active(AlarmType.CORRUPT):
             raise Corrupt
-        if _needs_room(request) and self._is_on(AlarmType.NOSPACE):
+        if _needs_space(request) and self._is_active(AlarmType.NOSPACE):
             raise NoSpace
 
-    def listed(self, alarm: AlarmType = AlarmType.NONE) -> tuple[AlarmMember, ...]:
+    def list_alarms(self, alarm: AlarmType = AlarmType.NONE) -> tuple[AlarmMember, ...]:
         """Return the alarms of the given type (all alarms if it is NONE), sorted by type and then by member id."""
         keys = sorted(key for key in self.active if alarm in (AlarmType.NONE, key.alarm))
         return tuple(self.active[key] for key in keys)
@@ -115,15 +115,15 @@ class Alarms:
         transaction.table(Table.ALARM).delete(_KEY.pack(*key))
         return (member,)
 
-    def _is_on(self, alarm: AlarmType) -> bool:
+    def _is_active(self, alarm: AlarmType) -> bool:
         return any(key.alarm is alarm for key in self.active)
 
 
-def _needs_room(request: Proposal) -> bool:
+def _needs_space(request: Proposal) -> bool:
     """Return whether a request could increase the size of the store."""
     if isinstance(request, TxnRequest):
-        return any(_needs_room(each) for each in request.success + request.failure)
-    return type(request) in _NEED_ROOM
+        return any(_needs_space(each) for each in request.success + request.failure)
+    return type(request) in _SPACE_CONSUMING
 
 
 def load_alarms(transaction: ReadTransaction | WriteTransaction) -> tuple[AlarmMember, ...]:

@@ -25,13 +25,13 @@ from zetcd.common.version import LOG_VERSION, LOG_VERSION_DIGEST
 from zetcd.core.apply import tables
 from zetcd.core.apply.alarms import Alarms, load_alarms
 from zetcd.core.apply.auth_tables import AuthTables, WritableAuthTables
-from zetcd.core.apply.batch_execution import FENCED_BODIES, RESPONSE_GIVEN_UP, BatchExecution
+from zetcd.core.apply.batch_execution import FENCED_BODIES, RESPONSE_DISCARDED, BatchExecution
 from zetcd.core.apply.cluster_version import StoredVersion
-from zetcd.core.apply.effects import CountedTransaction
+from zetcd.core.apply.effects import HashingTransaction
 from zetcd.core.apply.fences import SESSIONS_MAX, Fences
 from zetcd.core.apply.limits import Limits
 from zetcd.core.apply.membership import changed_member
-from zetcd.core.apply.output import ApplyOutput, ChangeDue, ResultsDue
+from zetcd.core.apply.output import ApplyOutput, PendingMemberChange, PendingResults
 from zetcd.core.apply.recent_writes import RecentWrites, without
 from zetcd.core.apply.running_digest import RunningDigest
 from zetcd.core.apply.standby import StoredRole
@@ -39,7 +39,7 @@ from zetcd.core.auth import Permissions
 from zetcd.core.lease import Lessor
 from zetcd.core.mvcc.backend import Backend, Table, WriteTransaction
 from zetcd.core.mvcc.compaction import CompactionStep, compact_step, is_compacting
-from zetcd.core.mvcc.hash import begin_live_hash, end_live_hash, note_compaction
+from zetcd.core.mvcc.hash import begin_live_hash, end_live_hash, record_compaction
 from zetcd.core.mvcc.key_count import KeyCounts
 from zetcd.core.mvcc.recent_changes import RecentChanges
 from zetcd.core.mvcc.slices import SLICE_KEYS, Slicer
@@ -58,7 +58,7 @@ _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 _CONF_CHANGE_DECODER: Final = decoder_of(ConfChange)
 _ORIGIN_DECODER: Final = decoder_of(Origin)
 #: Default capabilities for a member that has not published any.
-_NO_ABILITIES: Final = tables.Abilities()
+_NO_CAPABILITIES: Final = tables.Capabilities()
 _NOT_HELD: Final = 2**63 - 1
 #: A reduced limit on an entry's total response size. It applies when no client is waiting for the responses, or when
 #: the entry may have caused a previous process to crash.
@@ -127,7 +127,7 @@ class Applier:
             self.conf_state: ConfState = tables.load_conf_state(transaction)
             self._members = tables.load_members(transaction)
             self._removed = tables.load_removed(transaction)
-            self._abilities = tables.load_abilities(transaction)
+            self._capabilities = tables.load_capabilities(transaction)
             #: The cluster version, which determines which data formats are written. Read-only outside this class.
             self.version = StoredVersion(transaction, self.state.consistent_index)
             #: Tracks whether the cluster is a standby or is on hold for a cutover. Read-only outside this class.
@@ -160,40 +160,44 @@ class Applier:
         return tuple(self._removed[member_id] for member_id in sorted(self._removed))
 
     @property
-    def without_users(self) -> tuple[NodeID, ...]:
+    def members_without_auth(self) -> tuple[NodeID, ...]:
         """The sorted ids of the serving members that have not announced support for users and roles."""
         return tuple(
-            [each.id for each in self._serving() if not self.abilities_of(each.id).log_version]
+            [
+                each.id
+                for each in self._serving_members()
+                if not self.capabilities_of(each.id).log_version
+            ]
         )
 
     @property
     def outdated(self) -> tuple[NodeID, ...]:
         """The sorted ids of the serving members that have not announced support for this member's log version."""
-        ids = [each.id for each in self._serving()]
-        return tuple([each for each in ids if self.abilities_of(each).log_version < LOG_VERSION])
+        ids = [each.id for each in self._serving_members()]
+        return tuple([each for each in ids if self.capabilities_of(each).log_version < LOG_VERSION])
 
     @property
-    def keys_of_others(self) -> dict[str, tuple[int, ...]]:
+    def peer_key_ids(self) -> dict[str, tuple[int, ...]]:
         """The encryption key ids of all other serving members, keyed by member name and id."""
         return {
-            f"{each.name} ({each.id:x})": self.abilities_of(each.id).encryption_keys
-            for each in self._serving()
+            f"{each.name} ({each.id:x})": self.capabilities_of(each.id).encryption_keys
+            for each in self._serving_members()
             if each.id != self._options.node_id
         }
 
-    def abilities_of(self, member_id: NodeID) -> tables.Abilities:
+    def capabilities_of(self, member_id: NodeID) -> tables.Capabilities:
         """Return the capabilities that a member has published."""
-        return self._abilities.get(member_id, _NO_ABILITIES)
+        return self._capabilities.get(member_id, _NO_CAPABILITIES)
 
     def published_version(self, member_id: NodeID) -> int:
         """Return the log version that a member has published."""
-        return self.abilities_of(member_id).log_version
+        return self.capabilities_of(member_id).log_version
 
-    def _serving(self) -> list[Member]:
+    def _serving_members(self) -> list[Member]:
         return [each for each in self.members if each.client_urls or each.native_urls]
 
     @property
-    def lacks_token_key(self) -> bool:
+    def needs_token_key(self) -> bool:
         """Whether authentication is enabled but there is no token signing key, as happens after an import."""
         if not self.permissions.is_enabled:
             return False
@@ -243,14 +247,14 @@ class Applier:
             InvariantViolation: the entries have a gap, or an entry conflicts with one that was already applied.
         """
         output = ApplyOutput()
-        fresh = self._fresh(entries, output)
+        fresh = self._unapplied_entries(entries, output)
         if not fresh:
             return output
         slicer = Slicer(self._between_slices, self._options.slice_keys)
         with self._backend.write() as transaction:
             if self.permissions.is_enabled:
                 self.permissions.refresh(AuthTables(transaction))
-            counted = CountedTransaction(transaction, self.digest.effects)
+            counted = HashingTransaction(transaction, self.digest.effects)
             writer = StoreWriter(counted, self.state, self.key_counts, slicer, self.recent_changes)
             execution = BatchExecution(
                 counted,
@@ -264,7 +268,7 @@ class Applier:
                 version=self.version,
                 role=self.role,
                 members=self._members,
-                abilities=self._abilities,
+                capabilities=self._capabilities,
                 now=now,
             )
             self.transaction, self._execution, self._pause = transaction, execution, pause
@@ -316,11 +320,11 @@ class Applier:
         version, was_corrupt = self.version.current, self.alarms.is_corrupt
         compact_revision = self.state.compact_revision
         is_step = self._apply_entry(
-            CountedTransaction(transaction, self.digest.effects), execution, entry, output
+            HashingTransaction(transaction, self.digest.effects), execution, entry, output
         )
         execution.end_entry()
         if self.state.compact_revision != compact_revision:
-            note_compaction(transaction, compact_revision)
+            record_compaction(transaction, compact_revision)
         if self.version.current is not version or (was_corrupt and not self.alarms.is_corrupt):
             self._begin_digest(transaction, slicer)
         elif is_step:
@@ -336,13 +340,13 @@ class Applier:
             self.digest.end(transaction)
             end_live_hash(transaction)
 
-    def give_up_responses(self) -> None:
+    def discard_responses(self) -> None:
         """Stop collecting keys for the current entry's responses.
 
         Call this between slices if no client is waiting for the responses.
         """
         if self._execution is not None:
-            self._execution.give_up_responses()
+            self._execution.discard_responses()
 
     def _between_slices(self) -> None:
         if self._pause is not None and self._execution is not None:
@@ -389,8 +393,8 @@ class Applier:
             assert tables.load_members(transaction) == self._members
             assert tables.load_removed(transaction) == self._removed
             assert not set(self._members) & set(self._removed)
-            assert load_alarms(transaction) == self.alarms.listed()
-            assert tables.load_abilities(transaction) == self._abilities
+            assert load_alarms(transaction) == self.alarms.list_alarms()
+            assert tables.load_capabilities(transaction) == self._capabilities
             assert StoredRole(transaction).record == self.role.record
             fences = Fences(transaction)
             assert (fences.floor, dict(fences.sessions)) == (
@@ -402,7 +406,7 @@ class Applier:
                 self.permissions.is_enabled,
                 self.permissions.revision,
             )
-            assert AuthTables(transaction).uses() == self._limits.stored()
+            assert AuthTables(transaction).usages() == self._limits.stored_usage()
             stored = [
                 (
                     lease.id,
@@ -425,7 +429,9 @@ class Applier:
             ]
             assert sorted(stored) == sorted(known)
 
-    def _fresh(self, entries: Sequence[LogEntry], output: ApplyOutput) -> Sequence[LogEntry]:
+    def _unapplied_entries(
+        self, entries: Sequence[LogEntry], output: ApplyOutput
+    ) -> Sequence[LogEntry]:
         """Return the entries that have not been applied yet."""
         applied = self.state.consistent_index
         skipped = 0
@@ -467,7 +473,7 @@ class Applier:
                 if batch.needs is not None:
                     check_requirement(entry, batch.needs)
                 self._execute_batch(execution, batch, entry, output)
-                if batch.needs is not None and self.version.note_entry(
+                if batch.needs is not None and self.version.record_entry(
                     batch.needs.log_version, entry.index, entry.term
                 ):
                     output.has_new_members = True
@@ -487,7 +493,7 @@ class Applier:
         """Execute the requests in a batch. Each request is atomic."""
         wants_responses = batch.origin.node_id == self._options.node_id
         execution.begin_batch(
-            batch, entry, self._room_for(batch, entry), wants_responses=wants_responses
+            batch, entry, self._response_limit(batch, entry), wants_responses=wants_responses
         )
         bodies: list[bytes] = []
         errors: list[int] = []
@@ -508,19 +514,19 @@ class Applier:
         output.counts.requests += len(bodies)
         output.counts.errors += len(errors)
         if batch.write_ids:
-            self._remember(batch.write_ids, bodies, errors)
+            self._record_writes(batch.write_ids, bodies, errors)
         if batch.fences:
             bodies += self._fence(batch.fences, entry, wants_responses=wants_responses)
             output.counts.fences += len(batch.fences)
         if wants_responses:
             results = ApplyResults(batch.batch_id, tuple(map(msgspec.Raw, bodies)), tuple(errors))
-            output.results.append(ResultsDue(batch.origin, results, execution.compact_revision))
+            output.results.append(PendingResults(batch.origin, results, execution.compact_revision))
 
-    def _remember(self, write_ids: bytes, bodies: list[bytes], errors: list[int]) -> None:
+    def _record_writes(self, write_ids: bytes, bodies: list[bytes], errors: list[int]) -> None:
         """Record which writes in a batch were executed."""
         if errors:
             write_ids = without(
-                write_ids, [each for each in errors if bodies[each] != RESPONSE_GIVEN_UP]
+                write_ids, [each for each in errors if bodies[each] != RESPONSE_DISCARDED]
             )
         self._recent.add(write_ids, self.state.current_revision)
 
@@ -541,7 +547,7 @@ class Applier:
                 bodies.append(encode(FenceResponse(header, executed is not None, executed or ())))
         return bodies
 
-    def _room_for(self, batch: ProposalBatch, entry: LogEntry) -> int:
+    def _response_limit(self, batch: ProposalBatch, entry: LogEntry) -> int:
         """Return the maximum total size, in bytes, of the keys and values in a batch's responses."""
         options = self._options
         is_awaited = options.start_id is None or options.start_id == batch.origin.start_id
@@ -570,7 +576,7 @@ class Applier:
             origin = _ORIGIN_DECODER.decode(change.origin)
             if origin.node_id == self._options.node_id:
                 changed = MemberChanged(change.request_id, self.members)
-                output.changes_due.append(ChangeDue(origin, changed))
+                output.changes_due.append(PendingMemberChange(origin, changed))
 
     def _remove_member(self, transaction: WriteTransaction, node_id: NodeID) -> None:
         """Record that a member has been removed."""
@@ -584,7 +590,7 @@ class Applier:
 def check_requirement(entry: LogEntry, needs: Requirement | None) -> None:
     """Raise `UnknownEntry` if ``entry`` requires a newer version of zetcd."""
     if needs is not None and needs.log_version > LOG_VERSION:
-        raise _unknown(entry, f"zetcd {needs.release} or later")
+        raise _unknown_entry_error(entry, f"zetcd {needs.release} or later")
 
 
 def check_undecodable(entry: LogEntry) -> None:
@@ -601,10 +607,10 @@ def check_undecodable(entry: LogEntry) -> None:
         return
     for tag in tags:
         if tag not in TAGS:
-            raise _unknown(entry, f"a newer version that supports request type {tag}")
+            raise _unknown_entry_error(entry, f"a newer version that supports request type {tag}")
 
 
-def _unknown(entry: LogEntry, wanted: str) -> UnknownEntry:
+def _unknown_entry_error(entry: LogEntry, wanted: str) -> UnknownEntry:
     return UnknownEntry(
         f"entry {entry.index} requires {wanted}, but this member is running zetcd {zetcd.__version__}. Upgrade "
         "and restart this member; its data is intact"

@@ -2,7 +2,7 @@
 
 Key s → encoded `AuthState`. The default state applies if this key is missing. Keys u + name and r + name → encoded
 `User` and `Role`, respectively. Keys m + name and p + prefix → encoded `Limit` for a user and a prefix, respectively.
-Keys k + name and n + prefix → encoded `StoredUse` for a user's writable ranges and a prefix, respectively. These rows
+Keys k + name and n + prefix → encoded `StoredUsage` for a user's writable ranges and a prefix, respectively. These rows
 track usage against a key or byte limit.
 """
 
@@ -19,7 +19,7 @@ from zetcd.core.mvcc.backend import ReadTransaction, Table, WriteTransaction
 from zetcd.core.mvcc.slices import Slicer
 from zetcd.messages.auth import AuthState, Role, User
 from zetcd.messages.codec import decoder_of, encode
-from zetcd.messages.limits import Holder, Limit, StoredUse
+from zetcd.messages.limits import Holder, Limit, StoredUsage
 from zetcd.messages.request_text import request_text
 
 _STATE_KEY: Final = b"s"
@@ -31,24 +31,24 @@ _USER_LIMIT: Final = b"m"
 _USER_LIMITS_STOP: Final = b"n"
 _PREFIX_LIMIT: Final = b"p"
 _PREFIX_LIMITS_STOP: Final = b"q"
-_USE: Final = b"n"
-_USES_STOP: Final = b"o"
-_USER_USE: Final = b"k"
-_USER_USES_STOP: Final = b"l"
-#: The key prefixes of all `StoredUse` records.
-USE_PREFIXES: Final = (_USE, _USER_USE)
+_USAGE: Final = b"n"
+_USAGE_STOP: Final = b"o"
+_USER_USAGE: Final = b"k"
+_USER_USAGE_STOP: Final = b"l"
+#: The key prefixes of all `StoredUsage` records.
+USAGE_PREFIXES: Final = (_USAGE, _USER_USAGE)
 
 
 _STATE_DECODER: Final = decoder_of(AuthState)
 _USER_DECODER: Final = decoder_of(User)
 _ROLE_DECODER: Final = decoder_of(Role)
 _LIMIT_DECODER: Final = decoder_of(Limit)
-_USE_DECODER: Final = decoder_of(StoredUse)
+_USAGE_DECODER: Final = decoder_of(StoredUsage)
 _KINDS: Final = {
     _USER: "user",
     _ROLE: "role",
     _USER_LIMIT: "limit of user",
-    _USER_USE: "number of keys of user",
+    _USER_USAGE: "number of keys of user",
 }
 
 
@@ -86,8 +86,8 @@ def record_text(key: bytes, packed: bytes) -> str:
         return f"roles {', '.join(user.roles) or 'none'}, password set at revision {user.since}"
     if key[:1] in (_USER_LIMIT, _PREFIX_LIMIT):
         return request_text(_LIMIT_DECODER.decode(packed))
-    if key[:1] in (_USE, _USER_USE):
-        return request_text(_USE_DECODER.decode(packed))
+    if key[:1] in (_USAGE, _USER_USAGE):
+        return request_text(_USAGE_DECODER.decode(packed))
     texts = [
         f"{each.type.name} {each.key!r} to {each.range_end!r}"
         for each in _ROLE_DECODER.decode(packed).permissions
@@ -129,18 +129,18 @@ class AuthTables:
             for _, packed in self._stored.scan(start, stop):
                 yield _LIMIT_DECODER.decode(packed)
 
-    def uses(self) -> dict[Holder, StoredUse]:
+    def usages(self) -> dict[Holder, StoredUsage]:
         """Return the stored usage for each key or byte limit."""
-        uses: dict[Holder, StoredUse] = {}
-        for key, packed in self._stored.scan(_USE, _USES_STOP):
-            uses["", key[1:]] = _USE_DECODER.decode(packed)
-        for key, packed in self._stored.scan(_USER_USE, _USER_USES_STOP):
-            uses[key[1:].decode(), b""] = _USE_DECODER.decode(packed)
+        uses: dict[Holder, StoredUsage] = {}
+        for key, packed in self._stored.scan(_USAGE, _USAGE_STOP):
+            uses["", key[1:]] = _USAGE_DECODER.decode(packed)
+        for key, packed in self._stored.scan(_USER_USAGE, _USER_USAGE_STOP):
+            uses[key[1:].decode(), b""] = _USAGE_DECODER.decode(packed)
         return uses
 
 
 class WritableAuthTables(AuthTables):
-    """Provides write access to users and roles. Implements `zetcd.core.auth.users.WritableRecords`."""
+    """Provides write access to users and roles. Implements `zetcd.core.auth.users.WritableAuthRecords`."""
 
     def __init__(self, transaction: WriteTransaction, slicer: Slicer | None = None) -> None:
         """Wrap ``transaction``. Each user that is read or written counts as one unit of work for ``slicer``."""
@@ -150,7 +150,7 @@ class WritableAuthTables(AuthTables):
 
     def users(self, first: str = "") -> Iterator[User]:
         for user in super().users(first):
-            self._slicer.worked(1)
+            self._slicer.record_work(1)
             yield user
 
     def save_state(self, state: AuthState) -> None:
@@ -158,7 +158,7 @@ class WritableAuthTables(AuthTables):
 
     def save_user(self, user: User) -> None:
         self._table.put(_USER + user.name.encode(), encode(user))
-        self._slicer.worked(1)
+        self._slicer.record_work(1)
 
     def save_role(self, role: Role) -> None:
         self._table.put(_ROLE + role.name.encode(), encode(role))
@@ -175,13 +175,13 @@ class WritableAuthTables(AuthTables):
     def delete_limit(self, limit: Limit) -> None:
         self._table.delete(_limit_key(limit))
 
-    def save_use(self, holder: Holder, use: StoredUse | None) -> None:
+    def save_usage(self, holder: Holder, use: StoredUsage | None) -> None:
         """Save the usage record for a limit.
 
         If ``use`` is None, delete the record because there is no longer a key or byte limit.
         """
         user, prefix = holder
-        key = _USER_USE + user.encode() if user else _USE + prefix
+        key = _USER_USAGE + user.encode() if user else _USAGE + prefix
         if use is None:
             self._table.delete(key)
         else:

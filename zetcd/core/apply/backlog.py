@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, get_args
 
-from zetcd.api.calls import Repeated, kinds_with
+from zetcd.api.calls import RetryPolicy, kinds_with
 from zetcd.common.scalars import Index, LeaseID, Term
-from zetcd.core.lease.lessor import least_ttl
+from zetcd.core.lease.lessor import min_ttl
 from zetcd.messages.auth import AuthChange
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, PutTTLRequest, RequestOp, TxnRequest
@@ -29,7 +29,7 @@ _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 _AUTH_CHANGES: Final = frozenset(get_args(AuthChange))
 #: The request types that modify keys or leases. If `Backlog` does not handle one of these types explicitly, it assumes
 #: that anything may change.
-_WRITES: Final = kinds_with(Repeated.IF_NOT_EXECUTED)
+_WRITES: Final = kinds_with(RetryPolicy.IF_NOT_EXECUTED)
 #: Maximum number of deleted ranges to track. If there are more, every key is treated as potentially deleted.
 RANGES_MAX: Final = 256
 
@@ -108,7 +108,7 @@ class Backlog:
             self.is_unreadable = True
 
     def _add_checkpoint(self, lease_id: LeaseID, remaining_ttl: int) -> None:
-        self.checkpoints[lease_id] = least_ttl(self.checkpoints.get(lease_id, 0), remaining_ttl)
+        self.checkpoints[lease_id] = min_ttl(self.checkpoints.get(lease_id, 0), remaining_ttl)
         if remaining_ttl > 0:
             self.cleared.discard(lease_id)
         else:

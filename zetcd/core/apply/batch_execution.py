@@ -20,7 +20,7 @@ from zetcd.core.apply.auth_tables import WritableAuthTables
 from zetcd.core.apply.cluster_version import StoredVersion
 from zetcd.core.apply.fences import BELOW_FLOOR, FENCED, Fences
 from zetcd.core.apply.limits import Limits
-from zetcd.core.apply.output import ApplyOutput, AuthChanging
+from zetcd.core.apply.output import ApplyOutput, AuthChangeEvent
 from zetcd.core.apply.standby_execution import StandbyExecution
 from zetcd.core.auth import Permissions, change, limit_of, set_limit
 from zetcd.core.lease import Lease, Lessor
@@ -30,7 +30,7 @@ from zetcd.core.mvcc.compaction import bump_revision, schedule_compaction
 from zetcd.core.mvcc.compares import Compares
 from zetcd.core.mvcc.cost import check_cost, check_revocation
 from zetcd.core.mvcc.lease_key import pack_lease
-from zetcd.core.mvcc.lease_keys import deciding_keys
+from zetcd.core.mvcc.lease_keys import keys_to_authorize
 from zetcd.core.mvcc.responses import range_response
 from zetcd.core.mvcc.store import StoreWriter
 from zetcd.core.mvcc.txn import (
@@ -129,7 +129,7 @@ from zetcd.messages.standby import ReplayRequest, SwitchRequest
 NIL: Final = encode(None)
 
 
-_NOBODY: Final = Caller()
+_ANONYMOUS: Final = Caller()
 #: Maximum total response size for an entry whose requests have budgets. A single request may exceed this limit if its
 #: own budget is larger. The value affects request results, so it must be the same on all members.
 _ENTRY_RESPONSE_BYTES_MAX: Final = 1 << 30
@@ -138,14 +138,14 @@ _ENTRY_RESPONSE_BYTES_MAX: Final = 1 << 30
 _TOO_LARGE: Final = "the request was executed, but its response exceeds the [gateway] write-response-bytes-max limit"
 
 
-class _ResponseGivenUp(Exception):
+class _ResponseDiscarded(Exception):
     """Raised when a request was executed, but its response would exceed the size limit."""
 
 
 def caller_at(callers: tuple[Caller, ...], caller_of: bytes, position: int) -> Caller:
     """Return the caller that submitted the request at ``position`` in a `ProposalBatch`."""
     number = caller_of[position] if position < len(caller_of) else 0
-    return callers[number] if number < len(callers) else _NOBODY
+    return callers[number] if number < len(callers) else _ANONYMOUS
 
 
 def error_body(error: ZetcdError) -> bytes:
@@ -156,7 +156,7 @@ def error_body(error: ZetcdError) -> bytes:
 
 
 #: The only error that can be returned for a request that has already been executed.
-RESPONSE_GIVEN_UP: Final = error_body(UnknownError(_TOO_LARGE))
+RESPONSE_DISCARDED: Final = error_body(UnknownError(_TOO_LARGE))
 #: Encoded error responses for fenced writes.
 FENCED_BODIES: Final = {
     FENCED: error_body(Fenced()),
@@ -190,7 +190,7 @@ class BatchExecution:
         version: StoredVersion,
         role: standby.StoredRole,
         members: dict[NodeID, Member],
-        abilities: dict[NodeID, tables.Abilities],
+        capabilities: dict[NodeID, tables.Capabilities],
         now: float,
     ) -> None:
         """Prepare to execute requests in ``transaction``, which must be the one that ``writer`` uses.
@@ -210,7 +210,7 @@ class BatchExecution:
         self._version = version
         self._role = role
         self._members = members
-        self._abilities = abilities
+        self._capabilities = capabilities
         #: The callers that submitted the requests in the current batch. See `ProposalBatch`.
         self.callers: tuple[Caller, ...] = ()
         self.caller_of = b""
@@ -220,7 +220,7 @@ class BatchExecution:
         self._response_bytes = 0
         self._position = 0
         #: The caller that submitted the most recently authorized request.
-        self._caller = _NOBODY
+        self._caller = _ANONYMOUS
         #: Index of the entry that is being executed.
         self.index: Index = 0
         self.term: Term = 0
@@ -232,9 +232,9 @@ class BatchExecution:
         self.compact_revision: Revision = 0
 
     def begin_batch(
-        self, batch: ProposalBatch, entry: LogEntry, room_bytes: int, *, wants_responses: bool
+        self, batch: ProposalBatch, entry: LogEntry, free_bytes: int, *, wants_responses: bool
     ) -> None:
-        """Prepare to execute a batch, limiting the keys and values in its responses to ``room_bytes`` in total."""
+        """Prepare to execute a batch, limiting the keys and values in its responses to ``free_bytes`` in total."""
         self.index = entry.index
         self.term = entry.term
         self.wants_responses = wants_responses
@@ -245,13 +245,13 @@ class BatchExecution:
         self.budgets = batch.budgets
         self._response_bytes = 0
         # There is no need to collect keys if this member will not send the responses.
-        self._writer.room.left = room_bytes if self.wants_responses else 0
-        self._writer.room.is_exceeded = False
-        self._writer.slicer.worked(len(batch.requests))
+        self._writer.response_capacity.left = free_bytes if self.wants_responses else 0
+        self._writer.response_capacity.is_exceeded = False
+        self._writer.slicer.record_work(len(batch.requests))
 
-    def give_up_responses(self) -> None:
+    def discard_responses(self) -> None:
         """Stop collecting keys for the current batch's responses."""
-        self._writer.room.left = 0
+        self._writer.response_capacity.left = 0
 
     def execute(self, request: Proposal, position: int = 0) -> tuple[bytes, bool]:
         """Execute a single request. ``position`` is the request's position within its batch.
@@ -271,11 +271,11 @@ class BatchExecution:
                 self._caller = caller_at(self.callers, self.caller_of, position)
                 self._permissions.authorize(self._caller, request, self._keys_of_lease)
             return _HANDLERS[type(request)](self, request), False
-        except _ResponseGivenUp:
-            self._writer.room.is_exceeded = False
+        except _ResponseDiscarded:
+            self._writer.response_capacity.is_exceeded = False
             if not self.wants_responses:
                 return b"", False
-            return RESPONSE_GIVEN_UP, True
+            return RESPONSE_DISCARDED, True
         except ZetcdError as error:
             if not error.is_deterministic:
                 raise
@@ -288,8 +288,8 @@ class BatchExecution:
         if lease_id not in self._lessor.leases:
             return []
         ranges = self._permissions.grants_of(self._caller).writable()
-        self._writer.slicer.worked(len(ranges))
-        return deciding_keys(self._writer.view, self._transaction, lease_id, ranges)
+        self._writer.slicer.record_work(len(ranges))
+        return keys_to_authorize(self._writer.view, self._transaction, lease_id, ranges)
 
     def _meter(self) -> Meter | None:
         """Return a meter for the current request's budget, or None if it has no budget."""
@@ -311,14 +311,14 @@ class BatchExecution:
             )
         self._response_bytes = total
 
-    def _encoded(self, response: Message) -> bytes:
+    def _encode_response(self, response: Message) -> bytes:
         """Encode a response that may contain keys.
 
         Raises:
             _ResponseGivenUp: some keys were omitted from the response because of the size limit.
         """
-        if self._writer.room.is_exceeded:
-            raise _ResponseGivenUp
+        if self._writer.response_capacity.is_exceeded:
+            raise _ResponseDiscarded
         return encode(response)
 
     def _user(self) -> str:
@@ -329,7 +329,7 @@ class BatchExecution:
         """Return a response header with the current revision and term."""
         return ResponseHeader(self._state.current_revision, self.term)
 
-    def _end(self) -> None:
+    def _end_revision(self) -> None:
         """Finish the current request's revision, and queue its events for the watch actor."""
         if self._writer.detached:
             self._end_leases_without_keys()
@@ -348,11 +348,11 @@ class BatchExecution:
         if request.prev_kv or request.ignore_value:
             self._check_cost((request,), self._meter())
         before = self._writer.execute_put(request)
-        self._end()
+        self._end_revision()
         if not self.wants_responses:
             return b""
         header = ResponseHeader(self._state.current_revision, self.term)
-        return self._encoded(PutResponse(header, before))
+        return self._encode_response(PutResponse(header, before))
 
     def _put_ttl(self, proposal: Proposal) -> bytes:
         request = cast(PutTTLRequest, proposal)
@@ -365,8 +365,10 @@ class BatchExecution:
         self._check_cost((put,), self._meter())
         lease = self._grant(request.id, request.ttl, key=key)
         before = self._writer.execute_put(replace(put, lease=lease.id))
-        self._end()
-        return self._encoded(PutTTLResponse(self._header(), lease.id, lease.granted_ttl, before))
+        self._end_revision()
+        return self._encode_response(
+            PutTTLResponse(self._header(), lease.id, lease.granted_ttl, before)
+        )
 
     def _range(self, proposal: Proposal) -> bytes:
         request = cast(RangeRequest, proposal)
@@ -378,8 +380,10 @@ class BatchExecution:
         # The budget is checked only on this member, which is safe because range requests do not modify any state.
         if (meter := self._meter()) is not None:
             check_cost(writer.view, (request,), meter, writer.slicer)
-        response = range_response(writer.view, request, self._header(), writer.slicer, writer.room)
-        return self._encoded(response)
+        response = range_response(
+            writer.view, request, self._header(), writer.slicer, writer.response_capacity
+        )
+        return self._encode_response(response)
 
     def _delete_range(self, proposal: Proposal) -> bytes:
         request = cast(DeleteRangeRequest, proposal)
@@ -388,9 +392,9 @@ class BatchExecution:
         if not self.wants_responses:
             request = DeleteRangeRequest(request.key, request.range_end)
         deleted, prev_kvs = self._writer.execute_delete_range(request)
-        self._end()
+        self._end_revision()
         response = DeleteRangeResponse(self._header(), deleted)
-        return self._encoded(replace(response, prev_kvs=prev_kvs))
+        return self._encode_response(replace(response, prev_kvs=prev_kvs))
 
     def _txn(self, proposal: Proposal) -> bytes:
         request = cast(TxnRequest, proposal)
@@ -406,10 +410,10 @@ class BatchExecution:
             puts, deletes = writes_of(request, path)
             self._writer.usage.check(view, puts, deletes, self._user(), self._writer.slicer)
         responses = execute_path(self._writer, request, path, wants_responses=self.wants_responses)
-        self._end()
+        self._end_revision()
         if not self.wants_responses:
             return b""
-        return self._encoded(TxnResponse(self._header(), path.succeeded, responses))
+        return self._encode_response(TxnResponse(self._header(), path.succeeded, responses))
 
     def _compaction(self, proposal: Proposal) -> bytes:
         request = cast(CompactionRequest, proposal)
@@ -489,16 +493,16 @@ class BatchExecution:
         )
         self._members[member.id] = member
         tables.save_member(self._transaction, member)
-        abilities = tables.Abilities(request.log_version, request.encryption_keys)
-        before = self._abilities.get(member.id, abilities).log_version
-        if min(before, request.log_version) < LOG_VERSION_FENCES or not self._abilities:
+        abilities = tables.Capabilities(request.log_version, request.encryption_keys)
+        before = self._capabilities.get(member.id, abilities).log_version
+        if min(before, request.log_version) < LOG_VERSION_FENCES or not self._capabilities:
             # Clear the fence table. Earlier versions do not update it, so it could be stale after an upgrade.
             self._fences.clear(self._transaction)
-        self._abilities[member.id] = abilities
-        tables.save_abilities(self._transaction, member.id, abilities)
+        self._capabilities[member.id] = abilities
+        tables.save_capabilities(self._transaction, member.id, abilities)
         self._output.has_new_members = True
         self._output.publications.append(request)
-        self._version.note_published(request.log_version)
+        self._version.record_published(request.log_version)
         return NIL
 
     def _cluster_version(self, proposal: Proposal) -> bytes:
@@ -526,16 +530,16 @@ class BatchExecution:
             version=self._version,
             members=self._members,
             output=self._output,
-            end_revision=self._end,
-            forget_lease=self._forget,
-            follow_users=lambda stored: self._follow_users(stored, is_extended=True),
+            end_revision=self._end_revision,
+            remove_lease=self._remove_lease,
+            reload_auth=lambda stored: self._reload_auth(stored, is_extended=True),
         )
 
     def _alarm(self, proposal: Proposal) -> bytes:
         request = cast(AlarmRequest, proposal)
         check_alarm(request)
         if request.action is AlarmAction.GET:
-            changed = self._alarms.listed(request.alarm)
+            changed = self._alarms.list_alarms(request.alarm)
         elif request.action is AlarmAction.ACTIVATE:
             changed = self._alarms.activate(self._transaction, request.member_id, request.alarm)
         else:
@@ -565,15 +569,15 @@ class BatchExecution:
     ) -> None:
         """Put a stored change to a user, role or limit into effect, and record who made the change."""
         is_extended = type(request) in (ExtendedLimitSetRequest, BudgetLimitSetRequest)
-        self._follow_users(stored, is_extended=is_extended)
+        self._reload_auth(stored, is_extended=is_extended)
         by = self._caller.user if before.is_enabled and not self.is_internal else ""
-        self._output.auth_changes.append(AuthChanging(request, by))
+        self._output.auth_changes.append(AuthChangeEvent(request, by))
 
-    def _follow_users(self, stored: WritableAuthTables, *, is_extended: bool) -> None:
+    def _reload_auth(self, stored: WritableAuthTables, *, is_extended: bool) -> None:
         """Reload users, roles and limits so that changes take effect starting with the next request."""
         tables.mark_schema(self._transaction)
         self._permissions.refresh(stored)
-        self._limits.changed(stored, is_extended=is_extended)
+        self._limits.reload(stored, is_extended=is_extended)
         self._writer.usage = self._limits.usage
 
     def end_entry(self) -> None:
@@ -585,19 +589,19 @@ class BatchExecution:
         """Revoke a lease and delete its keys in one revision."""
         # Remove the lease before deleting its keys, so that a keep-alive handled between slices sees that the lease is
         # gone.
-        self._forget(lease_id)
+        self._remove_lease(lease_id)
         self._writer.delete_keys_of_lease(lease_id)
-        self._end()
+        self._end_revision()
 
     def _end_leases_without_keys(self) -> None:
         """Remove any leases that were created for a specific key and no longer have keys attached."""
         for lease_id in self._writer.detached:
-            self._writer.slicer.worked(1)
+            self._writer.slicer.record_work(1)
             lease = self._lessor.leases.get(lease_id)
             if lease is not None and lease.ends_with_keys and not self._writer.has_keys(lease_id):
-                self._forget(lease_id)
+                self._remove_lease(lease_id)
 
-    def _forget(self, lease_id: LeaseID) -> None:
+    def _remove_lease(self, lease_id: LeaseID) -> None:
         """Remove a lease without touching its keys."""
         self._lessor.revoke(lease_id)
         self._output.counts.leases_revoked += 1

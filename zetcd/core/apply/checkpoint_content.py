@@ -14,7 +14,7 @@ from typing import Final
 
 import google_crc32c
 
-from zetcd.core.apply.effects import counted_part
+from zetcd.core.apply.effects import hashed_part
 from zetcd.core.apply.tables import ENCRYPTION_KEY, FORMER_KEYS_KEY, save_encryption_keys
 from zetcd.core.checkpoint.blocks import Block
 from zetcd.core.mvcc.backend import Backend, ReadTransaction, Table, WriteTransaction
@@ -72,7 +72,7 @@ class ContentDigest:
             sums = [(key, plain_checksum(record)) for key, record in rows]
         else:
             self.content_bytes += sum([len(key) + len(value) for key, value in rows])
-            parts = [(key, counted_part(Table(table), key, value)) for key, value in rows]
+            parts = [(key, hashed_part(Table(table), key, value)) for key, value in rows]
             sums = [(key, google_crc32c.value(part)) for key, part in parts if part is not None]
         self._hash.update(b"".join([_ROW.pack(table, len(key), crc) + key for key, crc in sums]))
 

@@ -33,7 +33,7 @@ class StoredVersion:
         self.save(transaction, index)
         tables.mark_schema(transaction)
 
-    def note_entry(self, log_version: int, index: Index, term: Term) -> bool:
+    def record_entry(self, log_version: int, index: Index, term: Term) -> bool:
         """During a downgrade, record an entry if the target release cannot read it.
 
         Return whether the entry was recorded. If so, it must be dropped from the log before the downgrade can finish.
@@ -44,7 +44,7 @@ class StoredVersion:
         self.current = ClusterVersion(current.log_version, current.is_downgrade, index, term)
         return True
 
-    def note_published(self, log_version: int) -> None:
+    def record_published(self, log_version: int) -> None:
         """Detect and record a rollback, based on the log version that a member published at startup."""
         if self.current.is_downgrade and log_version <= self.current.log_version:
             self.was_rolled_back = True

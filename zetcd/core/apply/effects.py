@@ -16,7 +16,7 @@ from typing import Final
 import google_crc32c
 
 from zetcd.core.apply import tables
-from zetcd.core.apply.auth_tables import USE_PREFIXES
+from zetcd.core.apply.auth_tables import USAGE_PREFIXES
 from zetcd.core.apply.fences import FENCE_PREFIX
 from zetcd.core.mvcc.backend import ReadTable, Table, WriteTable, WriteTransaction
 
@@ -30,7 +30,7 @@ _LOCAL_META: Final = (tables.IDENTITY_KEY, tables.LOG_VERSION_PREFIX, FENCE_PREF
 _DELETED: Final = 256
 
 
-def counted_part(table: Table, key: bytes, value: bytes) -> bytes | None:
+def hashed_part(table: Table, key: bytes, value: bytes) -> bytes | None:
     """Return the part of a row's value that is identical on all members, or None if the row is not hashed."""
     if table is Table.LEASE:
         # After a migration from etcd, members may have different remaining TTLs for the same lease.
@@ -42,7 +42,7 @@ def counted_part(table: Table, key: bytes, value: bytes) -> bytes | None:
     if table is Table.AUTH:
         # Exclude usage rows, because they are written once per transaction rather than per entry, and because in
         # release 0.2.0 their values depend on compaction progress.
-        return None if key.startswith(USE_PREFIXES) else value
+        return None if key.startswith(USAGE_PREFIXES) else value
     if table is Table.META and key.startswith(tables.REMOVED_PREFIX):
         return b""
     return None if table is Table.META and key.startswith(_LOCAL_META) else value
@@ -58,7 +58,7 @@ class Effects:
 
     def add(self, table: Table, key: bytes, value: bytes, *, is_deleted: bool = False) -> int:
         """Add a written or deleted row to the checksum, and return the number of value bytes hashed."""
-        part = value if table is Table.REV else counted_part(table, key, value)
+        part = value if table is Table.REV else hashed_part(table, key, value)
         if part is None:
             return 0
         seed = int(table) + (_DELETED if is_deleted else 0)
@@ -66,7 +66,7 @@ class Effects:
         return len(part)
 
 
-class CountedTransaction:
+class HashingTransaction:
     """Wraps a write transaction and records its changes in `Effects`.
 
     The caller is responsible for committing the underlying transaction.
@@ -80,9 +80,9 @@ class CountedTransaction:
 
     def table(self, table: Table) -> WriteTable:
         stored = self._transaction.table(table)
-        return stored if table in _DERIVED_TABLES else CountedTable(stored, table, self._effects)
+        return stored if table in _DERIVED_TABLES else HashingTable(stored, table, self._effects)
 
-    def __enter__(self) -> CountedTransaction:  # noqa: PYI034 - the class is final
+    def __enter__(self) -> HashingTransaction:  # noqa: PYI034 - the class is final
         return self
 
     def __exit__(
@@ -94,8 +94,8 @@ class CountedTransaction:
         return
 
 
-class CountedTable:
-    """Wraps a table in a `CountedTransaction` and records its changes. Implements `WriteTable`."""
+class HashingTable:
+    """Wraps a table in a `HashingTransaction` and records its changes. Implements `WriteTable`."""
 
     __slots__ = ("_effects", "_stored", "_table")
 
@@ -109,7 +109,7 @@ class CountedTable:
         # The checksum ignores writes that only change a lease's remaining TTL, because some members might not perform
         # them.
         before = self._stored.get(key) if table is Table.LEASE else None
-        if before is None or counted_part(table, key, before) != counted_part(table, key, value):
+        if before is None or hashed_part(table, key, before) != hashed_part(table, key, value):
             self._effects.add(table, key, value)
         self._stored.put(key, value)
 

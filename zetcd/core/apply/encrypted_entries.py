@@ -10,7 +10,7 @@ from zetcd.common.keys.encryption import LOG, MARK, NO_KEYS, EncryptionKeys
 from zetcd.messages.raft import LogEntry
 
 
-def decrypted(entries: Sequence[LogEntry], keys: EncryptionKeys | None) -> Sequence[LogEntry]:
+def decrypt_entries(entries: Sequence[LogEntry], keys: EncryptionKeys | None) -> Sequence[LogEntry]:
     """Return the decrypted entries. ``keys`` is None if there are no encryption keys.
 
     Raises:

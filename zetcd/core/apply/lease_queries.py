@@ -36,9 +36,9 @@ from zetcd.core.apply.applier import Applier
 from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.apply.backlog import Backlog
 from zetcd.core.apply.batch_execution import NIL, caller_at, error_body
-from zetcd.core.lease.lessor import least_ttl
+from zetcd.core.lease.lessor import min_ttl
 from zetcd.core.mvcc.backend import Backend, ReadTransaction, Table, WriteTransaction
-from zetcd.core.mvcc.lease_keys import deciding_keys, first_keys, lease_slices
+from zetcd.core.mvcc.lease_keys import first_keys, keys_to_authorize, lease_slices
 from zetcd.core.mvcc.slices import Slicer
 from zetcd.core.mvcc.view import View
 from zetcd.errors import (
@@ -59,7 +59,7 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 )
-from zetcd.messages.node import LeaderAnswer, LeaderInfo, LeaderQuery, Role
+from zetcd.messages.node import LeaderInfo, LeaderQuery, LeaderResponse, Role
 
 #: Maximum number of pending queries.
 QUERIES_MAX: Final = 4096
@@ -70,20 +70,20 @@ SETTLE_SECONDS: Final = 0.1
 #: Per-key overhead, in bytes, added to the length of each key listed in a response.
 _KEY_OVERHEAD_BYTES: Final = 2
 
-_Question = LeaseKeepAliveRequest | LeaseTimeToLiveRequest
-_QUESTIONS: Final = decoder_of(tuple[_Question, ...])
+_Request = LeaseKeepAliveRequest | LeaseTimeToLiveRequest
+_REQUESTS_DECODER: Final = decoder_of(tuple[_Request, ...])
 
 
 class LeaseQueriesReady(NamedTuple):
     """The work that the actor must carry out at the end of an event loop iteration."""
 
-    answers: tuple[LeaderAnswer, ...]
+    responses: tuple[LeaderResponse, ...]
     #: Checkpoints to propose in a `LeaseCheckpointRequest` with the current term.
     checkpoints: tuple[LeaseCheckpoint, ...]
 
 
 @dataclass(slots=True)
-class _Unsettled:
+class _DeferredResponse:
     """A response that is deferred until the checkpoints for its leases have been cleared."""
 
     query: LeaderQuery
@@ -110,16 +110,16 @@ class LeaseQueries:
         self._waiting: list[LeaderQuery] = []
         #: Number of queries at the front of ``_waiting`` that have already been checked once.
         self._seen = 0
-        self._unsettled: list[_Unsettled] = []
+        self._deferred: list[_DeferredResponse] = []
         self._keys_bytes_max = keys_bytes_max
         #: Space remaining for keys in the current response, in bytes.
-        self._keys_room = 0
+        self._keys_bytes_left = 0
         #: Total size, in bytes, of the keys listed in all responses during the current event loop iteration.
         self._keys_listed = 0
-        self._answers: list[LeaderAnswer] = []
+        self._responses: list[LeaderResponse] = []
 
     def __len__(self) -> int:
-        return len(self._waiting) + len(self._unsettled)
+        return len(self._waiting) + len(self._deferred)
 
     def step(self, query: LeaderQuery) -> None:
         """Enqueue a query, or reject it if too many are already pending."""
@@ -148,18 +148,18 @@ class LeaseQueries:
         self._keys_listed = 0
         for position, query in enumerate(waiting):
             kept = len(self._waiting)
-            self._consider(query, leader, now, checkpoints, backlog)
+            self._process(query, leader, now, checkpoints, backlog)
             is_new_and_kept = position >= self._seen and len(self._waiting) > kept
             if is_new_and_kept and backlog is not None and query.term == leader.term:
                 self._renew_only(query, now)
         self._seen = len(self._waiting)
-        unsettled, self._unsettled = self._unsettled, []
+        unsettled, self._deferred = self._deferred, []
         for item in unsettled:
-            self._settle(item, leader, now)
-        answers, self._answers = tuple(self._answers), []
-        return LeaseQueriesReady(answers, tuple(checkpoints.values()))
+            self._send_deferred(item, leader, now)
+        responses, self._responses = tuple(self._responses), []
+        return LeaseQueriesReady(responses, tuple(checkpoints.values()))
 
-    def _consider(
+    def _process(
         self,
         query: LeaderQuery,
         leader: LeaderInfo,
@@ -178,22 +178,22 @@ class LeaseQueries:
             self._waiting.append(query)
             return
         try:
-            questions = _QUESTIONS.decode(query.body)
+            queries = _REQUESTS_DECODER.decode(query.body)
         except DECODE_ERRORS:
             self._refuse(query, BadFrame("cannot decode the lease query"))
             return
-        self._keys_room = self._keys_bytes_max
+        self._keys_bytes_left = self._keys_bytes_max
         header = ResponseHeader(self._revision, leader.term)
         if backlog is not None:
-            self._answer_in_pause(query, questions, header, now, checkpoints, backlog=backlog)
+            self._respond_in_pause(query, queries, header, now, checkpoints, backlog=backlog)
             return
-        bodies = self._prepare(query, questions, header, now)
-        answers, unsettled = self._answer_all(questions, bodies, leader.term, now)
+        bodies = self._prepare(query, queries, header, now)
+        responses, unsettled = self._build_responses(queries, bodies, leader.term, now)
         for lease_id in unsettled.values():
             checkpoints[lease_id] = LeaseCheckpoint(lease_id, 0)
-        self._unsettled.append(_Unsettled(query, answers, unsettled, now))
+        self._deferred.append(_DeferredResponse(query, responses, unsettled, now))
 
-    def _settle(self, item: _Unsettled, leader: LeaderInfo, now: float) -> None:
+    def _send_deferred(self, item: _DeferredResponse, leader: LeaderInfo, now: float) -> None:
         """Send a deferred response once its lease checkpoints have been applied.
 
         If the checkpoints take too long, send the response without the renewals that are still pending.
@@ -205,18 +205,18 @@ class LeaseQueries:
         lessor = self._applier.lessor
         waiting = [at for at, each in item.leases.items() if not lessor.is_uncheckpointed(each)]
         if waiting and now < item.since + SETTLE_SECONDS:
-            self._unsettled.append(item)
+            self._deferred.append(item)
             return
         for position in waiting:
             item.bodies[position] = NIL
-        self._answer(item.query, item.bodies)
+        self._respond(item.query, item.bodies)
 
-    def _answer(self, query: LeaderQuery, bodies: list[bytes]) -> None:
+    def _respond(self, query: LeaderQuery, bodies: list[bytes]) -> None:
         """Respond to a query. The gateway retries any request whose result is `NIL`."""
         # Also set an error, so that gateways that do not support partial responses retry the whole query.
         number = RequestTooManyRequests.number if NIL in bodies else 0
         body = encode([msgspec.Raw(each) for each in bodies])
-        self._answers.append(LeaderAnswer(query.origin, query.request_id, body, number))
+        self._responses.append(LeaderResponse(query.origin, query.request_id, body, number))
 
     @property
     def _is_stopped(self) -> bool:
@@ -231,10 +231,10 @@ class LeaseQueries:
     def _revision(self) -> Revision:
         return self._applier.state.current_revision
 
-    def _answer_in_pause(
+    def _respond_in_pause(
         self,
         query: LeaderQuery,
-        questions: tuple[_Question, ...],
+        queries: tuple[_Request, ...],
         header: ResponseHeader,
         now: float,
         checkpoints: dict[LeaseID, LeaseCheckpoint],
@@ -245,7 +245,7 @@ class LeaseQueries:
         transaction = self._applier.transaction
         assert transaction is not None, "a transaction must be open while the applier is paused"
         bodies: list[bytes] = []
-        for position, question in enumerate(questions):
+        for position, question in enumerate(queries):
             if _lists_keys(question):
                 bodies.append(NIL)
                 continue
@@ -253,7 +253,9 @@ class LeaseQueries:
             try:
                 self._authorize(transaction, caller, question)
             except ZetcdError as error:
-                is_final = not backlog.changes_permissions and self._stays(question.id, backlog)
+                is_final = not backlog.changes_permissions and self._is_lease_unaffected(
+                    question.id, backlog
+                )
                 bodies.append(error_body(error) if is_final else NIL)
                 continue
             if isinstance(question, LeaseKeepAliveRequest):
@@ -262,8 +264,10 @@ class LeaseQueries:
                 bodies.append(NIL)
             else:
                 response = self._time_to_live(question.id, header, now, [])
-                bodies.append(encode(response) if self._stays(question.id, backlog) else NIL)
-        self._answer(query, bodies)
+                bodies.append(
+                    encode(response) if self._is_lease_unaffected(question.id, backlog) else NIL
+                )
+        self._respond(query, bodies)
 
     def _renew_in_pause(
         self,
@@ -276,11 +280,11 @@ class LeaseQueries:
         """Renew a lease and return the encoded response, or `NIL` if pending entries could invalidate it."""
         lessor = self._applier.lessor
         ttl, lease = lessor.renew(lease_id, now).ttl, lessor.leases.get(lease_id)
-        if not self._stays(lease_id, backlog):
+        if not self._is_lease_unaffected(lease_id, backlog):
             return NIL
         if lease is not None and ttl:
             # Cap the reported TTL at the checkpointed value, because a new leader running 0.2.0 would use that value.
-            ttl = least_ttl(lease.assured_ttl, backlog.checkpoints.get(lease_id, 0))
+            ttl = min_ttl(lease.guaranteed_ttl, backlog.checkpoints.get(lease_id, 0))
             if ttl < lease.granted_ttl and lease_id not in backlog.cleared:
                 # Some clients assume that a renewal restores the full granted TTL, so the checkpoint must be cleared
                 # before responding.
@@ -291,7 +295,7 @@ class LeaseQueries:
             return NIL
         return encode(LeaseKeepAliveResponse(header, lease_id, ttl))
 
-    def _stays(self, lease_id: LeaseID, backlog: Backlog) -> bool:
+    def _is_lease_unaffected(self, lease_id: LeaseID, backlog: Backlog) -> bool:
         """Return whether no pending entry in ``backlog`` grants or revokes the lease."""
         lease, transaction = self._applier.lessor.leases.get(lease_id), self._applier.transaction
         if backlog.is_unreadable or transaction is None:
@@ -313,10 +317,10 @@ class LeaseQueries:
         transaction = self._applier.transaction
         assert transaction is not None, "a transaction must be open while the applier is paused"
         try:
-            questions = _QUESTIONS.decode(query.body)
+            queries = _REQUESTS_DECODER.decode(query.body)
         except DECODE_ERRORS:
             return
-        for position, question in enumerate(questions):
+        for position, question in enumerate(queries):
             if isinstance(question, LeaseKeepAliveRequest):
                 caller = caller_at(query.callers, query.caller_of, position)
                 with suppress(ZetcdError):
@@ -326,29 +330,29 @@ class LeaseQueries:
     def _prepare(
         self,
         query: LeaderQuery,
-        questions: tuple[_Question, ...],
+        queries: tuple[_Request, ...],
         header: ResponseHeader,
         now: float,
     ) -> dict[int, bytes]:
         """Return the encoded responses that require store access (rejections and key lists), keyed by position."""
         permissions = self._applier.permissions
         is_plain = not permissions.is_enabled and not self._is_stopped
-        if is_plain and not any(_lists_keys(each) for each in questions):
+        if is_plain and not any(_lists_keys(each) for each in queries):
             return {}
         with self._backend.read() as transaction:
             permissions.refresh(AuthTables(transaction))
-            return self._from_store(transaction, query, questions, header, now)
+            return self._from_store(transaction, query, queries, header, now)
 
     def _from_store(
         self,
         transaction: ReadTransaction | WriteTransaction,
         query: LeaderQuery,
-        questions: tuple[_Question, ...],
+        queries: tuple[_Request, ...],
         header: ResponseHeader,
         now: float,
     ) -> dict[int, bytes]:
         bodies: dict[int, bytes] = {}
-        for position, question in enumerate(questions):
+        for position, question in enumerate(queries):
             caller = caller_at(query.callers, query.caller_of, position)
             try:
                 keys = self._authorize(transaction, caller, question)
@@ -360,44 +364,44 @@ class LeaseQueries:
         return bodies
 
     def _authorize(
-        self, transaction: ReadTransaction | WriteTransaction, caller: Caller, question: _Question
+        self, transaction: ReadTransaction | WriteTransaction, caller: Caller, query: _Request
     ) -> list[bytes]:
         """Authorize a request and return the keys to include in its response."""
         permissions, role = self._applier.permissions, self._applier.role
-        is_renewal = isinstance(question, LeaseKeepAliveRequest)
+        is_renewal = isinstance(query, LeaseKeepAliveRequest)
         # A primary cluster that is on hold for a cutover still reports TTLs, because its standby needs them.
         if self._is_stopped and (is_renewal or role.record.is_standby):
             raise role.refusal()
-        if not _lists_keys(question):
+        if not _lists_keys(query):
             permissions.authorize(
-                caller, question, partial(self._deciding_keys, transaction, caller)
+                caller, query, partial(self._keys_to_authorize, transaction, caller)
             )
             return []
         # Authorize the caller before loading the keys, so that an unknown caller cannot trigger a key scan.
-        permissions.authorize(caller, question, lambda _: ())
-        keys = self._attached_keys(transaction, question.id)
-        permissions.authorize(caller, question, lambda _: keys)
+        permissions.authorize(caller, query, lambda _: ())
+        keys = self._attached_keys(transaction, query.id)
+        permissions.authorize(caller, query, lambda _: keys)
         return keys
 
-    def _answer_all(
-        self, questions: tuple[_Question, ...], prepared: dict[int, bytes], term: Term, now: float
+    def _build_responses(
+        self, queries: tuple[_Request, ...], prepared: dict[int, bytes], term: Term, now: float
     ) -> tuple[list[bytes], dict[int, LeaseID]]:
         """Return the encoded responses and the leases whose checkpoints must be cleared before responding."""
         lessor = self._applier.lessor
         header = ResponseHeader(self._revision, term)
         bodies: list[bytes] = []
         unsettled: dict[int, LeaseID] = {}
-        for position, question in enumerate(questions):
+        for position, query in enumerate(queries):
             if position in prepared:
                 bodies.append(prepared[position])
-            elif isinstance(question, LeaseKeepAliveRequest):
-                renewal = lessor.renew(question.id, now)
+            elif isinstance(query, LeaseKeepAliveRequest):
+                renewal = lessor.renew(query.id, now)
                 if renewal.needs_checkpoint:
-                    unsettled[position] = question.id
-                response = LeaseKeepAliveResponse(header, question.id, renewal.ttl)
+                    unsettled[position] = query.id
+                response = LeaseKeepAliveResponse(header, query.id, renewal.ttl)
                 bodies.append(encode(response))
             else:
-                bodies.append(encode(self._time_to_live(question.id, header, now, [])))
+                bodies.append(encode(self._time_to_live(query.id, header, now, [])))
         return bodies, unsettled
 
     def _time_to_live(
@@ -408,14 +412,14 @@ class LeaseQueries:
         listed = () if left.ttl < 0 else tuple(keys)
         return LeaseTimeToLiveResponse(header, lease, left.ttl, left.granted_ttl, listed)
 
-    def _deciding_keys(
+    def _keys_to_authorize(
         self, transaction: ReadTransaction | WriteTransaction, caller: Caller, lease: LeaseID
     ) -> list[bytes]:
         """Return a subset of a lease's keys that is sufficient to verify write permission for all of them."""
         if lease not in self._applier.lessor.leases:
             return []
         ranges = self._applier.permissions.grants_of(caller).writable()
-        return deciding_keys(View(transaction, self._applier.state), transaction, lease, ranges)
+        return keys_to_authorize(View(transaction, self._applier.state), transaction, lease, ranges)
 
     def _attached_keys(
         self, transaction: ReadTransaction | WriteTransaction, lease: LeaseID
@@ -432,10 +436,10 @@ class LeaseQueries:
         for some in lease_slices(View(transaction), attached, lease, Slicer()):
             size = sum([len(key) + _KEY_OVERHEAD_BYTES for key in some])
             self._keys_listed += size
-            self._keys_room -= size
-            if self._keys_room < 0:
+            self._keys_bytes_left -= size
+            if self._keys_bytes_left < 0:
                 raise LimitReached(
-                    f"the requested leases have at least {self._keys_bytes_max - self._keys_room} bytes of "
+                    f"the requested leases have at least {self._keys_bytes_max - self._keys_bytes_left} bytes of "
                     f"attached keys, which exceeds the limit of {self._keys_bytes_max}; retry without requesting "
                     "the keys"
                 )
@@ -444,11 +448,11 @@ class LeaseQueries:
 
     def _refuse(self, query: LeaderQuery, error: ZetcdError) -> None:
         """Reject an entire query with an error."""
-        self._answers.append(LeaderAnswer(query.origin, query.request_id, b"", error.number))
+        self._responses.append(LeaderResponse(query.origin, query.request_id, b"", error.number))
 
 
-def _lists_keys(question: _Question) -> bool:
-    return isinstance(question, LeaseTimeToLiveRequest) and question.keys
+def _lists_keys(query: _Request) -> bool:
+    return isinstance(query, LeaseTimeToLiveRequest) and query.keys
 
 
 def _refusal(term: Term, leader: LeaderInfo) -> ZetcdError | None:

@@ -9,9 +9,9 @@ from __future__ import annotations
 from zetcd.core.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.core.auth import holder_of, writable_ranges
 from zetcd.core.mvcc.span_map import Span, prefix_span, spans_of
-from zetcd.core.mvcc.usage import Usage, Use
+from zetcd.core.mvcc.usage import UsageCounter, UsageTracker
 from zetcd.errors import LimitReached
-from zetcd.messages.limits import Holder, StoredUse
+from zetcd.messages.limits import Holder, StoredUsage
 
 _SpansByRoles = dict[tuple[str, ...], list[Span]]
 
@@ -28,37 +28,39 @@ class Limits:
         #: The maximum number of leases for each user, keyed by user name.
         self.leases: dict[str, int] = {}
         #: The usage counts, or None if there is no limit on keys or bytes.
-        self.usage: Usage | None = None
+        self.usage: UsageTracker | None = None
         by_roles: _SpansByRoles = {}
         stored = {
-            holder: Use(
+            holder: UsageCounter(
                 holder,
                 _spans(tables, holder, by_roles),
                 keys=use.keys,
                 stored_bytes=use.stored_bytes,
-                place=use.place,
+                resume_key=use.resume_key,
                 skips_compacted=use.skips_compacted,
             )
-            for holder, use in tables.uses().items()
+            for holder, use in tables.usages().items()
         }
-        self._take(tables, stored, is_extended=False)
+        self._load(tables, stored, is_extended=False)
 
-    def changed(self, tables: WritableAuthTables, *, is_extended: bool = False) -> None:
+    def reload(self, tables: WritableAuthTables, *, is_extended: bool = False) -> None:
         """Reload the limits, users and roles after a change. Usage is recounted only for new or changed ranges.
 
         ``is_extended`` indicates that the entry uses log version 2. Members running an earlier release never execute
         such an entry.
         """
-        known = {} if self.usage is None else {use.holder: use for use in self.usage.uses}
-        self._take(tables, dict(known), is_extended=is_extended)
-        uses = [] if self.usage is None else self.usage.uses
+        known = {} if self.usage is None else {use.holder: use for use in self.usage.counters}
+        self._load(tables, dict(known), is_extended=is_extended)
+        uses = [] if self.usage is None else self.usage.counters
         for use in uses:
             known.pop(use.holder, None)
-            tables.save_use(use.holder, _stored(use))
+            tables.save_usage(use.holder, _stored(use))
         for holder in known:
-            tables.save_use(holder, None)
+            tables.save_usage(holder, None)
 
-    def _take(self, tables: AuthTables, known: dict[Holder, Use], *, is_extended: bool) -> None:
+    def _load(
+        self, tables: AuthTables, known: dict[Holder, UsageCounter], *, is_extended: bool
+    ) -> None:
         self.leases.clear()
         uses = []
         by_roles: _SpansByRoles = {}
@@ -69,17 +71,19 @@ class Limits:
                 holder = holder_of(limit)
                 use, spans = known.get(holder), _spans(tables, holder, by_roles)
                 if use is None or use.spans != spans:
-                    use = Use(holder, spans, place=limit.prefix, skips_compacted=is_extended)
+                    use = UsageCounter(
+                        holder, spans, resume_key=limit.prefix, skips_compacted=is_extended
+                    )
                 use.keys_max, use.bytes_max = limit.keys, limit.stored_bytes
                 uses.append(use)
-        self.usage = Usage(uses) if uses else None
+        self.usage = UsageTracker(uses) if uses else None
 
     def save(self, tables: WritableAuthTables) -> None:
         """Save any usage counts that have changed."""
         if self.usage is not None:
-            for holder, use in self.usage.changed_uses.items():
-                tables.save_use(holder, _stored(use))
-            self.usage.changed_uses.clear()
+            for holder, use in self.usage.changed_counters.items():
+                tables.save_usage(holder, _stored(use))
+            self.usage.changed_counters.clear()
 
     def check_leases(self, owner: str, used: int) -> None:
         """Check that a user who already has ``used`` leases is allowed to create another.
@@ -93,9 +97,9 @@ class Limits:
                 f"user {owner} is using {used} of {allowed} leases; revoke some first"
             )
 
-    def stored(self) -> dict[Holder, StoredUse]:
+    def stored_usage(self) -> dict[Holder, StoredUsage]:
         """Return the usage counts in their storage format."""
-        uses = [] if self.usage is None else self.usage.uses
+        uses = [] if self.usage is None else self.usage.counters
         return {use.holder: _stored(use) for use in uses}
 
 
@@ -114,8 +118,10 @@ def _spans(tables: AuthTables, holder: Holder, by_roles: _SpansByRoles) -> list[
     return by_roles[roles]
 
 
-def _stored(use: Use) -> StoredUse:
+def _stored(use: UsageCounter) -> StoredUsage:
     # ``skips_compacted`` matters only while a prefix's keys are still being counted. It has no effect on how a user's
     # keys are counted.
-    needs_rule = use.place is not None and not use.holder[0]
-    return StoredUse(use.keys, use.stored_bytes, use.place, needs_rule and use.skips_compacted)
+    needs_rule = use.resume_key is not None and not use.holder[0]
+    return StoredUsage(
+        use.keys, use.stored_bytes, use.resume_key, needs_rule and use.skips_compacted
+    )

@@ -17,7 +17,7 @@ from zetcd.messages.node import ApplyResults, MemberChanged, Origin, RevisionEve
 from zetcd.messages.raft import ConfChange
 
 
-class ResultsDue(NamedTuple):
+class PendingResults(NamedTuple):
     """Results to send to one of this node's gateways after the transaction commits."""
 
     origin: Origin
@@ -27,14 +27,14 @@ class ResultsDue(NamedTuple):
     compact_revision: Revision = 0
 
 
-class ChangeDue(NamedTuple):
+class PendingMemberChange(NamedTuple):
     """The response to a membership change requested on this node, sent after the transaction commits."""
 
     origin: Origin
     changed: MemberChanged
 
 
-class AuthChanging(NamedTuple):
+class AuthChangeEvent(NamedTuple):
     """A change to users, roles, permissions or limits, or to whether authentication is enabled."""
 
     request: AuthChange | LimitSetRequest
@@ -81,14 +81,14 @@ class ApplyOutput:
 
     def __init__(self) -> None:
         #: Results of the batches that originated on this node, in log order.
-        self.results: list[ResultsDue] = []
+        self.results: list[PendingResults] = []
         #: Events for the watch actor, in revision order. For very large revisions, the watch actor reads the events
         #: from the store instead.
         self.revisions: list[RevisionEvents] = []
         #: Membership changes applied, in log order.
         self.conf_changes: list[ConfChange] = []
         #: Responses for applied membership changes that were requested on this node.
-        self.changes_due: list[ChangeDue] = []
+        self.changes_due: list[PendingMemberChange] = []
         #: Whether the member table has changed (membership or attributes).
         self.has_new_members = False
         #: Whether the cluster's role record has changed.
@@ -98,7 +98,7 @@ class ApplyOutput:
         #: The attributes that members have published, in log order.
         self.publications: list[PublishRequest] = []
         #: Changes to users, roles, permissions and limits, in log order.
-        self.auth_changes: list[AuthChanging] = []
+        self.auth_changes: list[AuthChangeEvent] = []
         #: The revisions at which a compaction was scheduled. Call `Applier.compact_step` between batches until
         #: compaction finishes.
         self.compactions: list[Revision] = []

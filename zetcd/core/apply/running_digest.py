@@ -32,7 +32,7 @@ from zetcd.core.mvcc.revision import ENTRY_FLAGS, TOMBSTONE, entry_bound, record
 from zetcd.core.mvcc.slices import Slicer
 from zetcd.core.mvcc.state import StoreState
 from zetcd.messages.digest import DigestQuery
-from zetcd.messages.node import HashAnswer, HashProgress
+from zetcd.messages.node import HashProgress, HashReply
 
 #: Maximum number of rows per step, chosen so that a step takes a few milliseconds. This constant and the next three
 #: affect the digest, so they must be the same on all members.
@@ -66,7 +66,7 @@ class StoredDigest(NamedTuple):
     #: The table that the next step will read, as an index into `_TABLES`.
     position: int
     #: The key from which the next step resumes scanning.
-    place: bytes
+    resume_key: bytes
 
     @property
     def is_complete(self) -> bool:
@@ -100,35 +100,37 @@ class RunningDigest:
         self._begin_index = stored.begin_index
         self._begin_revision = stored.begin_revision
         self._position = stored.position
-        self._place = stored.place
+        self._resume_key = stored.resume_key
         #: The digests of consecutive entries, ending with the entry at ``_index``.
-        self._kept: deque[int] = deque([self._value] if self.is_running else [], KEPT_DIGESTS)
+        self._recent_digests: deque[int] = deque(
+            [self._value] if self.is_running else [], KEPT_DIGESTS
+        )
 
     def at(self, index: Index) -> int | None:
         """Return the digest as of the entry at ``index``, or None if it is unknown."""
         age = self._index - index
-        return self._kept[-1 - age] if 0 <= age < len(self._kept) else None
+        return self._recent_digests[-1 - age] if 0 <= age < len(self._recent_digests) else None
 
-    def answer(self, query: DigestQuery) -> HashAnswer:
+    def respond(self, query: DigestQuery) -> HashReply:
         """Respond to a digest query from the leader."""
         value = self.at(query.index)
         progress = HashProgress.COMPACTED if value is None else HashProgress.DONE
         if query.index > self._index:
             progress = HashProgress.BEHIND
-        return HashAnswer(query.to, query.sender, query.round_id, progress, value or 0)
+        return HashReply(query.to, query.sender, query.round_id, progress, value or 0)
 
     def begin(self, transaction: WriteTransaction, state: StoreState, slicer: Slicer) -> None:
         """Reset the digest and run its first step."""
         self.is_running = True
         self.effects.total = self._value = self._position = 0
         self._begin_index = self._index + 1
-        self._begin_revision, self._place = state.current_revision, b""
+        self._begin_revision, self._resume_key = state.current_revision, b""
         self.step(transaction, slicer)
 
     def end(self, transaction: WriteTransaction) -> None:
         """Stop updating the digest and delete it from the store."""
         self.is_running = False
-        self._kept.clear()
+        self._recent_digests.clear()
         transaction.table(Table.META).delete(DIGEST_KEY)
 
     def step(self, transaction: WriteTransaction, slicer: Slicer) -> None:
@@ -136,32 +138,32 @@ class RunningDigest:
         while self.is_running and self._position < len(_TABLES):
             table = _TABLES[self._position]
             if table is Table.INDEX:
-                following = self._take_keys(transaction, slicer)
+                following = self._hash_keys(transaction, slicer)
             else:
-                following = self._take_rows(transaction, table)
+                following = self._hash_rows(transaction, table)
             if following is not None:
-                self._place = following
+                self._resume_key = following
                 return
-            self._position, self._place = self._position + 1, b""
+            self._position, self._resume_key = self._position + 1, b""
 
-    def _take_rows(self, transaction: WriteTransaction, table: Table) -> bytes | None:
+    def _hash_rows(self, transaction: WriteTransaction, table: Table) -> bytes | None:
         """Add rows from a table to the digest.
 
         Return the key to resume from, or None at the end of the table.
         """
         size = 0
-        for rows, (key, value) in enumerate(transaction.table(table).scan(self._place, None)):
+        for rows, (key, value) in enumerate(transaction.table(table).scan(self._resume_key, None)):
             if rows == STEP_ROWS or size >= STEP_BYTES:
                 return key
             size += self.effects.add(table, key, value)
         return None
 
-    def _take_keys(self, transaction: WriteTransaction, slicer: Slicer) -> bytes | None:
-        """Like `_take_rows`, but add the records of live keys to the digest."""
+    def _hash_keys(self, transaction: WriteTransaction, slicer: Slicer) -> bytes | None:
+        """Like `_hash_rows`, but add the records of live keys to the digest."""
         records, old = transaction.table(Table.REV), entry_bound(self._begin_revision)
         work = size = 0
-        for place, entry in transaction.table(Table.INDEX).scan(self._place, None):
-            slicer.worked(1)
+        for place, entry in transaction.table(Table.INDEX).scan(self._resume_key, None):
+            slicer.record_work(1)
             # Tombstones must not affect the digest, because some members may already have removed them.
             if entry[ENTRY_FLAGS] & TOMBSTONE:
                 continue
@@ -179,7 +181,7 @@ class RunningDigest:
         if self.is_running:
             packed = _ENTRY.pack(self.effects.total & _TOTAL_MASK, revision)
             self._value = google_crc32c.extend(self._value, packed)
-            self._kept.append(self._value)
+            self._recent_digests.append(self._value)
         self.effects.total = 0
 
     def save(self, transaction: WriteTransaction) -> None:
@@ -188,4 +190,4 @@ class RunningDigest:
             head = _ROW.pack(
                 self._index, self._value, self._begin_index, self._begin_revision, self._position
             )
-            transaction.table(Table.META).put(DIGEST_KEY, head + self._place)
+            transaction.table(Table.META).put(DIGEST_KEY, head + self._resume_key)

@@ -17,7 +17,7 @@ from zetcd.core.lease.lessor import TTL_SECONDS_MAX
 from zetcd.core.mvcc.backend import ReadTransaction, WriteTransaction
 from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX
 from zetcd.core.mvcc.key_scan import KeyScan
-from zetcd.core.mvcc.reading import Reading
+from zetcd.core.mvcc.reading import ReadContext
 from zetcd.core.mvcc.revision import unpack_entry
 from zetcd.core.mvcc.slices import BYTES_PER_KEY, SLICE_KEYS
 from zetcd.core.mvcc.store import StoreWriter
@@ -40,7 +40,7 @@ from zetcd.messages.standby import (
 )
 
 #: Request types that are rejected on a standby, and on a primary that is on hold for a cutover.
-_OF_PRIMARY: Final = frozenset(
+_PRIMARY_ONLY: Final = frozenset(
     [kind for kind, row in CALLS.items() if not row.is_for_standbys] + [LeaseExpireRequest]
 )
 #: Maximum number of bytes of a key to show in a message.
@@ -92,7 +92,7 @@ class StoredRole:
             # knowledge. A standby does not need a bump, because it refetches any missing revisions.
             is_allowed = not self.record.is_standby
         else:
-            is_allowed = type(request) not in _OF_PRIMARY
+            is_allowed = type(request) not in _PRIMARY_ONLY
         if not is_allowed:
             raise self.refusal()
 
@@ -143,12 +143,12 @@ def replay_revision(writer: StoreWriter, lessor: Lessor, events: Sequence[Event]
         entry = view.entry(kv.key) if kv.key else None
         entries.append(entry)
         stored = changed.get(kv.key) or _created_and_version(entry)
-        problem = _misfit(event, revision, stored, lessor)
+        problem = _describe_conflict(event, revision, stored, lessor)
         if problem:
             return f"revision {revision}, key {kv.key[:_SHOWN_BYTES]!r}: {problem}"
         is_put = event.type is EventType.PUT
         changed[kv.key] = (kv.create_revision, kv.version) if is_put else (0, 0)
-        writer.slicer.worked(1)
+        writer.slicer.record_work(1)
     has_repeats = len(changed) < len(events)
     for position, event in enumerate(events):
         kv = event.kv
@@ -158,7 +158,7 @@ def replay_revision(writer: StoreWriter, lessor: Lessor, events: Sequence[Event]
         else:
             assert entry is not None, "a key must exist if its deletion passed validation"
             writer.delete([(kv.key, entry)])
-        writer.slicer.worked(1 + len(kv.value) // BYTES_PER_KEY)
+        writer.slicer.record_work(1 + len(kv.value) // BYTES_PER_KEY)
     return ""
 
 
@@ -169,7 +169,9 @@ def _created_and_version(entry: bytes | None) -> tuple[int, int]:
     return created, version
 
 
-def _misfit(event: Event, revision: Revision, stored: tuple[int, int], lessor: Lessor) -> str:
+def _describe_conflict(
+    event: Event, revision: Revision, stored: tuple[int, int], lessor: Lessor
+) -> str:
     """Describe how an event conflicts with the key's ``stored`` state, or return "" if it does not."""
     kv, created, version = event.kv, stored[0], stored[1]
     if not kv.key or kv.mod_revision != revision:
@@ -188,7 +190,7 @@ def _misfit(event: Event, revision: Revision, stored: tuple[int, int], lessor: L
     return ""
 
 
-def are_newer(given: ReplayedUsers, record: StandbyRecord) -> bool:
+def are_users_newer(given: ReplayedUsers, record: StandbyRecord) -> bool:
     """Return whether the given user data is newer than the standby's copy.
 
     etcd can enable authentication without incrementing the auth revision.
@@ -242,7 +244,7 @@ def take_over_leases(
             lease.remaining_ttl = 0
             lease.is_inherited = lease.is_inherited or is_forced
             tables.save_lease(transaction, lease)
-            writer.slicer.worked(1)
+            writer.slicer.record_work(1)
 
 
 def keys_page(view: View, query: KeysQuery, work_max: int = SLICE_KEYS) -> KeysPage:
@@ -250,7 +252,7 @@ def keys_page(view: View, query: KeysQuery, work_max: int = SLICE_KEYS) -> KeysP
 
     Deleted keys count toward ``work_max``, so a page can be empty even though more keys follow.
     """
-    reading = Reading()
+    reading = ReadContext()
     try:
         reading.view, reading.revision = view, view.resolve_revision(query.revision)
     except ZetcdError as error:

@@ -48,8 +48,8 @@ class StandbyExecution:
         members: dict[NodeID, Member],
         output: ApplyOutput,
         end_revision: Callable[[], None],
-        forget_lease: Callable[[LeaseID], None],
-        follow_users: Callable[[WritableAuthTables], None],
+        remove_lease: Callable[[LeaseID], None],
+        reload_auth: Callable[[WritableAuthTables], None],
     ) -> None:
         """Set up execution. The callbacks let a replay reuse the code that handles client requests."""
         self._transaction = transaction
@@ -61,8 +61,8 @@ class StandbyExecution:
         self._members = members
         self._output = output
         self._end_revision = end_revision
-        self._forget_lease = forget_lease
-        self._follow_users = follow_users
+        self._remove_lease = remove_lease
+        self._reload_auth = reload_auth
 
     def replay(self, request: ReplayRequest, now: float) -> ReplayResponse:
         """Apply the source's changes, stopping at the first revision that conflicts with the store."""
@@ -83,7 +83,7 @@ class StandbyExecution:
             schedule_compaction(state, request.compact_revision)
             self._output.compactions.append(request.compact_revision)
         users = request.users
-        if users is not None and standby.are_newer(users, record):
+        if users is not None and standby.are_users_newer(users, record):
             self._replay_users(users)
             record = replace(record, users_revision=users.revision, users_enabled=users.is_enabled)
         self._save(replace(record, peer=request.source))
@@ -101,12 +101,12 @@ class StandbyExecution:
     def _drop_leases(self, lease_ids: tuple[LeaseID, ...]) -> None:
         for lease_id in lease_ids:
             if lease_id in self._lessor.leases and not self._writer.has_keys(lease_id):
-                self._forget_lease(lease_id)
+                self._remove_lease(lease_id)
 
     def _replay_users(self, users: ReplayedUsers) -> None:
         stored = WritableAuthTables(self._transaction, self._writer.slicer)
         standby.replay_users(stored, users)
-        self._follow_users(stored)
+        self._reload_auth(stored)
         self._output.has_replayed_users = True
 
     def change_role(
@@ -114,7 +114,7 @@ class StandbyExecution:
     ) -> SwitchResponse:
         """Update the role record according to the rules in `zetcd.core.standby`."""
         before, state, members = self._role.record, self._writer.state, sorted(self._members)
-        if self._version.note_entry(LOG_VERSION_STANDBY, index, term):
+        if self._version.record_entry(LOG_VERSION_STANDBY, index, term):
             self._output.has_new_members = True
         record, refusal = before, self._refusal(request, is_internal=is_internal)
         if not refusal:

@@ -72,7 +72,7 @@ CHECKSUMS_KEY: Final = b"\0checksums"
 DIGEST_KEY: Final = b"digest"
 
 
-class Abilities(NamedTuple):
+class Capabilities(NamedTuple):
     """The capabilities that a member has published."""
 
     #: The member's `zetcd.common.version.LOG_VERSION`, or 0 for version 0.1.0.
@@ -141,7 +141,9 @@ def adopt(backend: Backend, identity: Identity) -> None:
         meta.delete(FORMER_KEYS_KEY)
 
 
-def refound(transaction: WriteTransaction, identity: Identity, members: tuple[Member, ...]) -> None:
+def reset_for_new_cluster(
+    transaction: WriteTransaction, identity: Identity, members: tuple[Member, ...]
+) -> None:
     """Prepare a store for use by the first member of a new cluster, preserving keys, leases and users.
 
     Members, removed members, alarms, fences and the cluster role are discarded, because they belong to the old cluster.
@@ -176,7 +178,7 @@ def refound(transaction: WriteTransaction, identity: Identity, members: tuple[Me
 def make_standby(
     transaction: WriteTransaction, source: int = 0, source_members: tuple[NodeID, ...] = ()
 ) -> None:
-    """Mark a restored store as a standby by writing its `StandbyRecord`. Call this after `refound`."""
+    """Mark a restored store as a standby by writing its `StandbyRecord`. Call this after `reset_for_new_cluster`."""
     users = AuthTables(transaction).state()
     save_record(
         transaction,
@@ -286,23 +288,27 @@ def delete_removed(transaction: WriteTransaction, member_id: NodeID) -> None:
     transaction.table(Table.META).delete(_removed_key(member_id))
 
 
-def load_abilities(transaction: ReadTransaction | WriteTransaction) -> dict[NodeID, Abilities]:
+def load_capabilities(
+    transaction: ReadTransaction | WriteTransaction,
+) -> dict[NodeID, Capabilities]:
     """Return the capabilities that each member has published, keyed by member id."""
     meta = transaction.table(Table.META)
     stored = meta.scan(LOG_VERSION_PREFIX, _LOG_VERSION_STOP)
     return {
-        int(key[len(LOG_VERSION_PREFIX) :], 16): _abilities(packed)
+        int(key[len(LOG_VERSION_PREFIX) :], 16): _decode_capabilities(packed)
         for key, packed in stored
         if key != _CLUSTER_VERSION_KEY
     }
 
 
-def _abilities(packed: bytes) -> Abilities:
+def _decode_capabilities(packed: bytes) -> Capabilities:
     words = packed.split()
-    return Abilities(int(words[0]), tuple([int(each, 16) for each in words[1:]]))
+    return Capabilities(int(words[0]), tuple([int(each, 16) for each in words[1:]]))
 
 
-def save_abilities(transaction: WriteTransaction, member_id: NodeID, abilities: Abilities) -> None:
+def save_capabilities(
+    transaction: WriteTransaction, member_id: NodeID, abilities: Capabilities
+) -> None:
     """Store a member's capabilities."""
     key = b"%s%016x" % (LOG_VERSION_PREFIX, member_id)
     words = [b"%d" % abilities.log_version, *[b"%x" % each for each in abilities.encryption_keys]]
@@ -337,7 +343,7 @@ def load_encryption_keys(transaction: ReadTransaction | WriteTransaction) -> tup
     return () if packed is None else tuple([int(each, 16) for each in packed.split()])
 
 
-def note_encryption_key(transaction: WriteTransaction, key_id: int) -> tuple[int, ...]:
+def record_encryption_key(transaction: WriteTransaction, key_id: int) -> tuple[int, ...]:
     """Record that an encryption key is in use, and return the ids of all keys in use. Id 0 means unencrypted."""
     # A store that lists no encryption keys is unencrypted.
     noted = load_encryption_keys(transaction) or (0,)

@@ -15,22 +15,24 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from zetcd.common.scalars import Index, Term
-from zetcd.core.archive.timestamps import Applied
+from zetcd.core.archive.timestamps import AppliedPosition
 from zetcd.core.wal.log_index import LogIndex
 
 
-class Said(NamedTuple):
+class ReportedCommit(NamedTuple):
     """The term and commit index reported by a running member."""
 
     term: Term
     committed: Index
 
 
-def committed_index(log: LogIndex, said: Said | None, applied: Applied | None = None) -> Index:
-    """Return the last committed index in ``log``. ``said`` is None if the member did not respond."""
+def committed_index(
+    log: LogIndex, reported: ReportedCommit | None, applied: AppliedPosition | None = None
+) -> Index:
+    """Return the last committed index in ``log``. ``reported`` is None if the member did not respond."""
     index = min(log.hard_state.commit, log.last_index)
     if applied is not None and applied.term and log.term_of(applied.index) == applied.term:
         index = max(index, applied.index)
-    if said is None or log.last_term < said.term:
+    if reported is None or log.last_term < reported.term:
         return index
-    return max(index, min(said.committed, log.last_index))
+    return max(index, min(reported.committed, log.last_index))

@@ -16,11 +16,11 @@ from zetcd.core.archive.object_names import (
     SegmentName,
     parse_base,
     parse_segment_name,
-    short,
+    short_digest,
 )
 from zetcd.core.archive.segment import DIGEST_AT_START
 
-_START: Final = short(DIGEST_AT_START)
+_START: Final = short_digest(DIGEST_AT_START)
 
 
 class Contents(NamedTuple):
@@ -46,7 +46,7 @@ class Contents(NamedTuple):
         return max(self.segments, key=lambda each: (each.last, each.first), default=None)
 
 
-class Route(NamedTuple):
+class RestoreChain(NamedTuple):
     """A base backup and the segments to replay on top of it."""
 
     #: The base backup, or None to start from an empty store.
@@ -64,7 +64,7 @@ class Route(NamedTuple):
         return self.segments[-1].last if self.segments else self.first
 
 
-class Span(NamedTuple):
+class RestorableRange(NamedTuple):
     """A range of log indexes, each of which is a valid restore point."""
 
     first: Index
@@ -106,38 +106,38 @@ def _overlapping(
     return max(fitting, key=lambda each: each.last, default=None)
 
 
-def routes(contents: Contents) -> Iterator[Route]:
+def restore_chains(contents: Contents) -> Iterator[RestoreChain]:
     """Yield a route from each base backup, newest first."""
     for base in reversed(contents.bases):
-        yield Route(base, path_from(contents.segments, base.index))
+        yield RestoreChain(base, path_from(contents.segments, base.index))
     if any(each.first == 1 and each.before == _START for each in contents.segments):
-        yield Route(None, path_from(contents.segments, 0))
+        yield RestoreChain(None, path_from(contents.segments, 0))
 
 
-def route_to(contents: Contents, index: Index) -> Route | None:
+def chain_to(contents: Contents, index: Index) -> RestoreChain | None:
     """Return the shortest route to ``index``, or None if the archive cannot be restored to that index."""
-    fitting = (each for each in routes(contents) if each.first <= index <= each.last)
+    fitting = (each for each in restore_chains(contents) if each.first <= index <= each.last)
     return next(fitting, None)
 
 
-def spans(contents: Contents) -> tuple[Span, ...]:
+def spans(contents: Contents) -> tuple[RestorableRange, ...]:
     """Return the restorable log ranges in ascending order, with adjacent ranges merged."""
-    merged: list[Span] = []
-    for route in sorted(routes(contents), key=lambda each: each.first):
+    merged: list[RestorableRange] = []
+    for route in sorted(restore_chains(contents), key=lambda each: each.first):
         if merged and route.first <= merged[-1].last + 1:
-            merged[-1] = Span(merged[-1].first, max(merged[-1].last, route.last))
+            merged[-1] = RestorableRange(merged[-1].first, max(merged[-1].last, route.last))
         else:
-            merged.append(Span(route.first, route.last))
+            merged.append(RestorableRange(route.first, route.last))
     return tuple(merged)
 
 
 def is_broken(contents: Contents) -> bool:
     """Return whether missing data prevents the newest segment from being restored."""
     newest = contents.newest
-    return newest is not None and all(each.last < newest.last for each in routes(contents))
+    return newest is not None and all(each.last < newest.last for each in restore_chains(contents))
 
 
-def whole_from(contents: Contents) -> Index:
+def contiguous_from(contents: Contents) -> Index:
     """Return the index after which the archive has no gaps, up to and including its newest segment."""
     newest, at = contents.newest, 0
     if newest is None:

@@ -19,7 +19,7 @@ from zetcd.common.scalars import Index
 HOLD_NAME: Final = "archived"
 FORMAT_VERSION: Final = 1
 
-_WORD: Final = b"zetcd-archive"
+_MAGIC: Final = b"zetcd-archive"
 
 
 class Hold(NamedTuple):
@@ -38,7 +38,7 @@ NOTHING_ARCHIVED: Final = Hold(0, 0)
 
 def encode_hold(hold: Hold) -> bytes:
     """Encode the contents of the hold file as a fixed-length line."""
-    told = b"%s %d %020d %020d" % (_WORD, FORMAT_VERSION, *hold)
+    told = b"%s %d %020d %020d" % (_MAGIC, FORMAT_VERSION, *hold)
     return b"%s %08x\n" % (told, google_crc32c.value(told))
 
 
@@ -49,6 +49,6 @@ def decode_hold(line: bytes) -> Hold:
     """
     told, _, crc = line.rstrip(b"\n").rpartition(b" ")
     words = told.split(b" ")
-    if crc != b"%08x" % google_crc32c.value(told) or words[:2] != [_WORD, b"%d" % FORMAT_VERSION]:
+    if crc != b"%08x" % google_crc32c.value(told) or words[:2] != [_MAGIC, b"%d" % FORMAT_VERSION]:
         return NOTHING_ARCHIVED
     return Hold(int(words[2]), int(words[3]))

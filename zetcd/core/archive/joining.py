@@ -17,8 +17,14 @@ from msgspec.structs import replace
 
 from zetcd.common.scalars import Index
 from zetcd.core.archive.manifests import periods_among
-from zetcd.core.archive.object_names import SegmentName, short
-from zetcd.core.archive.segment import ArchiveSegment, Description, Timestamp, assembled, extended
+from zetcd.core.archive.object_names import SegmentName, short_digest
+from zetcd.core.archive.segment import (
+    ArchiveSegment,
+    SegmentDescription,
+    Timestamp,
+    assemble_segment,
+    extend_digest,
+)
 
 #: Number of recent segments to exclude from joining. This is also the maximum number of segments to join at once.
 SEGMENTS_KEPT: Final = 64
@@ -26,24 +32,24 @@ SEGMENTS_KEPT: Final = 64
 _JOINED_BYTES: Final = 1024 * 1024
 
 
-class Covered(NamedTuple):
+class CoveringSegment(NamedTuple):
     """A segment together with the smaller segments that it makes redundant."""
 
     outer: SegmentName
     inner: tuple[SegmentName, ...]
 
 
-class Plan(NamedTuple):
+class JoinPlan(NamedTuple):
     """A set of segment joins and removals that shrink an archive without losing data."""
 
-    covered: tuple[Covered, ...]
+    covered: tuple[CoveringSegment, ...]
     #: Groups of consecutive segments, each of which can be joined into one segment.
     groups: tuple[tuple[SegmentName, ...], ...]
 
 
 def plan(
     segments: Iterable[SegmentName], sizes: Mapping[str, int], kept: int = SEGMENTS_KEPT
-) -> Plan:
+) -> JoinPlan:
     """Plan which segments to join and remove, based on the object sizes."""
     found: list[tuple[SegmentName, list[SegmentName]]] = []
     for segment in sorted(segments, key=lambda each: (each.first, -each.last)):
@@ -52,8 +58,8 @@ def plan(
         elif segment[:2] != found[-1][0][:2]:
             found[-1][1].append(segment)
     old = found[:-kept]
-    return Plan(
-        tuple(Covered(outer, tuple(inner)) for outer, inner in old if inner),
+    return JoinPlan(
+        tuple(CoveringSegment(outer, tuple(inner)) for outer, inner in old if inner),
         _groups([outer for outer, _ in old], sizes, kept),
     )
 
@@ -96,7 +102,7 @@ def _is_next(before: SegmentName, segment: SegmentName) -> bool:
     return segment.first <= before.last and not segment.is_sealed
 
 
-def joined_timestamps(descriptions: Iterable[Description]) -> tuple[Timestamp, ...]:
+def joined_timestamps(descriptions: Iterable[SegmentDescription]) -> tuple[Timestamp, ...]:
     """Merge the timestamps of consecutive segments.
 
     The result is in ascending order even if there is clock skew between members.
@@ -112,7 +118,9 @@ def joined_timestamps(descriptions: Iterable[Description]) -> tuple[Timestamp, .
     return tuple(timestamps)
 
 
-def joined_parts(segments: Sequence[tuple[Description, bytes]]) -> tuple[Description, bytes]:
+def joined_parts(
+    segments: Sequence[tuple[SegmentDescription, bytes]],
+) -> tuple[SegmentDescription, bytes]:
     """Join consecutive encrypted segments without decrypting them."""
     described = [each for each, _ in segments]
     first, last = described[0], described[-1]
@@ -124,26 +132,30 @@ def joined_parts(segments: Sequence[tuple[Description, bytes]]) -> tuple[Descrip
         content_bytes=sum(each.content_bytes for each in described),
         parts=tuple(part for each in described for part in each.parts),
     )
-    return description, assembled(description, b"".join(body for _, body in segments))
+    return description, assemble_segment(description, b"".join(body for _, body in segments))
 
 
 def parts_of(segment: ArchiveSegment, others: Iterable[SegmentName]) -> tuple[SegmentName, ...]:
     """Return the segments in ``others`` that lie within ``segment``, based on their start and end digests."""
     description, digest = segment.description, segment.description.before
-    digests = {description.first - 1: short(digest)}
+    digests = {description.first - 1: short_digest(digest)}
     for entry in segment.entries:
-        digest = extended(digest, (entry,))
-        digests[entry.index] = short(digest)
-    return _fitting(digests, others)
+        digest = extend_digest(digest, (entry,))
+        digests[entry.index] = short_digest(digest)
+    return _matching_segments(digests, others)
 
 
-def sealed_parts_of(segment: Description, others: Iterable[SegmentName]) -> tuple[SegmentName, ...]:
+def sealed_parts_of(
+    segment: SegmentDescription, others: Iterable[SegmentName]
+) -> tuple[SegmentName, ...]:
     """Like `parts_of`, but for an encrypted segment, using the digests in its description."""
-    digests = {segment.first - 1: short(segment.before)}
-    return _fitting(digests | {each.last: short(each.after) for each in segment.parts}, others)
+    digests = {segment.first - 1: short_digest(segment.before)}
+    return _matching_segments(
+        digests | {each.last: short_digest(each.after) for each in segment.parts}, others
+    )
 
 
-def _fitting(
+def _matching_segments(
     digests: Mapping[Index, str], others: Iterable[SegmentName]
 ) -> tuple[SegmentName, ...]:
     return tuple(

@@ -31,7 +31,7 @@ _CLAIM: Final = re.compile(rf"{FOLDER}(chosen|disputes)-([0-9a-f]{{16}})", re.AS
 _FORKS_TRIED: Final = 4
 
 
-class Line(NamedTuple):
+class Lineage(NamedTuple):
     """One lineage of a cluster's data, as recorded in one archive folder."""
 
     #: The time at which this lineage was started or last chosen, in milliseconds since 1970. The lineage with the
@@ -48,11 +48,11 @@ class Line(NamedTuple):
     disputes: tuple[int, ...] = ()
 
 
-def line_of(suffix: str, record: HistoryRecord | None, names: Iterable[str]) -> Line:
-    """Build the `Line` for a folder from its history record and its object names."""
+def lineage_of(suffix: str, record: HistoryRecord | None, names: Iterable[str]) -> Lineage:
+    """Build the `Lineage` for a folder from its history record and its object names."""
     claims = [(each[1], int(each[2], 16)) for each in filter(None, map(_CLAIM.fullmatch, names))]
     chosen = [rank for kind, rank in claims if kind == "chosen"]
-    return Line(
+    return Lineage(
         max([record.began_ms if record and suffix else 0, *chosen]),
         suffix,
         record.history_id if record else "",
@@ -62,17 +62,17 @@ def line_of(suffix: str, record: HistoryRecord | None, names: Iterable[str]) -> 
     )
 
 
-def is_disputed(lines: Sequence[Line]) -> bool:
+def is_disputed(lines: Sequence[Lineage]) -> bool:
     """Return whether another lineage was being written at the same time as the current one."""
     return any(each != max(lines) and max(lines).rank in each.disputes for each in lines)
 
 
-def next_rank(lines: Iterable[Line], wall_ms: int) -> int:
+def next_rank(lines: Iterable[Lineage], wall_ms: int) -> int:
     """Return a rank higher than all existing ranks, even if there is clock skew between machines."""
     return max([wall_ms, *(each.rank + 1 for each in lines)])
 
 
-def next_suffix(lines: Iterable[Line], history: str) -> str:
+def next_suffix(lines: Iterable[Lineage], history: str) -> str:
     """Return the folder suffix for a new lineage in the given history.
 
     All archivers for that lineage compute the same suffix.
@@ -86,7 +86,7 @@ def _fork_suffixes(history: str) -> Iterator[str]:
         yield hashlib.sha256(f"{history}/{number}".encode()).hexdigest()[:SHORT_DIGITS]
 
 
-def likely_suffixes(lines: Iterable[Line], history: str) -> list[str]:
+def likely_suffixes(lines: Iterable[Lineage], history: str) -> list[str]:
     """Return the likely folder suffixes of a history's other lineages, for use if folders cannot be listed."""
     if not history:
         return [""]
@@ -100,6 +100,6 @@ def chosen_name(rank: int) -> str:
     return f"{FOLDER}chosen-{rank:016x}"
 
 
-def dispute_name(current: Line) -> str:
+def dispute_name(current: Lineage) -> str:
     """Return the name of the marker object that records a conflict with the current lineage."""
     return f"{FOLDER}disputes-{current.rank:016x}"

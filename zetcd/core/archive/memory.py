@@ -19,7 +19,7 @@ from zetcd.messages.health import ArchiveRecord
 MEMORY_NAME: Final = "archived-cluster.json"
 
 
-class ArchiveMemory(msgspec.Struct, frozen=True):
+class PersistedArchiveState(msgspec.Struct, frozen=True):
     """The archiving state that a member persists across restarts."""
 
     cluster: ArchiveRecord = ArchiveRecord()
@@ -30,7 +30,7 @@ class ArchiveMemory(msgspec.Struct, frozen=True):
     waits_since: int = 0
 
 
-MEMORY_DECODER: Final = msgspec.json.Decoder(ArchiveMemory)
+MEMORY_DECODER: Final = msgspec.json.Decoder(PersistedArchiveState)
 
 
 class OwnArchive(NamedTuple):
@@ -40,15 +40,15 @@ class OwnArchive(NamedTuple):
     lag_seconds: float
 
 
-def advanced(
-    memory: ArchiveMemory,
+def next_state(
+    memory: PersistedArchiveState,
     own: OwnArchive | None,
     heard: Iterable[ArchiveRecord],
     wall_seconds: float,
     *,
     is_ended: bool = False,
-) -> ArchiveMemory:
-    """Return the member's updated `ArchiveMemory`.
+) -> PersistedArchiveState:
+    """Return the member's updated `PersistedArchiveState`.
 
     Args:
         memory: the previous state.
@@ -62,7 +62,7 @@ def advanced(
     if own is None:
         if record.is_archived and (is_ended or memory.own_index is not None):
             record = ArchiveRecord(record.changes + 1)
-        return ArchiveMemory(record)
+        return PersistedArchiveState(record)
     since = int(wall_seconds - own.lag_seconds)
     if not record.is_archived:
         record = ArchiveRecord(record.changes + 1, own.archived, since)
@@ -70,4 +70,4 @@ def advanced(
         record = ArchiveRecord(record.changes, own.archived, since)
     if own.archived == memory.own_index and memory.waits_since:
         since = memory.waits_since
-    return ArchiveMemory(record, own.archived, since if own.lag_seconds else 0)
+    return PersistedArchiveState(record, own.archived, since if own.lag_seconds else 0)

@@ -65,7 +65,7 @@ class BaseName:
         return f"base/{self.index:016x}-{self.term:016x}-{digest}.checkpoint{suffix}"
 
 
-def short(digest: bytes) -> str:
+def short_digest(digest: bytes) -> str:
     """Truncate a digest for use in an object name."""
     return digest.hex()[:SHORT_DIGITS]
 

@@ -43,7 +43,7 @@ class Retention(NamedTuple):
         return f"--keep {keep} --keep-daily {self.daily} --keep-weekly {self.weekly}"
 
 
-def dispensable(contents: Contents, keep_from: Index) -> Contents:
+def expired_objects(contents: Contents, keep_from: Index) -> Contents:
     """Return the objects that are not needed to restore to ``keep_from`` or any later point.
 
     The newest segment is always retained, because an archiver compares that segment with the log before resuming.

@@ -19,7 +19,7 @@ _SEGMENTS_BYTES_MIN: Final = 16 * 1024 * 1024
 _SEGMENTS_MAX: Final = 10_000
 
 
-class Waiting(NamedTuple):
+class PendingEntries(NamedTuple):
     """The entries that are committed but not yet archived."""
 
     entries: int
@@ -29,7 +29,7 @@ class Waiting(NamedTuple):
     seconds: float
 
 
-def is_segment_due(waiting: Waiting, seconds_max: float) -> bool:
+def is_segment_due(waiting: PendingEntries, seconds_max: float) -> bool:
     """Return whether it is time to write the pending entries as a segment."""
     if not waiting.entries:
         return False

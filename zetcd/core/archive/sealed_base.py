@@ -47,7 +47,7 @@ class SealedIndex(Message, frozen=True):
 _decode_index: Final = decoder_of(SealedIndex).decode
 
 
-def sealed(
+def seal_base(
     chunks: Iterable[bytes], seal: Cipher, cluster_id: int, revision: Revision
 ) -> Iterator[bytes]:
     """Encrypt a checkpoint and yield the resulting base backup in chunks."""

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 import google_crc32c
 
 from zetcd.common.scalars import Index, Revision
-from zetcd.core.archive.object_names import SegmentName, short
+from zetcd.core.archive.object_names import SegmentName, short_digest
 from zetcd.errors import ArchiveMismatch, CorruptArchive
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
@@ -71,7 +71,7 @@ class SealedPart(Message, frozen=True):
     content_bytes: int
 
 
-class Description(Message, frozen=True):
+class SegmentDescription(Message, frozen=True):
     """Metadata for an archive segment."""
 
     cluster_id: int
@@ -91,25 +91,29 @@ class Description(Message, frozen=True):
     def name(self) -> SegmentName:
         """The expected object name for this segment."""
         return SegmentName(
-            self.first, self.last, short(self.before), short(self.after), bool(self.parts)
+            self.first,
+            self.last,
+            short_digest(self.before),
+            short_digest(self.after),
+            bool(self.parts),
         )
 
 
 class ArchiveSegment(NamedTuple):
     """A segment that has been read and verified."""
 
-    description: Description
+    description: SegmentDescription
     entries: tuple[LogEntry, ...]
 
 
 #: A function that encrypts or decrypts bytes.
 Cipher = Callable[[bytes], bytes]
 
-_decode_description: Final = decoder_of(Description).decode
+_decode_description: Final = decoder_of(SegmentDescription).decode
 _decode_entries: Final = decoder_of(tuple[LogEntry, ...]).decode
 
 
-def extended(digest: bytes, entries: Iterable[LogEntry]) -> bytes:
+def extend_digest(digest: bytes, entries: Iterable[LogEntry]) -> bytes:
     """Return the running digest after ``entries``. The result does not depend on segment boundaries."""
     for entry in entries:
         head = _ENTRY.pack(entry.type, entry.term, entry.index)
@@ -123,7 +127,7 @@ def encode_segment(
     before: bytes,
     timestamps: tuple[Timestamp, ...],
     seal: Cipher | None = None,
-) -> tuple[Description, bytes]:
+) -> tuple[SegmentDescription, bytes]:
     """Encode consecutive ``entries`` as a segment, and return its description and contents.
 
     Args:
@@ -134,18 +138,20 @@ def encode_segment(
         seal: a function that encrypts the entries, or None to leave them unencrypted.
     """
     content = encode(entries)
-    after, size = extended(before, entries), len(content)
+    after, size = extend_digest(before, entries), len(content)
     first, last = entries[0].index, entries[-1].index
     body = zlib.compress(content, _LEVEL)
     parts: tuple[SealedPart, ...] = ()
     if seal is not None:
         body = seal(body)
         parts = (SealedPart(last, after, len(body), size),)
-    description = Description(cluster_id, first, last, before, after, timestamps, size, parts)
-    return description, assembled(description, body)
+    description = SegmentDescription(
+        cluster_id, first, last, before, after, timestamps, size, parts
+    )
+    return description, assemble_segment(description, body)
 
 
-def assembled(description: Description, body: bytes) -> bytes:
+def assemble_segment(description: SegmentDescription, body: bytes) -> bytes:
     """Build a complete segment from its description and its encoded entries."""
     packed = encode(description)
     version = SEALED_VERSION if description.parts else FORMAT_VERSION
@@ -174,7 +180,7 @@ def description_end(beginning: bytes, name: SegmentName) -> int:
     return HEAD_BYTES + int(description_bytes)
 
 
-def decode_description(beginning: bytes, name: SegmentName, cluster_id: int) -> Description:
+def decode_description(beginning: bytes, name: SegmentName, cluster_id: int) -> SegmentDescription:
     """Decode a segment's description from its first `description_end` bytes.
 
     Raises:
@@ -198,7 +204,9 @@ def decode_description(beginning: bytes, name: SegmentName, cluster_id: int) -> 
     return description
 
 
-def decode_body(content: bytes, name: SegmentName, cluster_id: int) -> tuple[Description, bytes]:
+def decode_body(
+    content: bytes, name: SegmentName, cluster_id: int
+) -> tuple[SegmentDescription, bytes]:
     """Return a segment's description and its raw, undecoded entries.
 
     Raises:
@@ -232,32 +240,32 @@ def decode_segment(
     """
     description, body = decode_body(content, name, cluster_id)
     if description.parts:
-        entries = tuple(_unsealed(body, description, name, unseal))
+        entries = tuple(_unseal(body, description, name, unseal))
     else:
-        entries = _inflated(body, description.content_bytes, name)
+        entries = _decompress(body, description.content_bytes, name)
     are_consecutive = all(
         entry.index == index for index, entry in enumerate(entries, description.first)
     )
     if not are_consecutive or len(entries) != description.last - description.first + 1:
         raise CorruptArchive(f"{name}: the entries do not match the file name")
-    if extended(description.before, entries) != description.after:
+    if extend_digest(description.before, entries) != description.after:
         raise CorruptArchive(f"{name}: the entries do not match their digest")
     return ArchiveSegment(description, entries)
 
 
-def _unsealed(
-    body: bytes, description: Description, name: SegmentName, unseal: Cipher | None
+def _unseal(
+    body: bytes, description: SegmentDescription, name: SegmentName, unseal: Cipher | None
 ) -> Iterator[LogEntry]:
     if unseal is None:
         raise ArchiveMismatch(NEEDS_KEY)
     at = 0
     for part in description.parts:
         packed = unseal(body[at : at + part.stored_bytes])
-        yield from _inflated(packed, part.content_bytes, name)
+        yield from _decompress(packed, part.content_bytes, name)
         at += part.stored_bytes
 
 
-def _inflated(body: bytes, content_bytes: int, name: SegmentName) -> tuple[LogEntry, ...]:
+def _decompress(body: bytes, content_bytes: int, name: SegmentName) -> tuple[LogEntry, ...]:
     """Decompress the entries, limiting the output to the size given in the description."""
     inflater = zlib.decompressobj()
     try:

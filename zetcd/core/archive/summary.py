@@ -20,7 +20,7 @@ SUMMARY_NAME: Final = "archived.json"
 _PROOF: Final = re.compile(r"proofs/00000([0-9a-f]{11})-([0-9a-f]{16})")
 
 
-class Summary(msgspec.Struct, frozen=True):
+class ArchiveSummary(msgspec.Struct, frozen=True):
     """The state of an archive. Times are in seconds since 1970."""
 
     #: Start of the restore window, or 0 if it is unknown or the latest state cannot be restored.

@@ -24,7 +24,7 @@ _CATCH_UP_MS_MAX: Final = 600_000
 
 
 @dataclass(frozen=True, slots=True)
-class Applied:
+class AppliedPosition:
     """The last log position applied to a member's store."""
 
     index: Index
@@ -43,14 +43,14 @@ class PendingTimestamps:
         #: The last time the log was confirmed to be up to date, or 0 if that has not happened since startup.
         self._seen_ms = 0
         #: The last time the member was seen without a leader, or None if it has since caught up.
-        self._away_ms: int | None = None
+        self._leaderless_ms: int | None = None
         self._pending: list[Timestamp] = []
 
-    def note(
+    def record(
         self,
         wall_ms: int,
         committed: Index,
-        applied: Applied | None = None,
+        applied: AppliedPosition | None = None,
         *,
         has_leader: bool = True,
     ) -> None:
@@ -65,16 +65,16 @@ class PendingTimestamps:
             # The store reports an entry's revision shortly after the entry appears in the log.
             self._pending[-1] = replace(self._pending[-1], revision=applied.revision)
         if not has_leader:
-            self._away_ms = self._wall_ms
+            self._leaderless_ms = self._wall_ms
             self._seen_ms = self._seen_ms or before_ms
         elif self._has_caught_up(is_idle=is_idle):
-            self._away_ms, self._seen_ms = None, self._wall_ms
+            self._leaderless_ms, self._seen_ms = None, self._wall_ms
 
     def _has_caught_up(self, *, is_idle: bool) -> bool:
-        if self._away_ms is None:
+        if self._leaderless_ms is None:
             return True
-        busy_ms = 0 if is_idle else min(self._away_ms - self._seen_ms, _CATCH_UP_MS_MAX)
-        return self._wall_ms - self._away_ms >= _CATCH_UP_MS_MIN + busy_ms
+        busy_ms = 0 if is_idle else min(self._leaderless_ms - self._seen_ms, _CATCH_UP_MS_MAX)
+        return self._wall_ms - self._leaderless_ms >= _CATCH_UP_MS_MIN + busy_ms
 
     def _add(self, index: Index, revision: Revision) -> None:
         self._pending.append(Timestamp(self._seen_ms, self._wall_ms, index, revision))
@@ -83,7 +83,7 @@ class PendingTimestamps:
     def up_to(self, last: Index) -> tuple[Timestamp, ...]:
         """Return the timestamps for a segment that ends at index ``last``.
 
-        `note` must already have been called with that index or a later one.
+        `record` must already have been called with that index or a later one.
         """
         timestamps = [each for each in self._pending if each.index <= last]
         if not timestamps or timestamps[-1].index < last:

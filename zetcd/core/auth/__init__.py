@@ -1,6 +1,6 @@
 """Users, roles, permissions and limits.
 
-This package has no side effects and reads stored data through `Records`.
+This package has no side effects and reads stored data through `AuthRecords`.
 
 How it works
     Users have roles, roles have permissions, and each permission grants read or write access to a key or range. A
@@ -34,13 +34,13 @@ from zetcd.core.auth.limits import (
     set_limit,
     writable_ranges,
 )
-from zetcd.core.auth.permissions import Permissions, Records
+from zetcd.core.auth.permissions import AuthRecords, Permissions
 from zetcd.core.auth.users import change, check_name
 
 __all__ = [
     "ROOT",
+    "AuthRecords",
     "Permissions",
-    "Records",
     "change",
     "check_limit",
     "check_name",

@@ -33,7 +33,7 @@ KeysOfLease: TypeAlias = Callable[[LeaseID], Iterable[bytes]]
 Check: TypeAlias = Callable[[Grants, Message, KeysOfLease], None]
 
 
-def anybody(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
+def allow_all(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     """Allow any caller, even an unauthenticated one."""
 
 
@@ -43,13 +43,13 @@ def any_user(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> No
 
 def admin(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     """Require the ``root`` role."""
-    grants.demand_admin()
+    grants.require_admin()
 
 
 def read_range(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     """Require permission to read the range."""
     wanted = cast(RangeRequest, request)
-    grants.demand_read(wanted.key, wanted.range_end)
+    grants.require_read(wanted.key, wanted.range_end)
 
 
 def list_children(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
@@ -63,7 +63,7 @@ def list_children(grants: Grants, request: Message, keys_of_lease: KeysOfLease) 
 
 def read_history(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     """Require permission to read the key."""
-    grants.demand_read(cast(HistoryRequest, request).key)
+    grants.require_read(cast(HistoryRequest, request).key)
 
 
 def put(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
@@ -72,9 +72,9 @@ def put(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     If ``prev_kv`` is set, also require permission to read the key.
     """
     wanted = cast(PutRequest, request)
-    grants.demand_write(wanted.key)
+    grants.require_write(wanted.key)
     if wanted.prev_kv:
-        grants.demand_read(wanted.key)
+        grants.require_read(wanted.key)
     if wanted.lease:
         _write_keys(grants, wanted.lease, keys_of_lease)
 
@@ -82,17 +82,17 @@ def put(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
 def put_ttl(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     """Require the same permissions as a regular put. The lease is new, so it does not need to be checked."""
     wanted = cast(PutTTLRequest, request)
-    grants.demand_write(wanted.key)
+    grants.require_write(wanted.key)
     if wanted.prev_kv:
-        grants.demand_read(wanted.key)
+        grants.require_read(wanted.key)
 
 
 def delete_range(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     """Require write permission for the range, and read permission if ``prev_kv`` is set."""
     wanted = cast(DeleteRangeRequest, request)
-    grants.demand_write(wanted.key, wanted.range_end)
+    grants.require_write(wanted.key, wanted.range_end)
     if wanted.prev_kv:
-        grants.demand_read(wanted.key, wanted.range_end)
+        grants.require_read(wanted.key, wanted.range_end)
 
 
 def txn(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
@@ -101,7 +101,7 @@ def txn(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     while left:
         each = left.pop()
         for compare in each.compare:
-            grants.demand_read(compare.key, compare.range_end)
+            grants.require_read(compare.key, compare.range_end)
         for operation in each.success + each.failure:
             if isinstance(operation, TxnRequest):
                 left.append(operation)
@@ -127,22 +127,22 @@ def time_to_live(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -
     wanted = cast(LeaseTimeToLiveRequest, request)
     if wanted.keys:
         for key in keys_of_lease(wanted.id):
-            grants.demand_read(key)
+            grants.require_read(key)
 
 
 def watch(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     """Require permission to read the watched range. An empty key without a range end selects all keys."""
     wanted = cast(WatchCreateRequest, request)
     if wanted.key:
-        grants.demand_read(wanted.key, wanted.range_end)
+        grants.require_read(wanted.key, wanted.range_end)
     else:
-        grants.demand_read(b"\0", wanted.range_end or FROM_KEY)
+        grants.require_read(b"\0", wanted.range_end or FROM_KEY)
 
 
 def alarm(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     """Require the ``root`` role, unless the request only lists alarms."""
     if cast(AlarmRequest, request).action != AlarmAction.GET:
-        grants.demand_admin()
+        grants.require_admin()
 
 
 def get_user(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
@@ -159,4 +159,4 @@ def get_role(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> No
 
 def _write_keys(grants: Grants, lease: LeaseID, keys_of_lease: KeysOfLease) -> None:
     for key in keys_of_lease(lease):
-        grants.demand_write(key)
+        grants.require_write(key)

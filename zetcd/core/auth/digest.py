@@ -9,18 +9,18 @@ import google_crc32c
 import msgspec
 
 from zetcd.core.auth.limits import has_budget
-from zetcd.core.auth.permissions import Records
+from zetcd.core.auth.permissions import AuthRecords
 from zetcd.core.auth.slices import in_slices
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 
 
-def digest(records: Records) -> int:
+def digest(records: AuthRecords) -> int:
     """Return the CRC-32C of all data covered by the auth revision."""
     return next(crc for crc in digest_steps(lambda: records) if crc is not None)
 
 
-def digest_steps(current: Callable[[], Records]) -> Iterator[int | None]:
+def digest_steps(current: Callable[[], AuthRecords]) -> Iterator[int | None]:
     """Compute the `digest` incrementally, yielding None after each slice and the result at the end.
 
     ``current`` is called at each step to get the records.
@@ -43,16 +43,16 @@ def digest_steps(current: Callable[[], Records]) -> Iterator[int | None]:
     yield _with_limits(crc, current())
 
 
-class Digesting:
+class IncrementalDigest:
     """The digest of one auth revision, computed over several transactions."""
 
-    def __init__(self, records: Records) -> None:
+    def __init__(self, records: AuthRecords) -> None:
         """Start computing the digest at the current auth revision of ``records``."""
         self._records = records
         self._revision = records.state().revision
         self._steps = digest_steps(lambda: self._records)
 
-    def step(self, records: Records) -> tuple[int, int] | None:
+    def step(self, records: AuthRecords) -> tuple[int, int] | None:
         """Process one slice, and return the digest and auth revision once all slices are done.
 
         Return (0, 0) if the records have changed since the computation started.
@@ -64,7 +64,7 @@ class Digesting:
         return None if crc is None else (crc, self._revision)
 
 
-def _with_limits(crc: int, records: Records) -> int:
+def _with_limits(crc: int, records: AuthRecords) -> int:
     for limit in records.limits():
         numbers = (limit.requests, limit.watches, limit.leases, limit.keys, limit.stored_bytes)
         crc = google_crc32c.extend(crc, _encode((limit.user, limit.prefix, numbers)))

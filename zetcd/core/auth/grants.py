@@ -41,7 +41,7 @@ class Grants:
         """Return the bounds of each writable range in ascending order. The end is None for an unbounded range."""
         return [(b"\0", None)] if self.is_admin else self._writes.bounds()
 
-    def demand_admin(self) -> None:
+    def require_admin(self) -> None:
         """Require the ``root`` role.
 
         Raises:
@@ -50,7 +50,7 @@ class Grants:
         if not self.is_admin:
             raise PermissionDenied
 
-    def demand_read(self, key: bytes, range_end: bytes = b"") -> None:
+    def require_read(self, key: bytes, range_end: bytes = b"") -> None:
         """Require permission to read a range.
 
         Raises:
@@ -59,7 +59,7 @@ class Grants:
         if not self.is_admin and not self._reads.covers(key, range_end):
             raise PermissionDenied
 
-    def demand_write(self, key: bytes, range_end: bytes = b"") -> None:
+    def require_write(self, key: bytes, range_end: bytes = b"") -> None:
         """Require permission to write to a range.
 
         Raises:

@@ -11,8 +11,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.core.auth.grants import Grants
-from zetcd.core.auth.permissions import Records
-from zetcd.core.auth.users import WritableRecords, step
+from zetcd.core.auth.permissions import AuthRecords
+from zetcd.core.auth.users import WritableAuthRecords, bump_auth_revision
 from zetcd.errors import InvalidArgument, UserNotFound
 from zetcd.messages.limits import (
     BudgetLimitSetRequest,
@@ -64,7 +64,7 @@ def limit_of(request: LimitSetRequest) -> Limit:
     return limit
 
 
-def writable_ranges(records: Records, name: str) -> list[tuple[bytes, bytes | None]]:
+def writable_ranges(records: AuthRecords, name: str) -> list[tuple[bytes, bytes | None]]:
     """Return the ranges that a user can write to. Keys in these ranges count toward the user's limits."""
     user = records.user(name)
     if user is None:
@@ -73,7 +73,7 @@ def writable_ranges(records: Records, name: str) -> list[tuple[bytes, bytes | No
     return Grants(user, roles).writable()
 
 
-def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
+def set_limit(records: WritableAuthRecords, limit: Limit) -> Limit | None:
     """Set a limit, replacing any existing one. If all of its values are 0, remove the limit instead.
 
     Returns:
@@ -88,7 +88,7 @@ def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
     if is_removal:
         if before is not None:
             records.delete_limit(limit)
-            step(records)
+            bump_auth_revision(records)
         return before
     if limit.user and records.user(limit.user) is None:
         raise UserNotFound
@@ -96,7 +96,7 @@ def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
         raise InvalidArgument(f"no more than {LIMITS_MAX} limits can be defined")
     if limit != before:
         records.save_limit(limit)
-        step(records)
+        bump_auth_revision(records)
     return before
 
 

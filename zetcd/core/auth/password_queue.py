@@ -51,30 +51,30 @@ class PasswordQueue(Generic[S]):
         return len(self._checks) + len(self._hashes)
 
     def add(
-        self, sender: S, question: PasswordCheck | PasswordHash
+        self, sender: S, query: PasswordCheck | PasswordHash
     ) -> list[tuple[S, PasswordCheck | PasswordHash]]:
         """Enqueue a request, and return any requests that were rejected because the queue is full.
 
         If the queue is full, one check is dropped from the address with the most pending checks.
         """
-        if isinstance(question, PasswordHash):
+        if isinstance(query, PasswordHash):
             if len(self._hashes) >= HASHES_MAX:
-                return [(sender, question)]
-            self._hashes.append((sender, question))
+                return [(sender, query)]
+            self._hashes.append((sender, query))
             return []
-        check = (question.user, question.password, question.password_hash)
+        check = (query.user, query.password, query.password_hash)
         if check in self._checks:
             if len(self._checks[check]) >= SHARING_MAX:
-                return [(sender, question)]
-            self._checks[check].append((sender, question))
+                return [(sender, query)]
+            self._checks[check].append((sender, query))
             return []
-        client = self._clients.setdefault(question.client, _Client())
-        waiting = client.users.setdefault(question.user, deque())
+        client = self._clients.setdefault(query.client, _Client())
+        waiting = client.users.setdefault(query.user, deque())
         if len(waiting) >= CHECKS_OF_USER_MAX:
-            return [(sender, question)]
+            return [(sender, query)]
         waiting.append(check)
         client.count += 1
-        self._checks[check] = [(sender, question)]
+        self._checks[check] = [(sender, query)]
         return self._evict() if len(self._checks) > CHECKS_MAX else []
 
     def _evict(self) -> list[tuple[S, PasswordCheck | PasswordHash]]:

@@ -15,7 +15,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.limits import Limit
 
 
-class Records(Protocol):
+class AuthRecords(Protocol):
     """A storage-independent view of the users and roles within one transaction."""
 
     def state(self) -> AuthState:
@@ -52,7 +52,7 @@ class Permissions:
 
     __slots__ = ("_grants", "_records", "is_enabled", "revision")
 
-    def __init__(self, records: Records) -> None:
+    def __init__(self, records: AuthRecords) -> None:
         """Load the initial state from ``records`` by calling `refresh`."""
         self._grants: dict[str, Grants] = {}
         #: Whether authentication is enabled. No checks are performed while it is disabled, so callers can test this
@@ -63,7 +63,7 @@ class Permissions:
         self._records = records
         self.refresh(records)
 
-    def refresh(self, records: Records) -> None:
+    def refresh(self, records: AuthRecords) -> None:
         """Pick up any changes to the auth records. This usually requires only one small read.
 
         Args:
@@ -95,7 +95,7 @@ class Permissions:
         check = RULES.get(type(request))
         if check is None:
             raise PermissionDenied
-        if check is checks.anybody:
+        if check is checks.allow_all:
             return
         try:
             grants = self.grants_of(caller)
@@ -106,7 +106,7 @@ class Permissions:
         if not grants.is_admin:
             check(grants, request, keys_of_lease)
 
-    def knows(self, user: str) -> bool:
+    def is_cached(self, user: str) -> bool:
         """Return whether a user can be authorized from the cache, without reading the records."""
         return user in self._grants
 

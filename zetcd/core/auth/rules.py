@@ -7,20 +7,20 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.api.calls import CALLS, Permitted
+from zetcd.api.calls import CALLS, AccessLevel
 from zetcd.core.auth import checks
 from zetcd.messages import auth, browse, cluster, kv, lease, watch
 from zetcd.messages.base import Message
 
-_BY_ROW: Final[dict[Permitted, checks.Check]] = {
-    Permitted.ANYBODY: checks.anybody,
-    Permitted.USER: checks.any_user,
-    Permitted.ADMIN: checks.admin,
+_BY_ROW: Final[dict[AccessLevel, checks.Check]] = {
+    AccessLevel.ANYBODY: checks.allow_all,
+    AccessLevel.USER: checks.any_user,
+    AccessLevel.ADMIN: checks.admin,
 }
 
 RULES: Final[dict[type[Message], checks.Check]] = {
     **{kind: _BY_ROW[row.permitted] for kind, row in CALLS.items() if row.permitted in _BY_ROW},
-    # Calls that are marked `Permitted.BY_CHECK`.
+    # Calls that are marked `AccessLevel.BY_CHECK`.
     kv.RangeRequest: checks.read_range,
     kv.PutRequest: checks.put,
     kv.PutTTLRequest: checks.put_ttl,
@@ -38,7 +38,7 @@ RULES: Final[dict[type[Message], checks.Check]] = {
     browse.HistoryRequest: checks.read_history,
     # A watch is authorized when it is created.
     watch.WatchCreateRequest: checks.watch,
-    watch.WatchCancelRequest: checks.anybody,
-    watch.WatchProgressRequest: checks.anybody,
-    watch.WatchCloseRequest: checks.anybody,
+    watch.WatchCancelRequest: checks.allow_all,
+    watch.WatchProgressRequest: checks.allow_all,
+    watch.WatchCloseRequest: checks.allow_all,
 }

@@ -19,7 +19,7 @@ import struct
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final, NamedTuple, Protocol
 
-from zetcd.core.auth.permissions import Records
+from zetcd.core.auth.permissions import AuthRecords
 from zetcd.messages.auth import AuthState, Caller
 
 #: Maximum length of a token. This is enough for any user name, because names must fit in a 511-byte store key.
@@ -33,7 +33,7 @@ _MAC_BYTES: Final = 32
 
 
 class SimpleToken(NamedTuple):
-    """The claims in a token. They must not be trusted until `is_genuine` has verified the signature."""
+    """The claims in a token. They must not be trusted until `has_valid_signature` has verified the signature."""
 
     user: str
     #: Unix time in seconds.
@@ -70,12 +70,12 @@ def read_token(text: str) -> SimpleToken | None:
     return SimpleToken(user, issued_at, auth_revision, signed, mac)
 
 
-def is_genuine(token: SimpleToken, key: bytes) -> bool:
+def has_valid_signature(token: SimpleToken, key: bytes) -> bool:
     """Return whether the token was signed with the given key."""
     return bool(key) and hmac.compare_digest(token.mac, hmac.digest(key, token.signed, "sha256"))
 
 
-class Proof(NamedTuple):
+class VerifiedToken(NamedTuple):
     """The result of verifying a token."""
 
     caller: Caller
@@ -97,7 +97,7 @@ class Tokens(Protocol):
         """
         ...
 
-    def read(self, text: str, records: Records) -> Proof | None:
+    def read(self, text: str, records: AuthRecords) -> VerifiedToken | None:
         """Verify a token.
 
         Return None if this member has not yet applied the auth changes that the token depends on.
@@ -107,7 +107,7 @@ class Tokens(Protocol):
         """
         ...
 
-    def withdrawals(self) -> int:
+    def revocations(self) -> int:
         """Return how many times verification keys have been withdrawn since startup."""
         ...
 

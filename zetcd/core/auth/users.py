@@ -11,7 +11,7 @@ from typing import Final, Protocol, cast
 from msgspec.structs import replace
 
 from zetcd.core.auth.grants import ROOT
-from zetcd.core.auth.permissions import Records
+from zetcd.core.auth.permissions import AuthRecords
 from zetcd.core.auth.ranges import FROM_KEY
 from zetcd.errors import (
     InvalidArgument,
@@ -53,7 +53,7 @@ from zetcd.messages.limits import Limit
 NAME_BYTES_MAX: Final = 510
 
 
-class WritableRecords(Records, Protocol):
+class WritableAuthRecords(AuthRecords, Protocol):
     """Provides write access to users and roles within a transaction."""
 
     def save_state(self, state: AuthState) -> None:
@@ -78,7 +78,7 @@ class WritableRecords(Records, Protocol):
         """Delete the limit that has the same user or prefix as ``limit``."""
 
 
-def change(records: WritableRecords, request: AuthChange) -> None:
+def change(records: WritableAuthRecords, request: AuthChange) -> None:
     """Execute ``request`` without checking permissions.
 
     Raises:
@@ -97,21 +97,21 @@ def check_name(name: str) -> None:
         raise InvalidArgument(f"a name must be at most {NAME_BYTES_MAX} bytes long")
 
 
-def step(records: WritableRecords) -> int:
+def bump_auth_revision(records: WritableAuthRecords) -> int:
     """Increment the auth revision and return the new value."""
     state = records.state()
     records.save_state(replace(state, revision=state.revision + 1))
     return state.revision + 1
 
 
-def _user(records: WritableRecords, name: str) -> User:
+def _user(records: WritableAuthRecords, name: str) -> User:
     user = records.user(name)
     if user is None:
         raise UserNotFound
     return user
 
 
-def _role(records: WritableRecords, name: str) -> Role:
+def _role(records: WritableAuthRecords, name: str) -> Role:
     role = records.role(name)
     if role is None:
         raise RoleNotFound
@@ -121,7 +121,7 @@ def _role(records: WritableRecords, name: str) -> Role:
 # --- enabling and disabling ---------------------------------------------------------------------
 
 
-def _enable(records: WritableRecords, request: Message) -> None:
+def _enable(records: WritableAuthRecords, request: Message) -> None:
     state = records.state()
     token_key = cast(AuthEnableRequest, request).token_key
     if state.is_enabled:
@@ -138,7 +138,7 @@ def _enable(records: WritableRecords, request: Message) -> None:
     records.save_state(replace(state, is_enabled=True, token_key=token_key))
 
 
-def _disable(records: WritableRecords, _request: Message) -> None:
+def _disable(records: WritableAuthRecords, _request: Message) -> None:
     state = records.state()
     if state.is_enabled:
         records.save_state(AuthState(is_enabled=False, revision=state.revision + 1))
@@ -147,7 +147,7 @@ def _disable(records: WritableRecords, _request: Message) -> None:
 # --- users --------------------------------------------------------------------------------------
 
 
-def _add_user(records: WritableRecords, request: Message) -> None:
+def _add_user(records: WritableAuthRecords, request: Message) -> None:
     wanted = cast(UserAddRequest, request)
     if not wanted.name:
         raise UserEmpty
@@ -155,57 +155,57 @@ def _add_user(records: WritableRecords, request: Message) -> None:
     if records.user(wanted.name) is not None:
         raise UserAlreadyExist
     password_hash = b"" if wanted.no_password else wanted.password_hash
-    since = step(records)
+    since = bump_auth_revision(records)
     records.save_user(User(wanted.name, password_hash, no_password=wanted.no_password, since=since))
 
 
-def _delete_user(records: WritableRecords, request: Message) -> None:
+def _delete_user(records: WritableAuthRecords, request: Message) -> None:
     name = cast(UserDeleteRequest, request).name
     if name == ROOT and records.state().is_enabled:
         raise InvalidAuthMgmt
     _user(records, name)
     records.delete_user(name)
     records.delete_limit(Limit(name))
-    step(records)
+    bump_auth_revision(records)
 
 
-def _change_password(records: WritableRecords, request: Message) -> None:
+def _change_password(records: WritableAuthRecords, request: Message) -> None:
     wanted = cast(UserChangePasswordRequest, request)
     user = _user(records, wanted.name)
     # This does not give a certificate-only user a password, but it does invalidate the user's tokens.
     password_hash = b"" if user.no_password else wanted.password_hash
-    records.save_user(replace(user, password_hash=password_hash, since=step(records)))
+    records.save_user(replace(user, password_hash=password_hash, since=bump_auth_revision(records)))
 
 
-def _grant_role(records: WritableRecords, request: Message) -> None:
+def _grant_role(records: WritableAuthRecords, request: Message) -> None:
     wanted = cast(UserGrantRoleRequest, request)
     user = _user(records, wanted.user)
     if wanted.role != ROOT:
         _role(records, wanted.role)
     if wanted.role not in user.roles:
         records.save_user(replace(user, roles=tuple(sorted((*user.roles, wanted.role)))))
-        step(records)
+        bump_auth_revision(records)
 
 
-def _revoke_role(records: WritableRecords, request: Message) -> None:
+def _revoke_role(records: WritableAuthRecords, request: Message) -> None:
     wanted = cast(UserRevokeRoleRequest, request)
     if wanted.name == ROOT and wanted.role == ROOT and records.state().is_enabled:
         raise InvalidAuthMgmt
     user = _user(records, wanted.name)
     if wanted.role not in user.roles:
         raise RoleNotGranted
-    _take_role(records, user, wanted.role)
-    step(records)
+    _remove_role(records, user, wanted.role)
+    bump_auth_revision(records)
 
 
-def _take_role(records: WritableRecords, user: User, role: str) -> None:
+def _remove_role(records: WritableAuthRecords, user: User, role: str) -> None:
     records.save_user(replace(user, roles=tuple([each for each in user.roles if each != role])))
 
 
 # --- roles --------------------------------------------------------------------------------------
 
 
-def _add_role(records: WritableRecords, request: Message) -> None:
+def _add_role(records: WritableAuthRecords, request: Message) -> None:
     name = cast(RoleAddRequest, request).name
     if not name:
         raise RoleEmpty
@@ -213,21 +213,21 @@ def _add_role(records: WritableRecords, request: Message) -> None:
     if records.role(name) is not None:
         raise RoleAlreadyExist
     records.save_role(Role(name))
-    step(records)
+    bump_auth_revision(records)
 
 
-def _delete_role(records: WritableRecords, request: Message) -> None:
+def _delete_role(records: WritableAuthRecords, request: Message) -> None:
     name = cast(RoleDeleteRequest, request).role
     if name == ROOT and records.state().is_enabled:
         raise InvalidAuthMgmt
     _role(records, name)
     records.delete_role(name)
     for user in [each for each in records.users() if name in each.roles]:
-        _take_role(records, user, name)
-    step(records)
+        _remove_role(records, user, name)
+    bump_auth_revision(records)
 
 
-def _grant_permission(records: WritableRecords, request: Message) -> None:
+def _grant_permission(records: WritableAuthRecords, request: Message) -> None:
     wanted = cast(RoleGrantPermissionRequest, request)
     given = wanted.permission
     if given is None:
@@ -244,10 +244,10 @@ def _grant_permission(records: WritableRecords, request: Message) -> None:
         permissions.append(given)
         permissions.sort(key=_key_of)
     records.save_role(replace(role, permissions=tuple(permissions)))
-    step(records)
+    bump_auth_revision(records)
 
 
-def _revoke_permission(records: WritableRecords, request: Message) -> None:
+def _revoke_permission(records: WritableAuthRecords, request: Message) -> None:
     wanted = cast(RoleRevokePermissionRequest, request)
     role = _role(records, wanted.role)
     withdrawn = (wanted.key, wanted.range_end)
@@ -255,7 +255,7 @@ def _revoke_permission(records: WritableRecords, request: Message) -> None:
     if len(left) == len(role.permissions):
         raise PermissionNotGranted
     records.save_role(replace(role, permissions=left))
-    step(records)
+    bump_auth_revision(records)
 
 
 def _range_of(permission: Permission) -> tuple[bytes, bytes]:
@@ -266,7 +266,7 @@ def _key_of(permission: Permission) -> bytes:
     return permission.key
 
 
-_CHANGES: Final[dict[type[Message], Callable[[WritableRecords, Message], None]]] = {
+_CHANGES: Final[dict[type[Message], Callable[[WritableAuthRecords, Message], None]]] = {
     AuthEnableRequest: _enable,
     AuthDisableRequest: _disable,
     UserAddRequest: _add_user,

@@ -23,7 +23,7 @@ from zetcd.errors import CorruptCheckpoint, DamagedCiphertext
 
 _FIELDS: Final = struct.Struct(">II")
 _HEAD: Final = struct.Struct(">8sI")
-_PLACE: Final = struct.Struct(">10sQQ")
+_BLOCK_ID: Final = struct.Struct(">10sQQ")
 #: The zstd compression level. Level 3 takes 50% longer and reduces the size by only a few percent.
 _LEVEL: Final = 1
 
@@ -46,7 +46,7 @@ class BlockWriter:
     def encode(self, block: Block) -> bytes:
         """Encode the next block and return the bytes to append to the file."""
         compressed = self._compressor.compress(msgspec.msgpack.encode(block))
-        body = self._keys.encrypt(compressed, _place(self._index, self._count))
+        body = self._keys.encrypt(compressed, _block_id(self._index, self._count))
         self._count += 1
         fields = _FIELDS.pack(len(body), google_crc32c.value(body))
         return _HEAD.pack(fields, google_crc32c.value(fields)) + body
@@ -65,7 +65,7 @@ def decode_blocks(chunks: Iterable[bytes], index: Index, keys: EncryptionKeys) -
                 raise CorruptCheckpoint(
                     f"block {number} is encrypted with a different key than the rest of the checkpoint"
                 )
-            compressed = keys.decrypt(body, _place(index, number))
+            compressed = keys.decrypt(body, _block_id(index, number))
             block = _DECODER.decode(decompressor.decompress(compressed))
         except (DamagedCiphertext, zstandard.ZstdError, msgspec.DecodeError) as error:
             raise CorruptCheckpoint(f"cannot decode block {number}: {error}") from None
@@ -97,5 +97,5 @@ def _bodies(chunks: Iterable[bytes]) -> Iterator[bytes]:
         raise CorruptCheckpoint(f"block {number} is truncated")
 
 
-def _place(index: Index, number: int) -> bytes:
-    return _PLACE.pack(b"checkpoint", index, number)
+def _block_id(index: Index, number: int) -> bytes:
+    return _BLOCK_ID.pack(b"checkpoint", index, number)

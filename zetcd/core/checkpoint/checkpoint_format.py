@@ -57,7 +57,7 @@ class Content(Message, frozen=True):
     store_bytes: int
 
 
-class Description(Message, frozen=True):
+class CheckpointDescription(Message, frozen=True):
     """Metadata that describes a checkpoint."""
 
     cluster_id: int
@@ -74,7 +74,7 @@ class Description(Message, frozen=True):
     content: Content | None = None
 
 
-_decode_description: Final = decoder_of(Description).decode
+_decode_description: Final = decoder_of(CheckpointDescription).decode
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -108,7 +108,7 @@ class CheckpointInfo(NamedTuple):
     """A checkpoint's description and trailer. The file's contents have not necessarily been verified."""
 
     name: CheckpointName
-    description: Description
+    description: CheckpointDescription
     trailer: Trailer
 
     @property
@@ -139,7 +139,7 @@ def name_of(snapshot: SnapshotMetadata) -> CheckpointName:
     return CheckpointName(snapshot.index, snapshot.term)
 
 
-def encode_description(description: Description) -> bytes:
+def encode_description(description: CheckpointDescription) -> bytes:
     """Encode the description, which follows the tables in the file."""
     return encode(description)
 
@@ -182,7 +182,9 @@ def decode_trailer(packed: bytes, file_bytes: int) -> Trailer:
     return trailer
 
 
-def decode_description(packed: bytes, name: CheckpointName, cluster_id: int) -> Description:
+def decode_description(
+    packed: bytes, name: CheckpointName, cluster_id: int
+) -> CheckpointDescription:
     """Decode and validate the description from the checkpoint file ``name``.
 
     Raises:

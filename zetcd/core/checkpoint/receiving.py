@@ -52,7 +52,7 @@ class ReceivingOptions:
     retries_max: int
 
 
-class Held(NamedTuple):
+class PartialCheckpoint(NamedTuple):
     """A partial checkpoint left behind by an earlier attempt."""
 
     #: Digest of the whole file.
@@ -61,10 +61,10 @@ class Held(NamedTuple):
 
 
 #: The initial state, before any data has been received.
-NOTHING = Held(b"", 0)
+NOTHING = PartialCheckpoint(b"", 0)
 
 
-class Received(NamedTuple):
+class ReceivedChunk(NamedTuple):
     """A chunk to append to the partial file."""
 
     digest: bytes
@@ -80,7 +80,7 @@ class ReceiverReady(NamedTuple):
     #: Whether to truncate the file because the data received so far cannot be used.
     is_restarting: bool = False
     #: Chunks to append, in order.
-    received: tuple[Received, ...] = ()
+    received: tuple[ReceivedChunk, ...] = ()
     #: Requests to send.
     requests: tuple[SnapshotRequest, ...] = ()
     #: The digest to verify the file against. Set only when the file is complete.
@@ -97,7 +97,7 @@ class Receiver:
     """
 
     def __init__(
-        self, options: ReceivingOptions, offer: InstallSnapshot, held: Held, now: float
+        self, options: ReceivingOptions, offer: InstallSnapshot, held: PartialCheckpoint, now: float
     ) -> None:
         """Start fetching the checkpoint in ``offer``, resuming from the partial download described by ``held``."""
         self.offer = offer
@@ -108,19 +108,19 @@ class Receiver:
         #: The maximum chunk size, which is the smaller of this member's limit and the sender's.
         self._chunk_bytes_max = options.chunk_bytes
         self._chunk_bytes = min(_FIRST_CHUNK_BYTES, options.chunk_bytes)
-        self._asked = held.length
+        self._requested_bytes = held.length
         #: Maps the offset of each outstanding request to its length and send time.
         self._inflight: dict[int, tuple[int, float]] = {}
         #: Recent chunk transfer times in seconds per byte, each measured from the arrival of the previous chunk.
-        self._spacings: deque[float] = deque(maxlen=options.requests_inflight_max)
+        self._seconds_per_byte: deque[float] = deque(maxlen=options.requests_inflight_max)
         self._arrived_at = now
         self._retries = 0
-        self._was_wrong = False
+        self._had_mismatch = False
         self._next_retry = now
         self._is_connecting = False
         self._is_restarting = False
-        self._received: list[Received] = []
-        self._is_over = False
+        self._received: list[ReceivedChunk] = []
+        self._is_finished = False
         self._complete = b""
         self._error = ""
 
@@ -129,7 +129,7 @@ class Receiver:
     def step(self, message: SnapshotChunk | SnapshotRefused, now: float) -> None:
         """Handle a response from the sender. Responses that belong to another transfer are ignored."""
         snapshot = self.offer.snapshot
-        if self._is_over or (message.index, message.term) != (snapshot.index, snapshot.term):
+        if self._is_finished or (message.index, message.term) != (snapshot.index, snapshot.term):
             return
         if isinstance(message, SnapshotRefused):
             self._fail(f"refused: {message.reason}")
@@ -151,14 +151,14 @@ class Receiver:
             )
             return
         self.length_total = chunk.length_total
-        self.held = Held(chunk.digest, end)
+        self.held = PartialCheckpoint(chunk.digest, end)
         self._adapt(chunk, now)
         self._retries = 0
         self._next_retry = now + self._options.retry_seconds
         if chunk.body:
-            self._received.append(Received(chunk.digest, chunk.offset, chunk.body))
+            self._received.append(ReceivedChunk(chunk.digest, chunk.offset, chunk.body))
         if end == chunk.length_total:
-            self._is_over = True
+            self._is_finished = True
             self._complete = chunk.digest
 
     def _adapt(self, chunk: SnapshotChunk, now: float) -> None:
@@ -168,10 +168,10 @@ class Receiver:
         if length != wanted:
             # The offsets of the other outstanding requests no longer line up with this chunk, so request the data
             # again.
-            self._ask_from_held()
+            self._rewind_requests()
         if length < wanted and self.held.length < self.length_total:
             self._chunk_bytes_max = length
-        self._spacings.append((now - self._arrived_at) / max(1, length))
+        self._seconds_per_byte.append((now - self._arrived_at) / max(1, length))
         self._arrived_at = now
         seconds = min(now - asked_at, self._window_seconds(length))
         if seconds < self._options.retry_seconds / 2:
@@ -186,17 +186,17 @@ class Receiver:
 
         The estimate uses the median, so that pauses between bursts do not affect it.
         """
-        median = sorted(self._spacings)[len(self._spacings) // 2]
+        median = sorted(self._seconds_per_byte)[len(self._seconds_per_byte) // 2]
         return median * chunk_bytes * self._options.requests_inflight_max
 
     def _resize(self, chunk_bytes: int) -> None:
         self._chunk_bytes = min(max(chunk_bytes, _CHUNK_BYTES_MIN), self._chunk_bytes_max)
 
-    def _ask_from_held(self) -> None:
-        self._asked = self.held.length
+    def _rewind_requests(self) -> None:
+        self._requested_bytes = self.held.length
         self._inflight.clear()
 
-    def content_is_wrong(self, now: float) -> None:
+    def on_digest_mismatch(self, now: float) -> None:
         """Handle a digest mismatch in the completed file by restarting the transfer, at most once.
 
         The first mismatch may be caused by corruption on this member. A second mismatch means that the sender's file is
@@ -205,11 +205,11 @@ class Receiver:
         """
         self._complete = b""
         self._restart()
-        if self._was_wrong:
+        if self._had_mismatch:
             self._fail("the content does not match the digest reported by the sender")
             return
-        self._was_wrong = True
-        self._is_over = False
+        self._had_mismatch = True
+        self._is_finished = False
         self._next_retry = now
 
     def _restart(self) -> None:
@@ -219,20 +219,20 @@ class Receiver:
         self._is_restarting = True
 
     def _fail(self, error: str) -> None:
-        self._is_over = True
+        self._is_finished = True
         self._error = error
 
     # --- event loop ------------------------------------------------------------------------------
 
     def ready(self, now: float) -> ReceiverReady:
         """Return the actions that have become due since the last call."""
-        if not self._is_over and now >= self._next_retry:
+        if not self._is_finished and now >= self._next_retry:
             self._connect(now)
         ready = ReceiverReady(
             self._is_connecting,
             self._is_restarting,
             tuple(self._received),
-            () if self._is_over else tuple(self._requests(now)),
+            () if self._is_finished else tuple(self._requests(now)),
             self._complete,
             self._error,
         )
@@ -248,35 +248,35 @@ class Receiver:
         self._retries += 1
         self._next_retry = now + (1 + self._retries) * self._options.retry_seconds
         self._is_connecting = True
-        self._spacings.clear()
+        self._seconds_per_byte.clear()
         self._resize(min(self._chunk_bytes, _FIRST_CHUNK_BYTES))
-        self._ask_from_held()
+        self._rewind_requests()
 
     def _requests(self, now: float) -> list[SnapshotRequest]:
         """Return enough requests to fill the window, or just one if the file size is not known yet."""
         options, snapshot = self._options, self.offer.snapshot
         end = self.length_total or self.held.length + self._chunk_bytes
         requests: list[SnapshotRequest] = []
-        while self._asked < end and len(self._inflight) < options.requests_inflight_max:
-            length = min(self._chunk_bytes, end - self._asked)
+        while self._requested_bytes < end and len(self._inflight) < options.requests_inflight_max:
+            length = min(self._chunk_bytes, end - self._requested_bytes)
             requests.append(
                 SnapshotRequest(
                     options.cluster_id,
                     options.node_id,
                     snapshot.index,
                     snapshot.term,
-                    self._asked,
+                    self._requested_bytes,
                     length,
                 )
             )
-            self._inflight[self._asked] = (length, now)
-            self._asked += length
+            self._inflight[self._requested_bytes] = (length, now)
+            self._requested_bytes += length
         return requests
 
     def wake_at(self) -> float:
-        return float("inf") if self._is_over else self._next_retry
+        return float("inf") if self._is_finished else self._next_retry
 
     def check(self) -> None:
         """Assert the invariant."""
-        assert self.held.length <= self._asked
+        assert self.held.length <= self._requested_bytes
         assert (self.held.digest == b"") == (self.held.length == 0 and not self.length_total)

@@ -43,7 +43,7 @@ class SendingOptions:
     idle_seconds: float
 
 
-class Due(NamedTuple):
+class DueRequest(NamedTuple):
     """A request that is ready to be served."""
 
     #: Routing id of the receiver.
@@ -53,27 +53,27 @@ class Due(NamedTuple):
     length_max: int
 
 
-class _Waiting:
+class _ReceiverQueue:
     """The queued requests from one receiver."""
 
-    __slots__ = ("heard_at", "node_id", "requests")
+    __slots__ = ("last_contact", "node_id", "requests")
 
     def __init__(self, node_id: NodeID) -> None:
         self.node_id = node_id
-        self.heard_at = 0.0
+        self.last_contact = 0.0
         self.requests: deque[SnapshotRequest] = deque()
 
 
 class Sender:
     """Schedules the chunks that one member sends to all its receivers.
 
-    Invariant: every receiver with queued requests appears exactly once in ``_turns``.
+    Invariant: every receiver with queued requests appears exactly once in ``_round_robin``.
     """
 
     def __init__(self, options: SendingOptions, now: float) -> None:
         self._options = options
-        self._receivers: dict[bytes, _Waiting] = {}
-        self._turns: deque[bytes] = deque()
+        self._receivers: dict[bytes, _ReceiverQueue] = {}
+        self._round_robin: deque[bytes] = deque()
         #: Receivers that were dropped because the same member reconnected. They are returned by the next call to
         #: `take_idle`.
         self._replaced: list[bytes] = []
@@ -89,12 +89,12 @@ class Sender:
             self._forget_connections_of(request.node_id)
             if len(self._receivers) >= self._options.receivers_max:
                 return
-            waiting = self._receivers[receiver] = _Waiting(request.node_id)
-        waiting.heard_at = now
+            waiting = self._receivers[receiver] = _ReceiverQueue(request.node_id)
+        waiting.last_contact = now
         if len(waiting.requests) >= self._options.requests_max:
             return
         if not waiting.requests:
-            self._turns.append(receiver)
+            self._round_robin.append(receiver)
         waiting.requests.append(request)
 
     def _forget_connections_of(self, node_id: NodeID) -> None:
@@ -103,19 +103,19 @@ class Sender:
                 self.forget(receiver)
                 self._replaced.append(receiver)
 
-    def ready(self, now: float) -> list[Due]:
+    def ready(self, now: float) -> list[DueRequest]:
         """Return the requests that can be served now, in order."""
-        due: list[Due] = []
-        while self._turns:
-            receiver = self._turns[0]
+        due: list[DueRequest] = []
+        while self._round_robin:
+            receiver = self._round_robin[0]
             requests = self._receivers[receiver].requests
             length = max(1, min(requests[0].length_max, self._options.chunk_bytes))
             if not self._bucket.spend(length, now):
                 break
-            due.append(Due(receiver, requests.popleft(), length))
-            self._turns.popleft()
+            due.append(DueRequest(receiver, requests.popleft(), length))
+            self._round_robin.popleft()
             if requests:
-                self._turns.append(receiver)
+                self._round_robin.append(receiver)
         return due
 
     def take_idle(self, now: float) -> list[bytes]:
@@ -124,7 +124,7 @@ class Sender:
         idle = [
             receiver
             for receiver, waiting in self._receivers.items()
-            if not waiting.requests and now - waiting.heard_at >= self._options.idle_seconds
+            if not waiting.requests and now - waiting.last_contact >= self._options.idle_seconds
         ]
         for receiver in idle:
             del self._receivers[receiver]
@@ -134,15 +134,15 @@ class Sender:
         """Remove a receiver that has disconnected."""
         waiting = self._receivers.pop(receiver, None)
         if waiting is not None and waiting.requests:
-            self._turns.remove(receiver)
+            self._round_robin.remove(receiver)
 
     def wake_at(self) -> float:
         """Return the time at which to call `ready` or `take_idle` next, or infinity if nothing is pending."""
-        if self._turns:
-            request = self._receivers[self._turns[0]].requests[0]
+        if self._round_robin:
+            request = self._receivers[self._round_robin[0]].requests[0]
             length = max(1, min(request.length_max, self._options.chunk_bytes))
             return self._bucket.available_at(length)
-        heard = [waiting.heard_at for waiting in self._receivers.values()]
+        heard = [waiting.last_contact for waiting in self._receivers.values()]
         return min(heard) + self._options.idle_seconds if heard else float("inf")
 
     @property
@@ -153,4 +153,4 @@ class Sender:
     def check(self) -> None:
         """Assert the invariant."""
         asking = [key for key, waiting in self._receivers.items() if waiting.requests]
-        assert sorted(asking) == sorted(self._turns)
+        assert sorted(asking) == sorted(self._round_robin)

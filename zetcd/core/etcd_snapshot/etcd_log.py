@@ -36,7 +36,7 @@ _CHANGES: Final = frozenset(
 Read = Callable[[int], bytes]
 
 
-class Unapplied(NamedTuple):
+class UnappliedEntries(NamedTuple):
     """A summary of the entries in etcd's log that have not been applied to its store."""
 
     #: Number of entries that change keys, leases or users.
@@ -59,7 +59,7 @@ def files_after(names: Iterable[str], index: int) -> list[str]:
     return [match[0] for match in matches[max(earlier, default=0) :]]
 
 
-def unapplied(files: Iterable[Read], index: int) -> Unapplied:
+def unapplied(files: Iterable[Read], index: int) -> UnappliedEntries:
     """Read the log ``files`` and summarize the entries after ``index``."""
     changes: list[int] = []
     snapshot_index = last_index = 0
@@ -74,7 +74,7 @@ def unapplied(files: Iterable[Read], index: int) -> Unapplied:
                 changes.pop()
             if last_index > index and _is_change(fields):
                 changes.append(last_index)
-    return Unapplied(len(changes), snapshot_index > index, max(last_index, snapshot_index))
+    return UnappliedEntries(len(changes), snapshot_index > index, max(last_index, snapshot_index))
 
 
 def _records(read: Read) -> Iterator[tuple[int, dict[int, int | bytes]]]:

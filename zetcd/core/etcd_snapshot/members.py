@@ -50,10 +50,10 @@ def initial_cluster_of(members: tuple[EtcdMember, ...]) -> str:
     """Format ``members`` as an ``initial-cluster`` value, appending the member id to any duplicate name."""
     names = [each.name for each in members]
     return ",".join(
-        f"{name_in(each, names)}={url}" for each in members for url in sorted(each.peer_urls)
+        f"{unique_name(each, names)}={url}" for each in members for url in sorted(each.peer_urls)
     )
 
 
-def name_in(member: EtcdMember, names: list[str]) -> str:
+def unique_name(member: EtcdMember, names: list[str]) -> str:
     """Return a unique name for ``member``. etcd allows duplicate names, but ``initial-cluster`` does not."""
     return member.name if names.count(member.name) == 1 else f"{member.name}-{member.id:x}"

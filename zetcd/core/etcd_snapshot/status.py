@@ -131,7 +131,7 @@ def _changes_since(
     for key, value in reader.bucket(buckets.KEY):
         latest, _, is_tombstone = decode_revision(key)
         if latest > compact_revision and not 0 < revision < latest:
-            changed[_place(value)] = is_tombstone
+            changed[_key_hash(value)] = is_tombstone
     return latest, changed
 
 
@@ -155,13 +155,13 @@ def _hash_records(
         if main > revision:
             break
         everything.add(key, value)
-        is_kept = not is_tombstone and (main > compact_revision or _place(value) not in changed)
+        is_kept = not is_tombstone and (main > compact_revision or _key_hash(value) not in changed)
         has_live = has_live or (is_kept and main <= compact_revision)
         if main > compact_revision or is_kept:
             counted.add(key, value)
     return counted.value() if compact_revision and has_live else everything.value()
 
 
-def _place(value: bytes) -> bytes:
+def _key_hash(value: bytes) -> bytes:
     """Return a short hash of a record's key."""
     return blake2b(decode_key_value(value).key, digest_size=16).digest()

@@ -18,7 +18,7 @@ from zetcd.core.mvcc.backend import ReadTransaction, WriteTransaction
 from zetcd.errors import CorruptSnapshot, InvalidArgument
 from zetcd.messages.auth import AuthState, Permission, PermissionType, Role, User
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of
-from zetcd.messages.limits import Limit, StoredUse
+from zetcd.messages.limits import Limit, StoredUsage
 from zetcd.messages.standby import ReplayedUsers
 
 _ON: Final = b"\x01"
@@ -106,8 +106,8 @@ def import_users(reader: BoltReader, transaction: WriteTransaction) -> None:
         if limit.keys or limit.stored_bytes:
             # Usage is counted after the member starts. The count must skip compacted tombstones, because each member
             # removes them at a different time.
-            use = StoredUse(place=limit.prefix, skips_compacted=not limit.user)
-            tables.save_use(holder_of(limit), use)
+            use = StoredUsage(resume_key=limit.prefix, skips_compacted=not limit.user)
+            tables.save_usage(holder_of(limit), use)
 
 
 def _check(key: bytes, name: str) -> None:

@@ -58,14 +58,14 @@ class LeaseQueue:
 
     def next_due(self) -> float | None:
         """Return the earliest due time, or None if the queue is empty."""
-        self._settle()
+        self._refresh_top()
         return self._heap[0][0] if self._heap else None
 
     def pop_due(self, now: float, limit: int) -> list[LeaseID]:
         """Remove and return up to ``limit`` leases that are due at ``now``, earliest first."""
         popped: list[LeaseID] = []
         while len(popped) < limit:
-            self._settle()
+            self._refresh_top()
             if not self._heap or self._heap[0][0] > now:
                 break
             _, lease = heappop(self._heap)
@@ -83,7 +83,7 @@ class LeaseQueue:
             assert (queued, lease) in items, "a queued lease is missing from the heap"
         assert len(self._heap) <= 2 * len(self._due) + _STALE_ITEMS_MAX + 1
 
-    def _settle(self) -> None:
+    def _refresh_top(self) -> None:
         """Drop or requeue stale items until the item at the top of the heap is up to date."""
         while self._heap:
             time, lease = self._heap[0]

@@ -66,12 +66,12 @@ class Lease:
         return self.remaining_ttl or self.granted_ttl
 
     @property
-    def assured_ttl(self) -> int:
+    def guaranteed_ttl(self) -> int:
         """The lease's guaranteed TTL after a leader change, whether or not pending checkpoints commit."""
-        return least_ttl(self.ttl_after_promotion, self.checkpointing_ttl)
+        return min_ttl(self.ttl_after_promotion, self.checkpointing_ttl)
 
 
-def least_ttl(one: int, other: int) -> int:
+def min_ttl(one: int, other: int) -> int:
     """Return the smaller of two remaining TTLs, treating 0 as unset."""
     return min(one, other) if one > 0 and other > 0 else max(one, other, 0)
 
@@ -116,12 +116,12 @@ class TimeToLive(NamedTuple):
     granted_ttl: int
 
 
-class _Seconds:
+class _ExpiryRateLimiter:
     """Rate-limits lease expirations by postponing those that exceed the per-second limit."""
 
     def __init__(self, per_second: int) -> None:
         self._per_second = per_second
-        self._taken: dict[int, int] = {}
+        self._reserved: dict[int, int] = {}
         #: Maps each requested expiry time, in whole seconds, to the earliest time that may still have a free slot. This
         #: avoids rescanning slots that are already taken.
         self._first_open: dict[int, int] = {}
@@ -129,9 +129,9 @@ class _Seconds:
     def take(self, wanted: int) -> int:
         """Reserve the earliest free expiry slot at or after ``wanted``, and return its time in seconds."""
         second = self._first_open.get(wanted, wanted)
-        while self._taken.get(second, 0) >= self._per_second:
+        while self._reserved.get(second, 0) >= self._per_second:
             second = self._first_open[wanted] = second + 1
-        self._taken[second] = self._taken.get(second, 0) + 1
+        self._reserved[second] = self._reserved.get(second, 0) + 1
         return second
 
 
@@ -178,7 +178,7 @@ class Lessor:
         self._promoted = self._started = 0.0
         #: The leases whose timers still have to be started by `start_more` after a promotion, in reverse order.
         self._unstarted: list[LeaseID] = []
-        self._expiring_in_second = _Seconds(self.options.expirations_per_second_max)
+        self._expiring_in_second = _ExpiryRateLimiter(self.options.expirations_per_second_max)
         #: Number of lease renewals granted by this member, reported as a metric.
         self.renewed_count = 0
 
@@ -228,7 +228,7 @@ class Lessor:
             self.owned[owner] = self.owned.get(owner, 0) + 1
         if self.is_primary:
             lease.promotion = self._promotion
-            self._run(lease, lease.granted_ttl, now)
+            self._set_expiry(lease, lease.granted_ttl, now)
         return lease
 
     def revoke(self, lease_id: LeaseID) -> None:
@@ -266,7 +266,7 @@ class Lessor:
         if self._is_running(lease) and lease.expiry is not None and not lease.is_expiring:
             seconds = lease.ttl_after_promotion
             if seconds > before and self._started + seconds > lease.expiry:
-                self._run(lease, seconds, self._started)
+                self._set_expiry(lease, seconds, self._started)
         return lease
 
     # --- local state on the leader ---
@@ -288,7 +288,7 @@ class Lessor:
     def start_more(self) -> bool:
         """Start the next batch of lease timers after a promotion, and return whether any remain to be started."""
         for _ in range(min(START_SLICE, len(self._unstarted))):
-            self._running(self._unstarted.pop())
+            self._get_and_start(self._unstarted.pop())
         return bool(self._unstarted)
 
     def demote(self) -> None:
@@ -296,18 +296,18 @@ class Lessor:
         self.is_primary = False
         self._promotion += 1
         self._unstarted = []
-        self._expiring_in_second = _Seconds(self.options.expirations_per_second_max)
+        self._expiring_in_second = _ExpiryRateLimiter(self.options.expirations_per_second_max)
         self._expiry_queue.clear()
         self._checkpoint_queue.clear()
 
     def renew(self, lease_id: LeaseID, now: float) -> Renewal:
         """Reset a lease to its granted TTL. The lessor must be primary."""
         assert self.is_primary, "only the leader may renew a lease"
-        lease = self._running(lease_id)
+        lease = self._get_and_start(lease_id)
         if lease is None or lease.is_expiring or lease.is_inherited or _has_expired(lease, now):
             return Renewal(0)
         self.renewed_count += 1
-        self._run(lease, lease.granted_ttl, now)
+        self._set_expiry(lease, lease.granted_ttl, now)
         return Renewal(lease.granted_ttl, needs_checkpoint=not self.is_uncheckpointed(lease_id))
 
     def is_uncheckpointed(self, lease_id: LeaseID) -> bool:
@@ -326,7 +326,7 @@ class Lessor:
                 if stopped is None
                 else TimeToLive(stopped.granted_ttl, stopped.granted_ttl)
             )
-        lease = self._running(lease_id)
+        lease = self._get_and_start(lease_id)
         if lease is None or lease.expiry is None or _has_expired(lease, now):
             return TimeToLive(-1, 0)
         return TimeToLive(int(lease.expiry - now), lease.granted_ttl)
@@ -356,7 +356,7 @@ class Lessor:
             # Round up so that a new leader never underestimates the remaining time.
             remaining_ttl = ceil(lease.expiry - now)
             checkpoints.append(LeaseCheckpoint(lease_id, remaining_ttl))
-            lease.checkpointing_ttl = least_ttl(lease.checkpointing_ttl, remaining_ttl)
+            lease.checkpointing_ttl = min_ttl(lease.checkpointing_ttl, remaining_ttl)
             lease.is_checkpointing = True
             self._schedule_checkpoint(lease, now)
         return tuple(checkpoints)
@@ -382,17 +382,17 @@ class Lessor:
     def _is_running(self, lease: Lease) -> bool:
         return lease.promotion == self._promotion
 
-    def _running(self, lease_id: LeaseID) -> Lease | None:
+    def _get_and_start(self, lease_id: LeaseID) -> Lease | None:
         """Look up a lease and start its timer if necessary. Return None if the lease does not exist."""
         lease = self.leases.get(lease_id)
         if lease is not None and not self._is_running(lease):
             lease.promotion = self._promotion
             lease.is_expiring, lease.is_checkpointing, lease.checkpointing_ttl = False, False, 0
             seconds = self._expiring_in_second.take(lease.ttl_after_promotion)
-            self._run(lease, self._started - self._promoted + seconds, self._promoted)
+            self._set_expiry(lease, self._started - self._promoted + seconds, self._promoted)
         return lease
 
-    def _run(self, lease: Lease, seconds: float, now: float) -> None:
+    def _set_expiry(self, lease: Lease, seconds: float, now: float) -> None:
         """Set a lease to expire ``seconds`` after ``now``."""
         lease.expiry = now + seconds
         self._expiry_queue.push(lease.id, lease.expiry)

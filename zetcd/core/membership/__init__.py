@@ -38,20 +38,26 @@ Limits
 """
 
 from zetcd.core.membership.address_book import AddressBook
-from zetcd.core.membership.joining import Found, Joining, are_same_places, identify, names_in
+from zetcd.core.membership.joining import (
+    JoinConfig,
+    JoinIdentity,
+    are_same_endpoints,
+    identify,
+    names_in,
+)
 from zetcd.core.membership.peer_table import PeerTable
 from zetcd.core.membership.publication import Publication, is_started
 from zetcd.core.membership.reconfiguration import LeaderView, Rules, check
 
 __all__ = [
     "AddressBook",
-    "Found",
-    "Joining",
+    "JoinConfig",
+    "JoinIdentity",
     "LeaderView",
     "PeerTable",
     "Publication",
     "Rules",
-    "are_same_places",
+    "are_same_endpoints",
     "check",
     "identify",
     "is_started",

@@ -21,25 +21,25 @@ _LOOKUP_SECONDS: Final = 1.0
 _REFRESH_SECONDS: Final = 10.0
 #: Time allowed for connecting to one address before trying the host's next address. To accommodate distant members, the
 #: timeout doubles each time all addresses have failed.
-_PATIENCE_SECONDS: Final = 2.0
-_PATIENCE_SECONDS_MAX: Final = 16.0
+_CONNECT_TIMEOUT_SECONDS: Final = 2.0
+_CONNECT_TIMEOUT_SECONDS_MAX: Final = 16.0
 #: Maximum number of host names to track for nodes that are not members. Additional names are ignored until an existing
 #: one expires.
-_STRANGERS_MAX: Final = 8
-_STRANGER_SECONDS: Final = 30.0
+_NON_MEMBERS_MAX: Final = 8
+_NON_MEMBER_SECONDS: Final = 30.0
 
 
 class _Host:
     """The lookup and connection state for a single host name."""
 
-    __slots__ = ("addresses", "asked_at", "lookup_at", "patience", "position", "tried_since")
+    __slots__ = ("addresses", "lookup_at", "position", "requested_at", "timeout", "tried_since")
 
     def __init__(self) -> None:
         self.addresses: tuple[str, ...] = ()
         self.position = 0
-        self.asked_at = 0.0
+        self.requested_at = 0.0
         self.lookup_at = 0.0
-        self.patience = _PATIENCE_SECONDS
+        self.timeout = _CONNECT_TIMEOUT_SECONDS
         #: The time at which the current address was first found to be disconnected, or None while it is connected.
         self.tried_since: float | None = None
 
@@ -56,29 +56,29 @@ class AddressBook:
         self._hosts: dict[str, _Host] = {}
         self._member_names: frozenset[str] = frozenset()
         #: Maps the host name of each non-member to the time at which its entry expires.
-        self._strangers: dict[str, float] = {}
+        self._non_members: dict[str, float] = {}
 
-    def keep(self, urls: Iterable[str]) -> None:
+    def track_members(self, urls: Iterable[str]) -> None:
         """Replace the tracked member host names with those in ``urls``. Non-member host names are not affected."""
         self._member_names = frozenset(filter(None, map(_name_in, urls)))
-        names = self._member_names | self._strangers.keys()
+        names = self._member_names | self._non_members.keys()
         self._hosts = {name: self._hosts.get(name) or _Host() for name in sorted(names)}
 
-    def keep_stranger(self, urls: Iterable[str], now: float) -> None:
+    def track_non_member(self, urls: Iterable[str], now: float) -> None:
         """Track a non-member's host names. Anyone could have sent them, so they are kept only for a limited time."""
-        self._forget_strangers(now)
+        self._expire_non_members(now)
         for name in filter(None, map(_name_in, urls)):
-            if name not in self._hosts and len(self._strangers) < _STRANGERS_MAX:
-                self._strangers[name] = now + _STRANGER_SECONDS
+            if name not in self._hosts and len(self._non_members) < _NON_MEMBERS_MAX:
+                self._non_members[name] = now + _NON_MEMBER_SECONDS
                 self._hosts[name] = _Host()
 
-    def _forget_strangers(self, now: float) -> None:
-        for name in [each for each, until in self._strangers.items() if now >= until]:
-            del self._strangers[name]
+    def _expire_non_members(self, now: float) -> None:
+        for name in [each for each, until in self._non_members.items() if now >= until]:
+            del self._non_members[name]
             if name not in self._member_names:
                 del self._hosts[name]
 
-    def numeric(self, urls: Sequence[str]) -> tuple[str, ...]:
+    def resolved_urls(self, urls: Sequence[str]) -> tuple[str, ...]:
         """Replace the host name in each URL with its IP address, omitting URLs that have not been resolved yet.
 
         TLS URLs are left unchanged, because the peer-tls actor requires the host name and performs its own lookup.
@@ -95,21 +95,21 @@ class AddressBook:
 
     def due(self, now: float) -> tuple[str, ...]:
         """Return the host names that are due for a lookup."""
-        self._forget_strangers(now)
+        self._expire_non_members(now)
         names = tuple(name for name, host in self._hosts.items() if now >= host.lookup_at)
         for name in names:
             host = self._hosts[name]
             is_connected = host.address and host.tried_since is None
-            host.asked_at = now
+            host.requested_at = now
             host.lookup_at = now + (_REFRESH_SECONDS if is_connected else _LOOKUP_SECONDS)
         return names
 
-    def ask_again(self) -> None:
+    def refresh_all(self) -> None:
         """Schedule an immediate lookup of every host name, in case the previous lookup requests were lost."""
         for host in self._hosts.values():
             host.lookup_at = 0.0
 
-    def answer(self, name: str, addresses: tuple[str, ...]) -> bool:
+    def record_lookup(self, name: str, addresses: tuple[str, ...]) -> bool:
         """Record the result of a name lookup, and return whether the selected address has changed."""
         host = self._hosts.get(name)
         if host is None or not addresses:
@@ -131,15 +131,15 @@ class AddressBook:
             if host is None:
                 continue
             if is_connected:
-                host.tried_since, host.patience = None, _PATIENCE_SECONDS
+                host.tried_since, host.timeout = None, _CONNECT_TIMEOUT_SECONDS
             elif host.tried_since is None:
                 host.tried_since = now
-                host.lookup_at = min(host.lookup_at, host.asked_at + _LOOKUP_SECONDS)
-            elif len(host.addresses) > 1 and now >= host.tried_since + host.patience:
+                host.lookup_at = min(host.lookup_at, host.requested_at + _LOOKUP_SECONDS)
+            elif len(host.addresses) > 1 and now >= host.tried_since + host.timeout:
                 host.tried_since = now
                 host.position = (host.position + 1) % len(host.addresses)
                 if host.position == 0:
-                    host.patience = min(2 * host.patience, _PATIENCE_SECONDS_MAX)
+                    host.timeout = min(2 * host.timeout, _CONNECT_TIMEOUT_SECONDS_MAX)
                 is_changed = True
         return is_changed
 

@@ -20,14 +20,14 @@ from zetcd.config.membership_id import member_id_of
 from zetcd.config.urls import PEER_SCHEMES, HostPort, parse_url
 from zetcd.errors import CannotJoin
 from zetcd.messages.cluster import Member
-from zetcd.messages.node import MembersAnswer
+from zetcd.messages.node import MembersResponse
 
 #: Maps each resolved host name to its addresses.
 Addresses = Mapping[str, tuple[str, ...]]
-NOTHING_KNOWN: Final[Addresses] = {}
+NO_ADDRESSES: Final[Addresses] = {}
 
 
-class Found(NamedTuple):
+class JoinIdentity(NamedTuple):
     """The identity that a joining node has obtained from the cluster."""
 
     cluster_id: int
@@ -36,7 +36,7 @@ class Found(NamedTuple):
     peers: tuple[tuple[NodeID, tuple[str, ...]], ...] = ()
 
 
-class Joining(NamedTuple):
+class JoinConfig(NamedTuple):
     """A node's configuration for joining a cluster."""
 
     #: This node's name.
@@ -44,29 +44,29 @@ class Joining(NamedTuple):
     #: This node's peer URLs.
     peer_urls: tuple[str, ...]
     #: The peer URLs to use for querying other members.
-    asked_urls: tuple[str, ...]
+    query_urls: tuple[str, ...]
     #: Maps each member's name to its configured peer URLs. None if only the URLs to query are known.
     initial_cluster: Mapping[str, tuple[str, ...]] | None = None
     #: The id that this node gave up in `zetcd recover`. A member list that still has it predates the recovery.
     former_id: NodeID = 0
 
     @classmethod
-    def of(cls, name: str, initial_cluster: Mapping[str, tuple[str, ...]]) -> Joining:
-        """Create a `Joining` from an ``initial-cluster`` setting that lists every member."""
-        asked = [url for each, urls in initial_cluster.items() if each != name for url in urls]
-        return cls(name, initial_cluster[name], tuple(asked), initial_cluster)
+    def of(cls, name: str, initial_cluster: Mapping[str, tuple[str, ...]]) -> JoinConfig:
+        """Create a `JoinConfig` from an ``initial-cluster`` setting that lists every member."""
+        requested = [url for each, urls in initial_cluster.items() if each != name for url in urls]
+        return cls(name, initial_cluster[name], tuple(requested), initial_cluster)
 
 
 def identify(
-    answers: Sequence[MembersAnswer],
-    joining: Joining,
-    addresses: Addresses = NOTHING_KNOWN,
+    responses: Sequence[MembersResponse],
+    joining: JoinConfig,
+    addresses: Addresses = NO_ADDRESSES,
     version: str = API_VERSION,
-) -> Found:
+) -> JoinIdentity:
     """Return the identity of a joining node.
 
     Args:
-        answers: The responses received from members. Must not be empty.
+        responses: The responses received from members. Must not be empty.
         joining: The node's configuration.
         addresses: The addresses of the host names that have been resolved.
         version: The version of the etcd API that this node serves.
@@ -75,42 +75,44 @@ def identify(
         CannotJoin: the responses come from different clusters or conflict with the configuration, or the cluster's
             version is incompatible.
     """
-    clusters = sorted({each.cluster_id for each in answers})
+    clusters = sorted({each.cluster_id for each in responses})
     if len(clusters) > 1:
         raise CannotJoin(
             "cluster ID mismatch: the members in initial-cluster belong to different clusters: "
             + ", ".join(f"{each:x}" for each in clusters)
         )
-    answer = max(answers, key=lambda each: each.applied_index)
-    reason = _difference(answer.members, joining, addresses)
+    response = max(responses, key=lambda each: each.applied_index)
+    reason = _difference(response.members, joining, addresses)
     own_urls = joining.peer_urls
-    own = [each for each in answer.members if are_same_places(each.peer_urls, own_urls, addresses)]
+    own = [
+        each for each in response.members if are_same_endpoints(each.peer_urls, own_urls, addresses)
+    ]
     if not own:
         reason = reason or f"this node's peer URLs ({' '.join(own_urls)}) do not match any member"
-        hint = _how_to_add(answer, joining)
-        raise CannotJoin(f"error validating peerURLs {_shown(answer)}: {reason}. {hint}")
-    _check_version(answers, version)
-    peers = tuple((each.id, each.peer_urls) for each in answer.members)
-    return Found(answer.cluster_id, own[0].id, peers)
+        hint = _add_instructions(response, joining)
+        raise CannotJoin(f"error validating peerURLs {_format_cluster(response)}: {reason}. {hint}")
+    _check_version(responses, version)
+    peers = tuple((each.id, each.peer_urls) for each in response.members)
+    return JoinIdentity(response.cluster_id, own[0].id, peers)
 
 
-def is_own_cluster(answer: MembersAnswer, cluster_id: int, token: str) -> bool:
+def is_own_cluster(response: MembersResponse, cluster_id: int, token: str) -> bool:
     """Return whether this node would bootstrap a cluster that already exists and has served clients.
 
     Args:
-        answer: The response from a running member.
+        response: The response from a running member.
         cluster_id: The id that a new cluster would have if it were bootstrapped from this node's configuration.
         token: This node's ``initial-cluster-token``. A different token indicates a different cluster.
     """
-    has_served = any(each.client_urls or each.native_urls for each in answer.members)
-    has_token = any(each.id == member_id_of(each.peer_urls, token) for each in answer.members)
-    return has_served and (answer.cluster_id == cluster_id or has_token)
+    has_served = any(each.client_urls or each.native_urls for each in response.members)
+    has_token = any(each.id == member_id_of(each.peer_urls, token) for each in response.members)
+    return has_served and (response.cluster_id == cluster_id or has_token)
 
 
-def _how_to_add(answer: MembersAnswer, joining: Joining) -> str:
+def _add_instructions(response: MembersResponse, joining: JoinConfig) -> str:
     """Return instructions for registering a node whose peer URLs are unknown to the cluster."""
     urls = ",".join(sorted(joining.peer_urls))
-    namesake = next((each for each in answer.members if each.name == joining.name), None)
+    namesake = next((each for each in response.members if each.name == joining.name), None)
     if namesake is not None:
         return (
             f"Member {namesake.id:x} has the same name as this node. If they are the same member, run: zetcdctl "
@@ -119,7 +121,7 @@ def _how_to_add(answer: MembersAnswer, joining: Joining) -> str:
     return f"Add this node first: zetcdctl member add {joining.name} --peer-urls={urls}"
 
 
-def _difference(members: Sequence[Member], joining: Joining, addresses: Addresses) -> str:
+def _difference(members: Sequence[Member], joining: JoinConfig, addresses: Addresses) -> str:
     """Return etcd's error text for a mismatch between the cluster and the configuration, or "" if they match."""
     if joining.initial_cluster is None:
         return ""
@@ -127,13 +129,13 @@ def _difference(members: Sequence[Member], joining: Joining, addresses: Addresse
     if len(members) != len(configured):
         return "member count is unequal"
     for each in members:
-        if not any(are_same_places(each.peer_urls, urls, addresses) for urls in configured):
+        if not any(are_same_endpoints(each.peer_urls, urls, addresses) for urls in configured):
             urls = " ".join(each.peer_urls)
             return f"PeerURLs: no match found for existing member ({each.id:x}, [{urls}])"
     return ""
 
 
-def _check_version(answers: Sequence[MembersAnswer], version: str) -> None:
+def _check_version(responses: Sequence[MembersResponse], version: str) -> None:
     """Check that a node running ``version`` is allowed to join the cluster.
 
     Raises:
@@ -141,7 +143,7 @@ def _check_version(answers: Sequence[MembersAnswer], version: str) -> None:
     """
     own = minor_of(version)
     assert own is not None
-    said = sorted({each.version for each in answers if each.version})
+    said = sorted({each.version for each in responses if each.version})
     known = [minor for minor in map(minor_of, said) if minor is not None]
     fits = len(known) == len(said) and (own[0], own[1] - 1) <= min(known, default=own) <= own
     if not fits:
@@ -151,13 +153,13 @@ def _check_version(answers: Sequence[MembersAnswer], version: str) -> None:
         )
 
 
-def _shown(answer: MembersAnswer) -> str:
+def _format_cluster(response: MembersResponse) -> str:
     """Format a cluster as etcd does in its error messages."""
-    members = " ".join(map(_shown_member, answer.members))
-    return f"{{ClusterID:{answer.cluster_id:x} Members:[{members}]}}"
+    members = " ".join(map(_format_member, response.members))
+    return f"{{ClusterID:{response.cluster_id:x} Members:[{members}]}}"
 
 
-def _shown_member(member: Member) -> str:
+def _format_member(member: Member) -> str:
     return (
         f"&{{ID:{member.id:x} RaftAttributes:{{PeerURLs:[{' '.join(member.peer_urls)}] "
         f"IsLearner:{str(member.is_learner).lower()}}} Attributes:{{Name:{member.name} "
@@ -171,8 +173,8 @@ def names_in(urls: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted({host.host for host in hosts if host.is_name}))
 
 
-def are_same_places(
-    urls: Iterable[str], others: Iterable[str], addresses: Addresses = NOTHING_KNOWN
+def are_same_endpoints(
+    urls: Iterable[str], others: Iterable[str], addresses: Addresses = NO_ADDRESSES
 ) -> bool:
     """Return whether two lists of URLs can be paired up so that each pair resolves to the same endpoint.
 
@@ -186,15 +188,15 @@ def are_same_places(
         else:
             apart.append(url)
     for url in apart:
-        places = _places(url, addresses)
-        same = next((each for each in left if places & _places(each, addresses)), None)
+        places = _endpoints(url, addresses)
+        same = next((each for each in left if places & _endpoints(each, addresses)), None)
         if same is None:
             return False
         del left[same]
     return not left
 
 
-def _places(url: str, addresses: Addresses) -> frozenset[tuple[str, str, int]]:
+def _endpoints(url: str, addresses: Addresses) -> frozenset[tuple[str, str, int]]:
     address = _address_of(url)
     if address is None:
         return frozenset()

@@ -25,8 +25,8 @@ from zetcd.messages.node import MemberTable, PeerIntroduction
 _INTRODUCED_MAX: Final = 64
 #: Number of introduction messages to receive from an unreachable member before trying its next set of URLs.
 #: Introductions are sent once per second. The threshold doubles after each switch to allow for slow name resolution.
-_PATIENCE: Final = 3
-_PATIENCE_MAX: Final = 24
+_MISS_LIMIT: Final = 3
+_MISS_LIMIT_MAX: Final = 24
 
 
 def _covers(candidate: tuple[str, ...], urls: tuple[str, ...]) -> bool:
@@ -41,26 +41,26 @@ def _covers(candidate: tuple[str, ...], urls: tuple[str, ...]) -> bool:
 class _Search:
     """Cycles through the candidate URLs for reaching a member, starting with the most likely."""
 
-    __slots__ = ("introduction", "misses", "patience", "places")
+    __slots__ = ("candidates", "introduction", "miss_limit", "misses")
 
     def __init__(self, introduction: PeerIntroduction, in_table: tuple[str, ...]) -> None:
         self.introduction = introduction
         configured, logged = introduction.peer_urls, introduction.logged_urls
         places = [in_table, logged, configured] if logged else [configured, in_table]
         #: The candidate sets of URLs. The first one is currently in use.
-        self.places: list[tuple[str, ...]] = []
+        self.candidates: list[tuple[str, ...]] = []
         for urls in places:
-            if urls and not any(_covers(earlier, urls) for earlier in self.places):
-                self.places.append(urls)
+            if urls and not any(_covers(earlier, urls) for earlier in self.candidates):
+                self.candidates.append(urls)
         self.misses = 0
-        self.patience = _PATIENCE
+        self.miss_limit = _MISS_LIMIT
 
     def observe(self, *, is_connected: bool) -> None:
         """Switch to the next candidate URLs if the current ones have been unreachable for too long."""
         self.misses = 0 if is_connected else self.misses + 1
-        if self.misses >= self.patience:
-            self.places.append(self.places.pop(0))
-            self.misses, self.patience = 0, min(2 * self.patience, _PATIENCE_MAX)
+        if self.misses >= self.miss_limit:
+            self.candidates.append(self.candidates.pop(0))
+            self.misses, self.miss_limit = 0, min(2 * self.miss_limit, _MISS_LIMIT_MAX)
 
 
 class PeerTable:
@@ -116,7 +116,7 @@ class PeerTable:
     def urls_of(self, node_id: NodeID) -> tuple[str, ...]:
         """Return the URLs to use for reaching a member, or an empty tuple if none are known."""
         search = self._introduced.get(node_id)
-        return self.logged_urls_of(node_id) if search is None else search.places[0]
+        return self.logged_urls_of(node_id) if search is None else search.candidates[0]
 
     def logged_urls_of(self, node_id: NodeID) -> tuple[str, ...]:
         """Return a member's URLs according to the member table, or an empty tuple if it is not listed."""
@@ -133,7 +133,7 @@ class PeerTable:
         members = {each.id: each for each in self._table.members}
         for node_id, search in self._introduced.items():
             known = members.get(node_id, Member(node_id))
-            members[node_id] = replace(known, peer_urls=search.places[0])
+            members[node_id] = replace(known, peer_urls=search.candidates[0])
         return tuple(members[node_id] for node_id in sorted(members))
 
     def removed(self, node_id: NodeID) -> Member | None:

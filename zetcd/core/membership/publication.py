@@ -46,10 +46,10 @@ class Publication:
         self._has_leader = False
         self.is_done = False
         #: Whether some other member is missing this member's log version.
-        self._is_missed = False
+        self._peer_needs_version = False
         #: Whether this member is missing the log version of some other member.
-        self._is_lacking = False
-        self._has_asked = False
+        self._needs_peer_version = False
+        self._has_requested = False
         self._retry_seconds = _RETRY_SECONDS_MIN
         self._propose_at = float("-inf")
 
@@ -72,17 +72,17 @@ class Publication:
             and _attributes(own) == _attributes(self.wanted)
             and encryption_keys == self._encryption_keys
         )
-        self._is_missed = self._is_missed or self.wanted.id in outdated
-        self._is_lacking = any(each != self.wanted.id for each in outdated)
+        self._peer_needs_version = self._peer_needs_version or self.wanted.id in outdated
+        self._needs_peer_version = any(each != self.wanted.id for each in outdated)
 
     def published(self, request: PublishRequest) -> None:
         """Record that a member has published its attributes. Pass the new table to `members_changed` first."""
         if request.member.id != self.wanted.id:
-            self._is_missed = self._is_missed or request.is_asking
+            self._peer_needs_version = self._peer_needs_version or request.is_asking
         elif request.log_version == LOG_VERSION:
-            self._is_missed = False
+            self._peer_needs_version = False
             self._is_announced = True
-            self._has_asked = self._has_asked or request.is_asking
+            self._has_requested = self._has_requested or request.is_asking
 
     def leader_changed(self, *, has_leader: bool) -> None:
         """Reset the retry timer when the leader changes or is lost, since earlier proposals may have been dropped."""
@@ -92,8 +92,8 @@ class Publication:
 
     def next_timer(self) -> float:
         """Return the time at which the next proposal is due, or infinity if none is needed."""
-        is_owed = self._is_missed or (self._has_others and not self._is_announced)
-        is_wanted = not self.is_done or is_owed or self._must_ask()
+        is_owed = self._peer_needs_version or (self._has_others and not self._is_announced)
+        is_wanted = not self.is_done or is_owed or self._must_request_versions()
         is_possible = self._is_member and self._has_leader
         return self._propose_at if is_wanted and is_possible else float("inf")
 
@@ -102,12 +102,12 @@ class Publication:
         return PublishRequest(
             self.wanted,
             log_version=LOG_VERSION,
-            is_asking=self._must_ask(),
+            is_asking=self._must_request_versions(),
             encryption_keys=self._encryption_keys,
         )
 
-    def _must_ask(self) -> bool:
-        return self._is_lacking and not self._has_asked
+    def _must_request_versions(self) -> bool:
+        return self._needs_peer_version and not self._has_requested
 
     def proposed(self, now: float) -> None:
         """Record that the proposal was sent, and schedule a retry."""

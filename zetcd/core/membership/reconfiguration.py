@@ -70,48 +70,48 @@ class LeaderView:
         return [each for each in self.members if not each.is_learner]
 
 
-def check(change: ConfChange, standing: LeaderView, rules: Rules) -> None:
+def check(change: ConfChange, serving_state: LeaderView, rules: Rules) -> None:
     """Check that ``change`` may be proposed.
 
     Raises:
         ZetcdError: the change is not allowed. The error text matches etcd's.
     """
     if change.type is ConfChangeType.REMOVE_NODE:
-        _check_removal(change.node_id, standing, rules)
+        _check_removal(change.node_id, serving_state, rules)
     elif change.type is ConfChangeType.UPDATE_NODE:
-        if standing.member(change.node_id) is None:
+        if serving_state.member(change.node_id) is None:
             raise MemberNotFound
-        _check_urls(change, standing)
+        _check_urls(change, serving_state)
     elif change.context:
-        _check_addition(change, standing, rules)
+        _check_addition(change, serving_state, rules)
     else:
-        _check_promotion(change.node_id, standing, rules)
+        _check_promotion(change.node_id, serving_state, rules)
 
 
-def _check_addition(change: ConfChange, standing: LeaderView, rules: Rules) -> None:
+def _check_addition(change: ConfChange, serving_state: LeaderView, rules: Rules) -> None:
     """Check that a member can be added. The quorum check treats the new member as disconnected."""
     is_learner = change.type is ConfChangeType.ADD_LEARNER
     if rules.is_strict and not is_learner:
-        voters = standing.voters()
+        voters = serving_state.voters()
         started = _started_count(voters)
         # Always allow a cluster with one voter to add a second, since it could not grow otherwise.
         if not (started == 1 and len(voters) == 1):
             _require_started(started, len(voters) + 1)
-            _require_connected(_connected_count(voters, standing), len(voters) + 1)
-    if standing.member(change.node_id) is not None:
+            _require_connected(_connected_count(voters, serving_state), len(voters) + 1)
+    if serving_state.member(change.node_id) is not None:
         raise MemberExist
-    if change.node_id in standing.removed:
+    if change.node_id in serving_state.removed:
         raise MemberNotFound(f"member id {change.node_id:x} was removed and cannot be reused")
-    _check_urls(change, standing)
+    _check_urls(change, serving_state)
     if is_learner:
-        count = sum(each.is_learner for each in standing.members)
+        count = sum(each.is_learner for each in serving_state.members)
         if count >= rules.learners_max:
             raise TooManyLearners(
                 f"the cluster has {count}, and at most {rules.learners_max} are allowed"
             )
 
 
-def _check_urls(change: ConfChange, standing: LeaderView) -> None:
+def _check_urls(change: ConfChange, serving_state: LeaderView) -> None:
     """Check that the change specifies at least one peer URL, and that no other member uses any of them.
 
     An update may take a URL that its owner has left. Otherwise, two members could never exchange their addresses.
@@ -119,53 +119,59 @@ def _check_urls(change: ConfChange, standing: LeaderView) -> None:
     urls = _MEMBER_DECODER.decode(change.context).peer_urls if change.context else ()
     if not urls:
         raise MemberBadURLs("no peer URLs were specified")
-    moved = standing.moved if change.type is ConfChangeType.UPDATE_NODE else {}
-    for other in standing.members:
+    moved = serving_state.moved if change.type is ConfChangeType.UPDATE_NODE else {}
+    for other in serving_state.members:
         for url in moved.get(other.id, other.peer_urls):
             if other.id != change.node_id and url in urls:
                 raise PeerURLExist(f"peer URL {url} is already used by member {other.id:x}")
 
 
-def _check_promotion(node_id: NodeID, standing: LeaderView, rules: Rules) -> None:
-    member = standing.member(node_id)
+def _check_promotion(node_id: NodeID, serving_state: LeaderView, rules: Rules) -> None:
+    member = serving_state.member(node_id)
     if member is None:
         raise MemberNotFound
-    match = standing.last_index if node_id == standing.leader else standing.matches.get(node_id, 0)
-    if match * 100 < standing.last_index * _IN_SYNC_PERCENT:
+    match = (
+        serving_state.last_index
+        if node_id == serving_state.leader
+        else serving_state.matches.get(node_id, 0)
+    )
+    if match * 100 < serving_state.last_index * _IN_SYNC_PERCENT:
         raise LearnerNotReady(
-            f"the learner has replicated {match} of {standing.last_index} entries"
+            f"the learner has replicated {match} of {serving_state.last_index} entries"
         )
-    voters = standing.voters()
+    voters = serving_state.voters()
     if rules.is_strict and member.is_learner:
         _require_started(_started_count(voters) + 1, len(voters) + 1)
     if not member.is_learner:
         raise MemberNotLearner
 
 
-def _check_removal(node_id: NodeID, standing: LeaderView, rules: Rules) -> None:
-    member = standing.member(node_id)
+def _check_removal(node_id: NodeID, serving_state: LeaderView, rules: Rules) -> None:
+    member = serving_state.member(node_id)
     if member is None:
         raise MemberNotFound
     if member.is_learner:
         return
-    rest = [each for each in standing.voters() if each.id != node_id]
+    rest = [each for each in serving_state.voters() if each.id != node_id]
     if not rest:
         # Reject this even if strict checking is disabled, because no voter would be left to store the data.
         raise MemberNotEnoughStarted("cannot remove the last voting member")
     if not rules.is_strict:
         return
     _require_started(_started_count(rest), len(rest))
-    if node_id == standing.leader or node_id in standing.connected:
-        _require_connected(_connected_count(rest, standing), len(rest))
+    if node_id == serving_state.leader or node_id in serving_state.connected:
+        _require_connected(_connected_count(rest, serving_state), len(rest))
 
 
 def _started_count(voters: list[Member]) -> int:
     return sum(bool(each.name) for each in voters)
 
 
-def _connected_count(voters: list[Member], standing: LeaderView) -> int:
+def _connected_count(voters: list[Member], serving_state: LeaderView) -> int:
     """Return the number of reachable voters, including the leader."""
-    return sum(each.id == standing.leader or each.id in standing.connected for each in voters)
+    return sum(
+        each.id == serving_state.leader or each.id in serving_state.connected for each in voters
+    )
 
 
 def _quorum(voters_count: int) -> int:

@@ -190,7 +190,7 @@ class BackendSize(NamedTuple):
     used_bytes: int
     #: Number of bytes by which the file can still grow. Some values do not fit into the existing free pages, so this
     #: space may run out before the quota is reached.
-    room_bytes: int = 1 << 62
+    free_bytes: int = 1 << 62
 
     def refusal(self, cost_bytes: int, quota_bytes: int) -> str:
         """Return the reason for rejecting a request that requires ``cost_bytes``, or "" if there is enough space.
@@ -201,7 +201,7 @@ class BackendSize(NamedTuple):
         """
         if 0 < quota_bytes <= self.used_bytes + cost_bytes:
             return f"{self.used_bytes} of {quota_bytes} bytes are in use"
-        if self.room_bytes < cost_bytes:
+        if self.free_bytes < cost_bytes:
             return (
                 f"the store file has reached {self.file_bytes} bytes and cannot grow; defragment it or raise the "
                 "address space limit (ulimit -v, LimitAS=)"

@@ -35,7 +35,7 @@ class Meter:
         self.keys = 0
         self.response_bytes = 0
 
-    def visit(self, keys: int) -> None:
+    def charge_keys(self, keys: int) -> None:
         """Charge the request for visiting the given number of live keys.
 
         Raises:
@@ -48,7 +48,7 @@ class Meter:
                 f"{self.budget.keys}; split it into smaller ranges"
             )
 
-    def answer(self, size: int) -> None:
+    def charge_response(self, size: int) -> None:
         """Charge the request for ``size`` bytes of response data.
 
         Raises:

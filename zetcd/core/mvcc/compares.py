@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from zetcd.core.mvcc.budget import Meter
 from zetcd.core.mvcc.cost import VALUE_BYTES_PER_KEY
 from zetcd.core.mvcc.revision import MAIN_MAX, unpack_entry
-from zetcd.core.mvcc.slices import Slicer, live_slices, value_portions
-from zetcd.core.mvcc.view import Found, View
+from zetcd.core.mvcc.slices import Slicer, live_slices, value_batches
+from zetcd.core.mvcc.view import IndexHit, View
 from zetcd.messages.kv import Compare, CompareResult, CompareTarget
 
 
@@ -50,7 +50,7 @@ class Compares:
 
     def _count(self, keys: int) -> None:
         if self._meter is not None:
-            self._meter.visit(keys)
+            self._meter.charge_keys(keys)
 
 
 def holds_for_missing(compare: Compare) -> bool:
@@ -58,12 +58,14 @@ def holds_for_missing(compare: Compare) -> bool:
     return compare.target is not CompareTarget.VALUE and is_true(compare, 0)
 
 
-def holds_for(view: View, compare: Compare, found: list[Found], slicer: Slicer) -> tuple[bool, int]:
+def holds_for(
+    view: View, compare: Compare, found: list[IndexHit], slicer: Slicer
+) -> tuple[bool, int]:
     """Return whether a comparison is true for all of the given keys, along with the cost of evaluating it."""
     target, cost = compare.target, 0
     if target is not CompareTarget.VALUE and target is not CompareTarget.LEASE:
         return _holds_in_index(compare, found)
-    for kvs in value_portions(view, found, slicer):
+    for kvs in value_batches(view, found, slicer):
         for kv in kvs:
             cost += 1 + len(kv.value) // VALUE_BYTES_PER_KEY
             if not is_true(compare, kv.value if target is CompareTarget.VALUE else kv.lease):
@@ -71,7 +73,7 @@ def holds_for(view: View, compare: Compare, found: list[Found], slicer: Slicer) 
     return True, cost
 
 
-def _holds_in_index(compare: Compare, found: Sequence[Found]) -> tuple[bool, int]:
+def _holds_in_index(compare: Compare, found: Sequence[IndexHit]) -> tuple[bool, int]:
     """Implement `holds_for` for comparisons whose target field is stored in the index."""
     target = compare.target
     for position, (_, packed) in enumerate(found):

@@ -36,7 +36,7 @@ def is_compressed(record: bytes) -> bool:
     return len(record) > 0 and record[0] == COMPRESSED
 
 
-def compressed(record: bytes) -> bytes:
+def compress_record(record: bytes) -> bytes:
     """Compress a record if compression is worthwhile.
 
     The record is returned unchanged if compression would save less than an eighth of its size, or if the compression
@@ -51,7 +51,7 @@ def compressed(record: bytes) -> bytes:
     return _PREFIX.pack(COMPRESSED, google_crc32c.value(record)) + record[:at] + frame
 
 
-def decompressed(record: bytes) -> bytes | None:
+def decompress_record(record: bytes) -> bytes | None:
     """Return the uncompressed record, or None if the record is damaged."""
     if not is_compressed(record):
         return record

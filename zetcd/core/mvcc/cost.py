@@ -28,7 +28,7 @@ from zetcd.core.mvcc.budget import KV_OVERHEAD_BYTES, Meter, response_bytes
 from zetcd.core.mvcc.index_key import TO_END
 from zetcd.core.mvcc.lease_key import pack_lease
 from zetcd.core.mvcc.responses import range_chunks
-from zetcd.core.mvcc.slices import STEP_KEYS_MAX, Slicer, count_live, live_slices, value_portions
+from zetcd.core.mvcc.slices import STEP_KEYS_MAX, Slicer, count_live, live_slices, value_batches
 from zetcd.core.mvcc.view import View
 from zetcd.messages.kv import (
     DeleteRangeRequest,
@@ -54,11 +54,11 @@ def check_cost(view: View, operations: Sequence[RequestOp], meter: Meter, slicer
     for operation in operations:
         if isinstance(operation, RangeRequest) and operation.revision > 0:
             # Charge for the range's current keys first. They are cheap to count, so an oversized request fails fast.
-            meter.visit(count_live(view, operation.key, operation.range_end, slicer))
+            meter.charge_keys(count_live(view, operation.key, operation.range_end, slicer))
     #: The (key, value size) pairs written so far, sorted by key.
     written: list[tuple[bytes, int]] = []
     for operation in operations:
-        slicer.worked(1)
+        slicer.record_work(1)
         if isinstance(operation, PutRequest):
             insort(written, (operation.key, _count_put(view, operation, meter, slicer)))
         elif isinstance(operation, DeleteRangeRequest):
@@ -76,11 +76,11 @@ def check_revocation(attached: ReadTable, lease: LeaseID, meter: Meter, slicer: 
         LimitReached: the budget is exceeded.
     """
     places = attached.values_from(pack_lease(lease), b"\0", STEP_KEYS_MAX)
-    meter.visit(len(places))
+    meter.charge_keys(len(places))
     while len(places) == STEP_KEYS_MAX:
-        slicer.worked(len(places))
+        slicer.record_work(len(places))
         places = attached.values_from(pack_lease(lease), places[-1] + b"\0", STEP_KEYS_MAX)
-        meter.visit(len(places))
+        meter.charge_keys(len(places))
 
 
 def _count_put(view: View, request: PutRequest, meter: Meter, slicer: Slicer) -> int:
@@ -89,19 +89,19 @@ def _count_put(view: View, request: PutRequest, meter: Meter, slicer: Slicer) ->
     if entry is None:
         return len(request.value)
     size = view.stored_bytes(entry)
-    slicer.worked(size // VALUE_BYTES_PER_KEY)
-    meter.visit(1 + size // VALUE_BYTES_PER_KEY)
+    slicer.record_work(size // VALUE_BYTES_PER_KEY)
+    meter.charge_keys(1 + size // VALUE_BYTES_PER_KEY)
     if request.prev_kv:
-        meter.answer(size + KV_OVERHEAD_BYTES)
+        meter.charge_response(size + KV_OVERHEAD_BYTES)
     return size - len(request.key) if request.ignore_value else len(request.value)
 
 
 def _count_delete(view: View, request: DeleteRangeRequest, meter: Meter, slicer: Slicer) -> None:
-    meter.visit(count_live(view, request.key, request.range_end, slicer))
+    meter.charge_keys(count_live(view, request.key, request.range_end, slicer))
     if request.prev_kv:
         for found in live_slices(view, request.key, request.range_end, slicer):
-            for kvs in value_portions(view, found, slicer):
-                meter.answer(response_bytes(kvs))
+            for kvs in value_batches(view, found, slicer):
+                meter.charge_response(response_bytes(kvs))
 
 
 def _count_range(view: View, request: RangeRequest, meter: Meter, slicer: Slicer) -> None:
@@ -110,21 +110,21 @@ def _count_range(view: View, request: RangeRequest, meter: Meter, slicer: Slicer
     if revision is not None:
         # `check_cost` has already charged for the range's current keys.
         count_now, count = count, count_live(view, request.key, request.range_end, slicer, revision)
-        meter.visit(max(0, count - count_now))
+        meter.charge_keys(max(0, count - count_now))
     elif _visits_all(request) and not request.count_only:
-        meter.visit(count)
+        meter.charge_keys(count)
     else:
         returned = 0 if request.count_only else count
         returned = min(returned, request.limit) if request.limit > 0 else returned
-        meter.visit(returned + (count - returned) // _COUNTED_PER_KEY)
+        meter.charge_keys(returned + (count - returned) // _COUNTED_PER_KEY)
     if request.count_only or not count:
         return
     if request.sort_target is SortTarget.VALUE:
         for found in live_slices(view, request.key, request.range_end, slicer, revision):
-            for kvs in value_portions(view, found, slicer):
-                meter.visit(sum([len(kv.value) // VALUE_BYTES_PER_KEY for kv in kvs]))
+            for kvs in value_batches(view, found, slicer):
+                meter.charge_keys(sum([len(kv.value) // VALUE_BYTES_PER_KEY for kv in kvs]))
     for chunk in range_chunks(view, request, slicer):
-        meter.answer(response_bytes(chunk.kvs))
+        meter.charge_response(response_bytes(chunk.kvs))
 
 
 def _visits_all(request: RangeRequest) -> bool:
@@ -147,7 +147,7 @@ def _count_written(
     if request.range_end != TO_END:
         high = bisect_left(written, (request.range_end or request.key + b"\0", 0))
     inside = written[low:high]
-    slicer.worked(len(inside))
-    meter.visit(len(inside))
+    slicer.record_work(len(inside))
+    meter.charge_keys(len(inside))
     values = 0 if request.keys_only else sum([size for _, size in inside])
-    meter.answer(values + sum([len(key) + KV_OVERHEAD_BYTES for key, _ in inside]))
+    meter.charge_response(values + sum([len(key) + KV_OVERHEAD_BYTES for key, _ in inside]))

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from zetcd.core.mvcc.range_order import portion_keys, read_changes
-from zetcd.core.mvcc.reading import Reading
-from zetcd.core.mvcc.view import Found
+from zetcd.core.mvcc.range_order import read_changes, value_batch_size
+from zetcd.core.mvcc.reading import ReadContext
+from zetcd.core.mvcc.view import IndexHit
 from zetcd.messages.kv import KeyValue
 
 #: The cache is cleared when it reaches this size.
@@ -21,7 +21,7 @@ BYTES_MAX: Final = 16 * 1024 * 1024
 _KEY_COST_BYTES: Final = 200
 #: Maximum size of a cached key-value pair. Larger pairs are not cached, because encoding them costs little more than
 #: copying them.
-_KEPT_BYTES_MAX: Final = 8 * 1024
+_CACHED_BYTES_MAX: Final = 8 * 1024
 
 
 class _Encoded:
@@ -38,26 +38,28 @@ class _Encoded:
 class EncodedKeys:
     """A cache that maps index entries to encoded key-value pairs."""
 
-    __slots__ = ("_encode", "_kept", "held_bytes")
+    __slots__ = ("_cache", "_encode", "held_bytes")
 
     def __init__(self, encode: Callable[[KeyValue], bytes]) -> None:
         """Create an empty cache that uses ``encode`` to encode each key-value pair."""
         self._encode = encode
-        self._kept: dict[bytes, _Encoded] = {}
+        self._cache: dict[bytes, _Encoded] = {}
         self.held_bytes = 0
 
-    def read(self, reading: Reading, found: list[Found], bytes_max: int) -> tuple[list[bytes], int]:
+    def read(
+        self, reading: ReadContext, found: list[IndexHit], bytes_max: int
+    ) -> tuple[list[bytes], int]:
         """Encode items from the start of ``found`` up to the size limit. Return the pairs and their total size.
 
         The result is limited to ``bytes_max``, but always contains at least one pair.
         """
-        kept = self._kept
+        kept = self._cache
         known = [kept.get(entry) for _, entry in found]
         encoded_kvs: list[bytes] = []
         total = 0
         for position, each in enumerate(known):
             if each is None:
-                end = min(len(found), position + portion_keys(total, position, bytes_max))
+                end = min(len(found), position + value_batch_size(total, position, bytes_max))
                 each = self._fill(reading, found, known, range(position, end))
             if total + each.size > bytes_max and encoded_kvs:
                 break
@@ -66,24 +68,28 @@ class EncodedKeys:
         return encoded_kvs, total
 
     def _fill(
-        self, reading: Reading, found: list[Found], known: list[_Encoded | None], portion: range
+        self,
+        reading: ReadContext,
+        found: list[IndexHit],
+        known: list[_Encoded | None],
+        portion: range,
     ) -> _Encoded:
         """Read and encode the keys in ``portion`` that are missing from ``known``. Return the first new encoding."""
         missing = [at for at in portion if known[at] is None]
         for number, kv in enumerate(read_changes(reading, [found[at] for at in missing])):
             at = missing[number]
             each = known[at] = _Encoded(self._encode(kv), len(kv.key) + len(kv.value))
-            self._keep(found[at][1], each)
+            self._add_to_cache(found[at][1], each)
         first = known[missing[0]]
         assert first is not None
         return first
 
-    def _keep(self, entry: bytes, each: _Encoded) -> None:
-        if each.size > _KEPT_BYTES_MAX:
+    def _add_to_cache(self, entry: bytes, each: _Encoded) -> None:
+        if each.size > _CACHED_BYTES_MAX:
             return
         size = _KEY_COST_BYTES + len(each.encoded_kv)
         if self.held_bytes + size > BYTES_MAX:
-            self._kept.clear()
+            self._cache.clear()
             self.held_bytes = 0
-        self._kept[entry] = each
+        self._cache[entry] = each
         self.held_bytes += size

@@ -51,7 +51,7 @@ def end_live_hash(transaction: WriteTransaction) -> None:
     transaction.table(Table.META).delete(LIVE_HASH_KEY)
 
 
-def note_compaction(transaction: WriteTransaction, before: Revision) -> None:
+def record_compaction(transaction: WriteTransaction, before: Revision) -> None:
     """Record ``before`` as the previous compact revision."""
     meta = transaction.table(Table.META)
     packed = meta.get(LIVE_HASH_KEY)
@@ -86,7 +86,14 @@ class HashKV:
           reflects a single point in time.
     """
 
-    __slots__ = ("_compact_revision", "_crc", "_has_history", "_is_named", "_next", "revision")
+    __slots__ = (
+        "_compact_revision",
+        "_crc",
+        "_has_explicit_revision",
+        "_has_history",
+        "_next",
+        "revision",
+    )
 
     def __init__(self, revision: Revision = 0, *, has_history: bool = False) -> None:
         """Prepare to hash the store up to ``revision``.
@@ -95,7 +102,7 @@ class HashKV:
         """
         #: The last revision to hash. If no revision was requested, this is 0 until the first slice runs.
         self.revision = max(revision, 0)
-        self._is_named = revision > 0
+        self._has_explicit_revision = revision > 0
         self._has_history = has_history
         self._compact_revision: Revision = -1
         self._crc = 0
@@ -114,7 +121,7 @@ class HashKV:
             raise FutureRev
         if self.revision < state.compact_revision:
             raise Compacted
-        self._follow(transaction, state)
+        self._sync_with_store(transaction, state)
         takes_all = self._has_history and state.compact_finished_revision >= state.compact_revision
         view = View(transaction, state)
         stop = pack_key(self.revision + 1, 0)
@@ -124,7 +131,7 @@ class HashKV:
         ):
             count += 1
             total += len(record)
-            if takes_all or self._counts(view, record_key, record):
+            if takes_all or self._is_included(view, record_key, record):
                 self._crc = google_crc32c.extend(self._crc, record_key + record)
             self._next = record_key + b"\0"
             if total >= SLICE_BYTES_MAX:
@@ -133,7 +140,7 @@ class HashKV:
             return None
         return HashResult(self._crc, self._compact_revision, self.revision, state.current_revision)
 
-    def _follow(self, transaction: ReadTransaction, state: StoreState) -> None:
+    def _sync_with_store(self, transaction: ReadTransaction, state: StoreState) -> None:
         """Choose the hashing method on the first slice, and restart if a compaction has invalidated the hash.
 
         Compaction only affects hashes that include history.
@@ -146,12 +153,12 @@ class HashKV:
         if is_first or (self._has_history and state.compact_revision != self._compact_revision):
             self._crc = google_crc32c.value(_NAME)
             self._next = pack_key(0, 0)
-        is_before = self._is_named and self.revision == state.compact_revision
+        is_before = self._has_explicit_revision and self.revision == state.compact_revision
         self._compact_revision = (
             before if is_before and not self._has_history else state.compact_revision
         )
 
-    def _counts(self, view: View, record_key: bytes, record: bytes) -> bool:
+    def _is_included(self, view: View, record_key: bytes, record: bytes) -> bool:
         """Return whether a change should be included in the hash."""
         main, _ = unpack_key(record_key)
         newest_at = self._compact_revision if self._has_history else self.revision

@@ -92,7 +92,7 @@ class KeyBlocks:
         self._sizes = list(numbers[1::3])
         self._changed = list(numbers[2::3])
 
-    def whole(
+    def sum_full_blocks(
         self, place: bytes, stop: bytes | None, revision: Revision | None
     ) -> tuple[int, bytes | None, bytes | None]:
         """Sum the stored counts of the leading blocks that lie entirely within ``[place, stop)``.

@@ -20,11 +20,11 @@ from zetcd.core.mvcc.index_key import (
     scan_bounds,
 )
 from zetcd.core.mvcc.key_count import BLOCK_KEYS
-from zetcd.core.mvcc.reading import BYTES_PER_WORK, SCANNED_KEYS_PER_WORK, Reading
+from zetcd.core.mvcc.reading import BYTES_PER_WORK, SCANNED_KEYS_PER_WORK, ReadContext
 from zetcd.core.mvcc.record import key_of
 from zetcd.core.mvcc.revision import ENTRY_BYTES
 from zetcd.core.mvcc.sorter import Sorter, inverted, terminated, unterminated
-from zetcd.core.mvcc.view import Found
+from zetcd.core.mvcc.view import IndexHit
 
 #: Maximum number of long keys in a batch. Each long key must be read from its record, and a record can be as large as
 #: an entire request.
@@ -43,13 +43,13 @@ _DEAD_KEYS_MIN: Final = LONG_KEYS_MAX // 2
 
 
 class KeyScan:
-    """A scan of the live keys in ``[key, range_end)``, at the revision specified by a `Reading`.
+    """A scan of the live keys in ``[key, range_end)``, at the revision specified by a `ReadContext`.
 
     Invariant: the keys left to scan are those in ``_group``, followed by the index keys in ``[_start, _stop)``.
     """
 
     def __init__(
-        self, reading: Reading, key: bytes, range_end: bytes, *, is_descending: bool = False
+        self, reading: ReadContext, key: bytes, range_end: bytes, *, is_descending: bool = False
     ) -> None:
         self._reading = reading
         self._key = key
@@ -76,12 +76,12 @@ class KeyScan:
         """The index key at which an ascending scan will resume, or None while it is inside a group of long keys."""
         return self._start if self._group is None else None
 
-    def take(self, keys_max: int) -> list[Found]:
+    def take(self, keys_max: int) -> list[IndexHit]:
         """Visit up to ``keys_max`` more keys and return those that are live."""
         if self._group is not None:
-            found = self._take_of_group(self._group, keys_max)
+            found = self._take_from_group(self._group, keys_max)
         elif self._range_end:
-            found = self._take_of_index(keys_max)
+            found = self._take_from_index(keys_max)
         else:
             self._is_index_done = True
             entry = self._reading.view.entry(self._key, self._reading.revision)
@@ -122,7 +122,7 @@ class KeyScan:
     def _is_within(self, key: bytes) -> bool:
         return key >= self._key and (self._range_end == TO_END or key < self._range_end)
 
-    def _take_of_index(self, keys_max: int) -> list[Found]:
+    def _take_from_index(self, keys_max: int) -> list[IndexHit]:
         reading = self._reading
         wanted = LONG_KEYS_MAX if self._has_long_keys else keys_max
         items = self._next_items(wanted)
@@ -131,7 +131,7 @@ class KeyScan:
         self._has_long_keys = bool(items) and max([len(i[0]) for i in items]) > PLAIN_BYTES_MAX
         if self._has_long_keys:
             is_end = is_end and len(items) <= LONG_KEYS_MAX
-            whole = items if is_end else _whole_groups(items[:LONG_KEYS_MAX])
+            whole = items if is_end else _complete_groups(items[:LONG_KEYS_MAX])
             if not whole:
                 if len(items) >= LONG_KEYS_MAX:
                     self._begin_group(items[0][0][:PLAIN_BYTES_MAX])
@@ -139,15 +139,15 @@ class KeyScan:
             items = whole
         self._is_index_done = is_end
         if items:
-            self._pass(items[-1][0])
+            self._advance_past(items[-1][0])
         found = reading.view.live_of(items, reading.revision)
         if not found and not is_end and len(items) >= _DEAD_KEYS_MIN:
             self._skip_empty_blocks()
         if self._has_long_keys:
-            return sorted(_with_whole_keys(reading, found), reverse=self._is_descending)
+            return sorted(_with_full_keys(reading, found), reverse=self._is_descending)
         return found
 
-    def _next_items(self, wanted: int) -> list[Found]:
+    def _next_items(self, wanted: int) -> list[IndexHit]:
         """Return the next batch of index keys, each with its newest entry."""
         view, start, stop = self._reading.view, self._start, self._stop
         if self._is_descending:
@@ -171,7 +171,7 @@ class KeyScan:
             # Truncate the block's start key, because `next_index_key` must not point into a group of long keys.
             self._start, self._stop = max(self._start, left[0][:PLAIN_BYTES_MAX]), left[1]
 
-    def _pass(self, place: bytes) -> None:
+    def _advance_past(self, place: bytes) -> None:
         """Move the scan past an index key."""
         if self._is_descending:
             self._stop = place
@@ -183,10 +183,10 @@ class KeyScan:
         source = partial(_records_of_group, reading, head, self._is_descending)
         self._group = Sorter(source, reading, reading.sort_bytes_max // 4)
         self._group_head = head
-        self._pass(head + (b"\0" if self._is_descending else _GROUP_END))
+        self._advance_past(head + (b"\0" if self._is_descending else _GROUP_END))
 
-    def _take_of_group(self, group: Sorter, keys_max: int) -> list[Found]:
-        found: list[Found] = []
+    def _take_from_group(self, group: Sorter, keys_max: int) -> list[IndexHit]:
+        found: list[IndexHit] = []
         for record in group.take(keys_max):
             field = record[:-ENTRY_BYTES]
             tail = unterminated(inverted(field) if self._is_descending else field)
@@ -196,7 +196,7 @@ class KeyScan:
         return found
 
 
-def _whole_groups(items: list[Found]) -> list[Found]:
+def _complete_groups(items: list[IndexHit]) -> list[IndexHit]:
     """Drop the trailing group of long keys from a batch of index keys, because the group may be incomplete."""
     head, end = items[-1][0][:PLAIN_BYTES_MAX], len(items)
     while end and len(items[end - 1][0]) > PLAIN_BYTES_MAX and items[end - 1][0].startswith(head):
@@ -204,8 +204,8 @@ def _whole_groups(items: list[Found]) -> list[Found]:
     return items[:end]
 
 
-def _with_whole_keys(reading: Reading, found: list[Found]) -> list[Found]:
-    whole: list[Found] = []
+def _with_full_keys(reading: ReadContext, found: list[IndexHit]) -> list[IndexHit]:
+    whole: list[IndexHit] = []
     for place, entry in found:
         if len(place) > PLAIN_BYTES_MAX:
             record = reading.view.record(place, entry)
@@ -215,7 +215,9 @@ def _with_whole_keys(reading: Reading, found: list[Found]) -> list[Found]:
     return whole
 
 
-def _records_of_group(reading: Reading, head: bytes, is_descending: bool) -> Iterator[list[bytes]]:
+def _records_of_group(
+    reading: ReadContext, head: bytes, is_descending: bool
+) -> Iterator[list[bytes]]:
     """Yield sort records for the live long keys that start with ``head``.
 
     Each sort record consists of the part of the key after the prefix, followed by the key's index entry.
@@ -228,7 +230,7 @@ def _records_of_group(reading: Reading, head: bytes, is_descending: bool) -> Ite
         start = items[-1][0] + b"\0"
         reading.work += len(items)
         records: list[bytes] = []
-        for key, entry in _with_whole_keys(reading, reading.view.live_of(items, reading.revision)):
+        for key, entry in _with_full_keys(reading, reading.view.live_of(items, reading.revision)):
             field = terminated(key[PLAIN_BYTES_MAX:])
             records.append((inverted(field) if is_descending else field) + entry)
         yield records

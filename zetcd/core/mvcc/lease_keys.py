@@ -34,9 +34,9 @@ def lease_slices(
                 # Long keys with a shared prefix are stored in hash order, so read all of them before sorting.
                 places += _rest_of_group(attached, packed, places[-1], slicer)
             start = places[-1] + b"\0"
-        slicer.worked(len(places) + 1)
+        slicer.record_work(len(places) + 1)
         if places:
-            yield sorted([view.whole_key(place) for place in places])
+            yield sorted([view.full_key(place) for place in places])
         if is_last:
             return
 
@@ -46,10 +46,10 @@ def first_keys(
 ) -> list[bytes]:
     """Return the first few keys attached to a lease. ``view`` must be a view of ``transaction``."""
     places = transaction.table(Table.LEASE_KEYS).values_from(pack_lease(lease), _FIRST, _FEW_KEYS)
-    return [view.whole_key(place) for place in places]
+    return [view.full_key(place) for place in places]
 
 
-def deciding_keys(
+def keys_to_authorize(
     view: View,
     transaction: ReadTransaction | WriteTransaction,
     lease: LeaseID,
@@ -73,13 +73,13 @@ def deciding_keys(
         del places[1:]
         for start, end in ranges:
             if len(start) > PLAIN_BYTES_MAX:
-                places += _places_at(attached, packed, start)
+                places += _index_keys_at(attached, packed, start)
             if end is not None:
-                places += _places_at(attached, packed, end)
-    return [view.whole_key(place) for place in places]
+                places += _index_keys_at(attached, packed, end)
+    return [view.full_key(place) for place in places]
 
 
-def _places_at(attached: ReadTable, packed: bytes, bound: bytes) -> list[bytes]:
+def _index_keys_at(attached: ReadTable, packed: bytes, bound: bytes) -> list[bytes]:
     """Return a subset of a lease's index keys, guaranteed to include the first key at or after ``bound``."""
     if len(bound) <= PLAIN_BYTES_MAX:
         return attached.values_from(packed, bound, 1)
@@ -98,7 +98,7 @@ def _rest_of_group(attached: ReadTable, packed: bytes, place: bytes, slicer: Sli
         following = attached.values_from(packed, place + b"\0", STEP_KEYS_MAX)
         same = [each for each in following if each.startswith(head)]
         group += same
-        slicer.worked(len(following))
+        slicer.record_work(len(following))
         if len(same) < STEP_KEYS_MAX:
             return group
         place = same[-1]

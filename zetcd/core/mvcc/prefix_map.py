@@ -15,7 +15,7 @@ class PrefixMap(Generic[Item]):
     """An immutable map from key prefixes to items. Create a new map when the items change.
 
     >>> items = PrefixMap({b"/a/": 1, b"/a/b/": 2, b"/c/": 3})
-    >>> items.over(b"/a/b/1")
+    >>> items.matching(b"/a/b/1")
     [1, 2]
     """
 
@@ -28,7 +28,7 @@ class PrefixMap(Generic[Item]):
     def values(self) -> list[Item]:
         return list(self._by_prefix.values())
 
-    def over(self, key: bytes) -> list[Item]:
+    def matching(self, key: bytes) -> list[Item]:
         """Return the items whose prefix matches ``key``, shortest prefix first."""
         found: list[Item] = []
         for length in self._lengths:

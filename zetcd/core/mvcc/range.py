@@ -16,18 +16,18 @@ from zetcd.core.mvcc.index_key import has_plain_bounds
 from zetcd.core.mvcc.key_count import BLOCK_KEYS
 from zetcd.core.mvcc.key_scan import KeyScan
 from zetcd.core.mvcc.range_order import (
-    PORTION_KEYS,
+    VALUE_BATCH_KEYS,
     SortedKeys,
-    is_cut_before_sorting,
+    filter_by_revision,
     is_filtered,
-    passing,
-    portion_keys,
+    is_limited_before_sorting,
     read_changes,
+    value_batch_size,
 )
-from zetcd.core.mvcc.reading import BYTES_PER_WORK, SORT_BYTES_MAX, Reading
+from zetcd.core.mvcc.reading import BYTES_PER_WORK, SORT_BYTES_MAX, ReadContext
 from zetcd.core.mvcc.recent import RecentKeys
 from zetcd.core.mvcc.revision import ENTRY_FLAGS, HAS_LEASE
-from zetcd.core.mvcc.view import Found, View
+from zetcd.core.mvcc.view import IndexHit, View
 from zetcd.messages.kv import (
     KeyValue,
     RangeRequest,
@@ -50,7 +50,7 @@ _BATCH_KEYS_MAX: Final = 2_048
 #: Maximum number of page boundaries cached by `ListCounts`. A full cache uses at most 1 MiB.
 _LISTS_MAX: Final = 1_024
 #: The chunk size used by `execute_range`, in bytes.
-_WHOLE_CHUNK_BYTES: Final = 16 * 1024 * 1024
+_FULL_READ_CHUNK_BYTES: Final = 16 * 1024 * 1024
 
 
 def execute_range(view: View, request: RangeRequest, *, raft_term: Term = 0) -> RangeResponse:
@@ -73,9 +73,9 @@ def execute_range(view: View, request: RangeRequest, *, raft_term: Term = 0) -> 
         return RangeResponse(header, (kv,), False, 1)
     cursor = RangeCursor(request, is_pinned=False)
     kvs: list[KeyValue] = []
-    keys_max = PORTION_KEYS
+    keys_max = VALUE_BATCH_KEYS
     while True:
-        chunk = cursor.next_chunk(view, keys_max=keys_max, bytes_max=_WHOLE_CHUNK_BYTES)
+        chunk = cursor.next_chunk(view, keys_max=keys_max, bytes_max=_FULL_READ_CHUNK_BYTES)
         kvs += chunk.kvs
         if chunk.is_last:
             return RangeResponse(header, tuple(kvs), chunk.more, chunk.count)
@@ -99,7 +99,7 @@ class RangeChunk:
     count: int = 0
     #: Whether the result was truncated by the limit. Always False unless ``is_last`` is set.
     more: bool = False
-    #: The amount of work done by the step, in the same units as `Reading.work`. It may differ between members.
+    #: The amount of work done by the step, in the same units as `ReadContext.work`. It may differ between members.
     visited: int = 0
 
 
@@ -113,21 +113,21 @@ class ListCounts:
     the same page again.
     """
 
-    __slots__ = ("_left",)
+    __slots__ = ("_remaining",)
 
     def __init__(self) -> None:
-        self._left: dict[tuple[Revision, bytes, bytes], int] = {}
+        self._remaining: dict[tuple[Revision, bytes, bytes], int] = {}
 
-    def note(self, revision: Revision, key: bytes, range_end: bytes, left: int) -> None:
+    def record(self, revision: Revision, key: bytes, range_end: bytes, left: int) -> None:
         """Record ``left`` as the key count of ``[key, range_end)`` at ``revision``. Long keys are not cached."""
         if has_plain_bounds(key, range_end):
-            self._left[revision, key, range_end] = left
-            if len(self._left) > _LISTS_MAX:
-                del self._left[next(iter(self._left))]
+            self._remaining[revision, key, range_end] = left
+            if len(self._remaining) > _LISTS_MAX:
+                del self._remaining[next(iter(self._remaining))]
 
-    def left(self, revision: Revision, key: bytes, range_end: bytes) -> int | None:
+    def remaining(self, revision: Revision, key: bytes, range_end: bytes) -> int | None:
         """Return the cached number of keys in ``[key, range_end)`` at ``revision``, or None on a cache miss."""
-        return self._left.get((revision, key, range_end))
+        return self._remaining.get((revision, key, range_end))
 
 
 class RangeCursor:
@@ -166,7 +166,7 @@ class RangeCursor:
         self._recent = recent
         #: The revision at which all chunks are read, or 0 before the first chunk.
         self.revision: Revision = 0
-        reading = self._reading = Reading(sort_bytes_max)
+        reading = self._reading = ReadContext(sort_bytes_max)
         is_descending = request.sort_order is SortOrder.DESCEND
         self._scan = KeyScan(reading, request.key, request.range_end, is_descending=is_descending)
         self._needs_all = needs_all_keys(request)
@@ -180,7 +180,7 @@ class RangeCursor:
         #: The total size of the keys and values in ``encoded_kvs``.
         self.encoded_bytes = 0
         #: Keys that have been selected for the response, but whose values have not been read yet.
-        self._found: list[Found] = []
+        self._found: list[IndexHit] = []
         self._returned_count = 0
         self._last_key = b""
         self._is_counting = request.count_only
@@ -207,7 +207,7 @@ class RangeCursor:
         if not self._needs_all:
             return self._returned_count
         count = self._current_scan().live_count
-        return min(count, request.limit + 1) if is_cut_before_sorting(request) else count
+        return min(count, request.limit + 1) if is_limited_before_sorting(request) else count
 
     def next_chunk(self, view: View, *, keys_max: int, bytes_max: int) -> RangeChunk:
         """Advance the read by one step and return the next chunk of the response.
@@ -229,7 +229,7 @@ class RangeCursor:
         reading.view, reading.revision, reading.work = view, revision, 0
         self.encoded_kvs, self.encoded_bytes = [], 0
         if self._is_counting:
-            return self._count_on((), COUNT_STEP_KEYS_MAX)
+            return self._count_remaining((), COUNT_STEP_KEYS_MAX)
         limit = self._request.limit
         wanted = min(keys_max, limit - self._returned_count) if limit > 0 else keys_max
         self._search(wanted + 1)
@@ -242,7 +242,7 @@ class RangeCursor:
             # there are more keys.
             self._is_counting = self._is_exhausted() or (is_full and not self._needs_all)
         if self._is_counting:
-            return self._count_on(kvs, min(_EDGE_KEYS_MAX, COUNT_STEP_KEYS_MAX))
+            return self._count_remaining(kvs, min(_EDGE_KEYS_MAX, COUNT_STEP_KEYS_MAX))
         return RangeChunk(kvs, False, 0, False, reading.work)
 
     def _current_scan(self) -> KeyScan:
@@ -258,7 +258,7 @@ class RangeCursor:
             if self._sorted is not None:
                 self._found += self._sorted.take(wanted - len(self._found))
             elif self._needs_all:
-                self._found += passing(self._request, self._scan.take(batch_keys))
+                self._found += filter_by_revision(self._request, self._scan.take(batch_keys))
                 self._reading.work += batch_keys // 4
             else:
                 self._found += self._scan.take(batch_keys)
@@ -288,20 +288,20 @@ class RangeCursor:
             self._last_key = found[count - 1][0]
         return tuple(kvs)
 
-    def _read(self, found: list[Found], bytes_max: int) -> list[KeyValue]:
+    def _read(self, found: list[IndexHit], bytes_max: int) -> list[KeyValue]:
         recent = self._recent if self._sorted is None else None
         known: list[KeyValue | None] = [None] * len(found)
         if recent is not None:
-            known = recent.known([entry for _, entry in found])
+            known = recent.get_many([entry for _, entry in found])
         kvs: list[KeyValue] = []
         total = 0
         for position, kv in enumerate(known):
             if kv is None:
-                portion = found[position : position + portion_keys(total, len(kvs), bytes_max)]
+                portion = found[position : position + value_batch_size(total, len(kvs), bytes_max)]
                 for offset, read in enumerate(read_changes(self._reading, portion)):
                     known[position + offset] = read
                     if recent is not None:
-                        recent.note(portion[offset][1], read)
+                        recent.put(portion[offset][1], read)
                 kv = known[position]
                 assert kv is not None
             total += len(kv.key) + len(kv.value)
@@ -311,12 +311,12 @@ class RangeCursor:
         self._reading.work += total // BYTES_PER_WORK
         return kvs
 
-    def _count_on(self, kvs: tuple[KeyValue, ...], keys_max: int) -> RangeChunk:
+    def _count_remaining(self, kvs: tuple[KeyValue, ...], keys_max: int) -> RangeChunk:
         """Count the remaining keys, visiting at most ``keys_max`` of them, and return a chunk with ``kvs``."""
         request, scan, counts = self._request, self._current_scan(), self._counts
         count = None
         if counts is not None and not scan.is_done:
-            count = counts.left(self.revision, request.key, request.range_end)
+            count = counts.remaining(self.revision, request.key, request.range_end)
         if count is None:
             if not scan.is_done:
                 scan.skip(keys_max)
@@ -327,13 +327,13 @@ class RangeCursor:
         if not (self._needs_all or request.count_only):
             more = count > self._returned_count
         if more and counts is not None:
-            counts.note(self.revision, request.key, request.range_end, count)
+            counts.record(self.revision, request.key, request.range_end, count)
             following = self._last_key + b"\0"
-            counts.note(self.revision, following, request.range_end, count - request.limit)
+            counts.record(self.revision, following, request.range_end, count - request.limit)
         return RangeChunk(kvs, True, count, more, self._reading.work)
 
 
-def _has_lease(found: list[Found]) -> bool:
+def _has_lease(found: list[IndexHit]) -> bool:
     return any(entry[ENTRY_FLAGS] & HAS_LEASE for _, entry in found)
 
 

@@ -14,15 +14,15 @@ from collections.abc import Iterator
 from typing import Final
 
 from zetcd.core.mvcc.key_scan import KeyScan
-from zetcd.core.mvcc.reading import BYTES_PER_WORK, Reading
+from zetcd.core.mvcc.reading import BYTES_PER_WORK, ReadContext
 from zetcd.core.mvcc.record import decode_record
 from zetcd.core.mvcc.revision import MAIN_MAX, SUB_MAX, pack_key, unpack_entry
 from zetcd.core.mvcc.sorter import Sorter, inverted, terminated
-from zetcd.core.mvcc.view import Found
+from zetcd.core.mvcc.view import IndexHit
 from zetcd.messages.kv import KeyValue, RangeRequest, SortOrder, SortTarget
 
 #: Number of values to read at a time. This amounts to 12 MiB if every value is at the request size limit.
-PORTION_KEYS: Final = 8
+VALUE_BATCH_KEYS: Final = 8
 #: Number of keys in the first batch of a sort pass. It is small because most sorted ranges are short queues of lock
 #: waiters.
 _BATCH_KEYS_FIRST: Final = 64
@@ -48,7 +48,7 @@ def is_filtered(request: RangeRequest) -> bool:
     )
 
 
-def is_cut_before_sorting(request: RangeRequest) -> bool:
+def is_limited_before_sorting(request: RangeRequest) -> bool:
     """Return whether the limit is applied before sorting, while the results are still in key order.
 
     If a request has a sort target but no sort order, etcd sorts only the first ``limit + 1`` keys.
@@ -56,7 +56,7 @@ def is_cut_before_sorting(request: RangeRequest) -> bool:
     return request.limit > 0 and request.sort_order is SortOrder.NONE and not is_filtered(request)
 
 
-def passing(request: RangeRequest, found: list[Found]) -> list[Found]:
+def filter_by_revision(request: RangeRequest, found: list[IndexHit]) -> list[IndexHit]:
     """Return the keys that pass the revision filters."""
     return [item for item in found if _passes(request, item[1])]
 
@@ -72,7 +72,7 @@ def _passes(request: RangeRequest, entry: bytes) -> bool:
     )
 
 
-def read_changes(reading: Reading, found: list[Found]) -> list[KeyValue]:
+def read_changes(reading: ReadContext, found: list[IndexHit]) -> list[KeyValue]:
     """Read the key-value pairs for the given index entries. Only the first 12 bytes of each entry are needed."""
     changes = [_CHANGE.unpack_from(entry) for _, entry in found]
     places = [pack_key(MAIN_MAX - change[0], SUB_MAX - change[1]) for change in changes]
@@ -83,18 +83,18 @@ def read_changes(reading: Reading, found: list[Found]) -> list[KeyValue]:
     ]
 
 
-def portion_keys(read_bytes: int, read_count: int, bytes_max: int) -> int:
+def value_batch_size(read_bytes: int, read_count: int, bytes_max: int) -> int:
     """Return how many values to read next, using smaller batches after large values to avoid wasted reads."""
     if not read_count:
         return 2
     fitting = (bytes_max - read_bytes) * read_count // max(read_bytes, 1)
-    return max(1, min(PORTION_KEYS, fitting + 1))
+    return max(1, min(VALUE_BATCH_KEYS, fitting + 1))
 
 
 class SortedKeys:
     """Sorts the keys of a range by a field other than the key, and returns at most ``limit + 1`` of them."""
 
-    def __init__(self, reading: Reading, request: RangeRequest) -> None:
+    def __init__(self, reading: ReadContext, request: RangeRequest) -> None:
         self._reading = reading
         self._request = request
         #: The key scan used by the latest sort pass.
@@ -107,7 +107,7 @@ class SortedKeys:
         """Whether all sorted keys have been returned."""
         return self._sorter.is_done
 
-    def take(self, keys_max: int) -> list[Found]:
+    def take(self, keys_max: int) -> list[IndexHit]:
         """Advance the sort by one step and return the next entries for `read_changes`. Their keys are left empty."""
         return [(b"", record[-_CHANGE_BYTES:]) for record in self._sorter.take(keys_max)]
 
@@ -115,22 +115,22 @@ class SortedKeys:
         """Start a new scan, and yield the records to sort."""
         request = self._request
         scan = self.scan = KeyScan(self._reading, request.key, request.range_end)
-        is_cut, has_filter = is_cut_before_sorting(request), is_filtered(request)
+        is_cut, has_filter = is_limited_before_sorting(request), is_filtered(request)
         position, batch_keys = 0, _BATCH_KEYS_FIRST
         while not scan.is_done and not (is_cut and position > request.limit):
             found = scan.take(batch_keys)
             batch_keys = min(2 * batch_keys, _BATCH_KEYS_MAX)
             self._reading.work += len(found) // 2
             if has_filter:
-                found = passing(request, found)
+                found = filter_by_revision(request, found)
             if is_cut:
                 found = found[: request.limit + 1 - position]
-            step = PORTION_KEYS if request.sort_target is SortTarget.VALUE else _BATCH_KEYS_MAX
+            step = VALUE_BATCH_KEYS if request.sort_target is SortTarget.VALUE else _BATCH_KEYS_MAX
             for at in range(0, len(found) or 1, step):
                 yield self._records_of(found[at : at + step], position + at)
             position += len(found)
 
-    def _records_of(self, found: list[Found], first: int) -> list[bytes]:
+    def _records_of(self, found: list[IndexHit], first: int) -> list[bytes]:
         target = self._request.sort_target
         if target is SortTarget.VALUE:
             fields = [terminated(kv.value) for kv in read_changes(self._reading, found)]

@@ -15,7 +15,7 @@ SCANNED_KEYS_PER_WORK: Final = 4
 SORT_BYTES_MAX: Final = 256 * 1024 * 1024
 
 
-class Reading:
+class ReadContext:
     """The state of a multi-step read. Each step may use a different transaction."""
 
     __slots__ = ("held_bytes", "revision", "sort_bytes_max", "view", "work")

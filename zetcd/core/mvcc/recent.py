@@ -28,12 +28,12 @@ class RecentKeys:
         self._kvs: dict[bytes, KeyValue] = {}
         self._bytes = 0
 
-    def known(self, entries: list[bytes]) -> list[KeyValue | None]:
+    def get_many(self, entries: list[bytes]) -> list[KeyValue | None]:
         """Return the cached key-value pair for each index entry, with None for each cache miss."""
         get = self._kvs.get
         return [get(entry) for entry in entries]
 
-    def note(self, entry: bytes, kv: KeyValue) -> None:
+    def put(self, entry: bytes, kv: KeyValue) -> None:
         """Cache the key-value pair for an index entry."""
         if len(kv.value) > _VALUE_BYTES_MAX:
             return

@@ -18,7 +18,7 @@ from zetcd.core.mvcc.revision import ENTRY_FLAGS, TOMBSTONE
 
 #: Maximum number of keys to track. The same limit applies separately to leases. When it is exceeded, the older half is
 #: evicted. With typical keys, the cache uses less than a megabyte.
-REMEMBERED_MAX: Final = 2_048
+CACHED_MAX: Final = 2_048
 
 
 class RecentChanges:
@@ -37,26 +37,26 @@ class RecentChanges:
         #: store on disk, where a flipped bit could otherwise be copied into a new record with a valid checksum.
         self.verifies_others = False
 
-    def remembers(self, place: bytes) -> bool:
+    def is_cached(self, place: bytes) -> bool:
         """Return whether an index key's newest entry is cached, so that `check_entry` can verify it."""
         return place in self._entries
 
-    def wrote(self, place: bytes, entry: bytes) -> None:
+    def record_write(self, place: bytes, entry: bytes) -> None:
         """Record the entry that was just written for an index key."""
         if self._entries.pop(place, None) is None and self._sorted is not None:
             insort(self._sorted, place)
         self._entries[place] = entry
-        if len(self._entries) > REMEMBERED_MAX:
-            self._entries = dict(islice(self._entries.items(), REMEMBERED_MAX // 2, None))
+        if len(self._entries) > CACHED_MAX:
+            self._entries = dict(islice(self._entries.items(), CACHED_MAX // 2, None))
             self._sorted = None
 
-    def attached(self, lease: LeaseID, keys: int) -> None:
+    def record_attached(self, lease: LeaseID, keys: int) -> None:
         """Adjust a lease's attached key count by ``keys``, which is negative if keys were detached."""
         count = self._attached.pop(lease, 0) + keys
         if count > 0:
             self._attached[lease] = count
-        if len(self._attached) > REMEMBERED_MAX:
-            self._attached = dict(islice(self._attached.items(), REMEMBERED_MAX // 2, None))
+        if len(self._attached) > CACHED_MAX:
+            self._attached = dict(islice(self._attached.items(), CACHED_MAX // 2, None))
 
     def check_entry(self, index: ReadTable, place: bytes, entry: bytes | None) -> None:
         """Raise `ReadTable.damaged` if the entry read from the index is not the one last written for its key.

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from zetcd.core.mvcc.budget import response_bytes
 from zetcd.core.mvcc.range import RangeChunk, RangeCursor, execute_range
-from zetcd.core.mvcc.range_order import PORTION_KEYS
+from zetcd.core.mvcc.range_order import VALUE_BATCH_KEYS
 from zetcd.core.mvcc.slices import BYTES_PER_KEY, STEP_KEYS_MAX, Slicer
 from zetcd.core.mvcc.view import View
 from zetcd.messages.codec import encode
@@ -30,7 +30,7 @@ _ARRAY_HEADER: Final = struct.Struct(">BI")
 _ARRAY_32: Final = 0xDD
 
 
-class ResponseRoom:
+class ResponseCapacity:
     """Tracks how many bytes are still available for the responses to one log entry."""
 
     __slots__ = ("is_exceeded", "left")
@@ -40,7 +40,7 @@ class ResponseRoom:
         #: Whether the current response has exceeded the size limit. If so, it is incomplete and must not be sent.
         self.is_exceeded = False
 
-    def take(self, size: int) -> bool:
+    def reserve(self, size: int) -> bool:
         """Reserve space for response data, and return whether the current response is still within the limit."""
         self.is_exceeded = self.is_exceeded or size > self.left
         if not self.is_exceeded:
@@ -51,10 +51,10 @@ class ResponseRoom:
 class KeyList:
     """Accumulates the key-value pairs for one response."""
 
-    __slots__ = ("_count", "_encoded", "_kvs", "_room")
+    __slots__ = ("_capacity", "_count", "_encoded", "_kvs")
 
-    def __init__(self, room: ResponseRoom) -> None:
-        self._room = room
+    def __init__(self, capacity: ResponseCapacity) -> None:
+        self._capacity = capacity
         self._kvs: list[KeyValue] = []
         #: A placeholder for the array header, followed by the pairs encoded so far. In the response, these precede the
         #: pairs in ``_kvs``.
@@ -63,7 +63,7 @@ class KeyList:
 
     def add(self, kvs: tuple[KeyValue, ...]) -> bool:
         """Append key-value pairs. If the size limit is exceeded, discard the entire list and return False."""
-        if not self._room.take(response_bytes(kvs)):
+        if not self._capacity.reserve(response_bytes(kvs)):
             self._kvs, self._encoded, self._count = [], bytearray(_ARRAY_HEADER.size), 0
             return False
         self._kvs += kvs
@@ -89,13 +89,13 @@ def range_chunks(view: View, request: RangeRequest, slicer: Slicer) -> Iterator[
     """Yield the result of a range read in chunks, including writes made earlier in the same request."""
     if not request.range_end:
         whole = execute_range(view, request)
-        slicer.worked(1 + response_bytes(whole.kvs) // BYTES_PER_KEY)
+        slicer.record_work(1 + response_bytes(whole.kvs) // BYTES_PER_KEY)
         yield RangeChunk(whole.kvs, is_last=True, count=whole.count, more=whole.more)
         return
-    cursor, keys_max = RangeCursor(request, is_pinned=False), PORTION_KEYS
+    cursor, keys_max = RangeCursor(request, is_pinned=False), VALUE_BATCH_KEYS
     while True:
         chunk = cursor.next_chunk(view, keys_max=keys_max, bytes_max=_CHUNK_BYTES)
-        slicer.worked(1 + chunk.visited + response_bytes(chunk.kvs) // BYTES_PER_KEY)
+        slicer.record_work(1 + chunk.visited + response_bytes(chunk.kvs) // BYTES_PER_KEY)
         yield chunk
         if chunk.is_last:
             return
@@ -103,14 +103,18 @@ def range_chunks(view: View, request: RangeRequest, slicer: Slicer) -> Iterator[
 
 
 def range_response(
-    view: View, request: RangeRequest, header: ResponseHeader, slicer: Slicer, room: ResponseRoom
+    view: View,
+    request: RangeRequest,
+    header: ResponseHeader,
+    slicer: Slicer,
+    capacity: ResponseCapacity,
 ) -> RangeResponse:
     """Build the same response as `execute_range`, but for serialization only.
 
     The keys in the response may already be encoded.
     """
-    if not room.is_exceeded:
-        keys = KeyList(room)
+    if not capacity.is_exceeded:
+        keys = KeyList(capacity)
         for chunk in range_chunks(view, request, slicer):
             if not keys.add(chunk.kvs):
                 break

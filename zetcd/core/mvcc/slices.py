@@ -14,8 +14,8 @@ from zetcd.common.scalars import Revision
 from zetcd.core.mvcc.budget import response_bytes
 from zetcd.core.mvcc.index_key import has_plain_bounds, scan_bounds
 from zetcd.core.mvcc.key_scan import KeyScan
-from zetcd.core.mvcc.reading import Reading
-from zetcd.core.mvcc.view import Found, View
+from zetcd.core.mvcc.reading import ReadContext
+from zetcd.core.mvcc.view import IndexHit, View
 from zetcd.messages.kv import KeyValue
 
 #: Amount of work to do between pauses, measured in keys. A slice takes a few tens of milliseconds.
@@ -26,7 +26,7 @@ BYTES_PER_KEY: Final = 16 * 1024
 _FIRST_KEYS: Final = 16
 STEP_KEYS_MAX: Final = 1_024
 #: Number of values to read at a time. This amounts to 48 MiB if every value is at the request size limit.
-_PORTION_KEYS: Final = 32
+_VALUE_BATCH_KEYS: Final = 32
 
 
 class Slicer:
@@ -47,7 +47,7 @@ class Slicer:
         #: Number of slices completed so far.
         self.pauses = 0
 
-    def worked(self, keys: int) -> None:
+    def record_work(self, keys: int) -> None:
         """Record that ``keys`` keys were processed, and pause if the current slice is complete."""
         self._left -= keys
         if self._left <= 0:
@@ -59,25 +59,25 @@ class Slicer:
 
 def live_slices(
     view: View, key: bytes, range_end: bytes, slicer: Slicer, revision: Revision | None = None
-) -> Iterator[list[Found]]:
+) -> Iterator[list[IndexHit]]:
     """Like `View.live`, but yield the keys in batches. The caller may delete keys that were already yielded."""
     if not range_end:
         entry = view.entry(key, revision)
-        slicer.worked(1)
+        slicer.record_work(1)
         if entry is not None:
             yield [(key, entry)]
         return
-    reading = Reading()
+    reading = ReadContext()
     reading.view, reading.revision = view, revision
     scan, keys_max = KeyScan(reading, key, range_end), _FIRST_KEYS
     while not scan.is_done:
         reading.work = 0
         found = scan.take(keys_max)
-        slicer.worked(reading.work + len(found))
+        slicer.record_work(reading.work + len(found))
         if view.recent is not None and view.recent.verifies_others:
             for whole_key, found_entry in found:
                 view.verify(whole_key, found_entry)
-                slicer.worked(1)
+                slicer.record_work(1)
         if found:
             yield found
         keys_max = min(4 * keys_max, STEP_KEYS_MAX)
@@ -97,15 +97,15 @@ def count_live(
     while place is not None:
         counted, place = view.count_some(place, stop, revision, 4 * STEP_KEYS_MAX)
         total += counted
-        slicer.worked(_PORTION_KEYS if place is None else STEP_KEYS_MAX)
+        slicer.record_work(_VALUE_BATCH_KEYS if place is None else STEP_KEYS_MAX)
     return total
 
 
-def value_portions(
-    view: View, found: list[Found], slicer: Slicer
+def value_batches(
+    view: View, found: list[IndexHit], slicer: Slicer
 ) -> Iterator[tuple[KeyValue, ...]]:
     """Yield the key-value pairs for ``found``, using small batches because the values may be large."""
-    for low in range(0, len(found), _PORTION_KEYS):
-        kvs = view.kvs(found[low : low + _PORTION_KEYS])
-        slicer.worked(len(kvs) + response_bytes(kvs) // BYTES_PER_KEY)
+    for low in range(0, len(found), _VALUE_BATCH_KEYS):
+        kvs = view.kvs(found[low : low + _VALUE_BATCH_KEYS])
+        slicer.record_work(len(kvs) + response_bytes(kvs) // BYTES_PER_KEY)
         yield kvs

@@ -15,7 +15,7 @@ from typing import Final, TypeAlias
 
 import msgspec
 
-from zetcd.core.mvcc.reading import BYTES_PER_WORK, Reading
+from zetcd.core.mvcc.reading import BYTES_PER_WORK, ReadContext
 
 #: Maximum number of records in a run. Sorting one run takes about a millisecond.
 RUN_RECORDS: Final = 4_096
@@ -63,7 +63,9 @@ class Sorter:
     ``_ceiling``.
     """
 
-    def __init__(self, source: Source, reading: Reading, bytes_max: int, limit: int = 0) -> None:
+    def __init__(
+        self, source: Source, reading: ReadContext, bytes_max: int, limit: int = 0
+    ) -> None:
         """Create a sorter that returns the first ``limit`` records, or all records if ``limit`` is 0.
 
         Memory usage is limited to ``bytes_max`` plus the size of one run.
@@ -77,8 +79,8 @@ class Sorter:
         self._ceiling: bytes | None = None
         self._batches = source()
         self._merged: Iterator[bytes] | None = None
-        self._loose: list[bytes] = []
-        self._loose_bytes = 0
+        self._unpacked: list[bytes] = []
+        self._unpacked_bytes = 0
         self._runs: list[list[_Page]] = []
         self._runs_bytes = 0
         self._reported_bytes = 0
@@ -96,7 +98,7 @@ class Sorter:
                 self._merge()
         if self._merged is not None:
             records = self._take_merged(self._merged, records_max)
-        held = self._runs_bytes + self._loose_bytes
+        held = self._runs_bytes + self._unpacked_bytes
         self._reading.held_bytes += held - self._reported_bytes
         self._reported_bytes = held
         return records
@@ -110,21 +112,21 @@ class Sorter:
         if not records:
             return
         self._longest = max(self._longest, max(map(len, records)))  # noqa: PLW3301
-        self._loose += records
-        self._loose_bytes += _loose_size(records)
-        if self._has_limit and len(self._loose) >= 2 * self._left:
-            self._loose.sort()
-            self._reading.work += len(self._loose) // 8
-            del self._loose[self._left :]
-            self._ceiling = self._loose[-1]
-            self._loose_bytes = _loose_size(self._loose)
-        if len(self._loose) >= RUN_RECORDS or self._loose_bytes >= _RUN_BYTES:
+        self._unpacked += records
+        self._unpacked_bytes += _unpacked_size(records)
+        if self._has_limit and len(self._unpacked) >= 2 * self._left:
+            self._unpacked.sort()
+            self._reading.work += len(self._unpacked) // 8
+            del self._unpacked[self._left :]
+            self._ceiling = self._unpacked[-1]
+            self._unpacked_bytes = _unpacked_size(self._unpacked)
+        if len(self._unpacked) >= RUN_RECORDS or self._unpacked_bytes >= _RUN_BYTES:
             self._pack_run()
 
     def _pack_run(self) -> None:
-        records = sorted(self._loose)
-        self._reading.work += len(records) // 4 + self._loose_bytes // BYTES_PER_WORK
-        self._loose, self._loose_bytes = [], 0
+        records = sorted(self._unpacked)
+        self._reading.work += len(records) // 4 + self._unpacked_bytes // BYTES_PER_WORK
+        self._unpacked, self._unpacked_bytes = [], 0
         step = max(1, _PAGE_BYTES // max(map(len, records)))
         starts = range(0, len(records), step)
         run = [(records[at], _pack(records[at + 1 : at + step])) for at in starts]
@@ -147,10 +149,10 @@ class Sorter:
         self._reading.work += len(firsts) // 8
 
     def _merge(self) -> None:
-        self._loose.sort()
-        self._reading.work += len(self._runs) + len(self._loose) // 8
+        self._unpacked.sort()
+        self._reading.work += len(self._runs) + len(self._unpacked) // 8
         runs = [_records_of(run) for run in self._runs]
-        self._merged = iter(merge(self._loose, *runs)) if runs else iter(self._loose)
+        self._merged = iter(merge(self._unpacked, *runs)) if runs else iter(self._unpacked)
 
     def _take_merged(self, merged: Iterator[bytes], records_max: int) -> list[bytes]:
         wanted = min(records_max, max(1, _RUN_BYTES // self._longest))
@@ -167,12 +169,12 @@ class Sorter:
         return records
 
     def _end_pass(self, *, is_last: bool) -> None:
-        self._loose, self._loose_bytes = [], 0
+        self._unpacked, self._unpacked_bytes = [], 0
         self._runs, self._runs_bytes = [], 0
         self._floor, self._ceiling = self._ceiling, None
         self.is_done = is_last
         if is_last:
-            self._merged = iter(self._loose)
+            self._merged = iter(self._unpacked)
         else:
             self._merged = None
             self._batches = self._source()
@@ -182,7 +184,7 @@ def _first_of(page: _Page) -> bytes:
     return page[0]
 
 
-def _loose_size(records: list[bytes]) -> int:
+def _unpacked_size(records: list[bytes]) -> int:
     return sum(map(len, records)) + _RECORD_COST_BYTES * len(records)
 
 

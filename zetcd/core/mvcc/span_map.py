@@ -42,7 +42,7 @@ class SpanMap(Generic[Item]):
     """An immutable map from spans to items. Create a new map when the items change.
 
     >>> items = SpanMap([((b"a", b"c"), 1), ((b"b", None), 2)])
-    >>> items.over(b"b1")
+    >>> items.matching(b"b1")
     [1, 2]
     """
 
@@ -60,6 +60,6 @@ class SpanMap(Generic[Item]):
             for position in range(bisect_left(self._bounds, start), last):
                 self._items[position].append(item)
 
-    def over(self, place: bytes) -> list[Item]:
+    def matching(self, place: bytes) -> list[Item]:
         """Return the items whose span contains the given index key, in their original order."""
         return self._items[bisect_right(self._bounds, place) - 1]

@@ -19,7 +19,7 @@ from zetcd.core.mvcc.lease_key import pack_lease
 from zetcd.core.mvcc.lease_keys import lease_slices
 from zetcd.core.mvcc.recent_changes import RecentChanges
 from zetcd.core.mvcc.record import lease_of, pack_header
-from zetcd.core.mvcc.responses import KeyList, ResponseRoom
+from zetcd.core.mvcc.responses import KeyList, ResponseCapacity
 from zetcd.core.mvcc.revision import (
     ENTRY_FLAGS,
     HAS_LEASE,
@@ -30,10 +30,10 @@ from zetcd.core.mvcc.revision import (
     pack_key,
     unpack_entry,
 )
-from zetcd.core.mvcc.slices import BYTES_PER_KEY, Slicer, live_slices, value_portions
+from zetcd.core.mvcc.slices import BYTES_PER_KEY, Slicer, live_slices, value_batches
 from zetcd.core.mvcc.state import StoreState
-from zetcd.core.mvcc.usage import Usage
-from zetcd.core.mvcc.view import Found, View
+from zetcd.core.mvcc.usage import UsageTracker
+from zetcd.core.mvcc.view import IndexHit, View
 from zetcd.messages.kv import DeleteRangeRequest, Event, EventType, KeyValue, PutRequest
 from zetcd.messages.node import RevisionEvents
 
@@ -63,7 +63,7 @@ class StoreWriter:
         "deletes",
         "detached",
         "events",
-        "room",
+        "response_capacity",
         "slicer",
         "state",
         "unlisted",
@@ -103,9 +103,9 @@ class StoreWriter:
         #: Tracks all work that scales with the contents of the store.
         self.slicer = slicer or Slicer()
         #: The remaining space for key-value pairs in responses.
-        self.room = ResponseRoom()
+        self.response_capacity = ResponseCapacity()
         #: Tracks usage against the key and byte limits. None if no such limits are configured.
-        self.usage: Usage | None = None
+        self.usage: UsageTracker | None = None
 
     @property
     def _lease_keys(self) -> WriteTable:
@@ -157,7 +157,7 @@ class StoreWriter:
                 self._detach(place, entry)
         if self.usage is not None:
             before = self.view.stored_bytes(entry) if entry is not None and version > 1 else 0
-            self.usage.note(key, before, len(key) + len(value))
+            self.usage.record(key, before, len(key) + len(value))
         header = pack_header(create_revision, version, lease, flags, len(key))
         self._append_record(pack_key(main, sub), header + key + value)
         self._add_entry(
@@ -165,7 +165,7 @@ class StoreWriter:
         )
         if lease:
             self._lease_keys.add(pack_lease(lease), place)
-            self._recent.attached(lease, 1)
+            self._recent.record_attached(lease, 1)
         self.events.append(
             Event(EventType.PUT, KeyValue(key, create_revision, main, version, value, lease))
         )
@@ -192,13 +192,13 @@ class StoreWriter:
         self.put(key, value, lease, entry=entry)
         if before is None:
             return None
-        self.slicer.worked(len(before.value) // BYTES_PER_KEY)
+        self.slicer.record_work(len(before.value) // BYTES_PER_KEY)
         if request.ignore_value:
             self._listable -= len(value) // _LISTED_BYTES_PER_EVENT
             if self._listable < 0:
                 self.events.pop()
                 self.unlisted += 1
-        is_wanted = request.prev_kv and self.room.take(response_bytes((before,)))
+        is_wanted = request.prev_kv and self.response_capacity.reserve(response_bytes((before,)))
         return before if is_wanted else None
 
     def execute_delete_range(self, request: DeleteRangeRequest) -> tuple[int, object]:
@@ -208,17 +208,17 @@ class StoreWriter:
             The number of keys deleted and, if ``prev_kv`` is set, their previous key-value pairs (see
             `KeyList.finished`).
         """
-        before = KeyList(self.room) if request.prev_kv else None
+        before = KeyList(self.response_capacity) if request.prev_kv else None
         count = 0
         for found in live_slices(self.view, request.key, request.range_end, self.slicer):
-            if before is not None and not self.room.is_exceeded:
-                for kvs in value_portions(self.view, found, self.slicer):
+            if before is not None and not self.response_capacity.is_exceeded:
+                for kvs in value_batches(self.view, found, self.slicer):
                     before.add(kvs)
             self.delete(found)
             count += len(found)
         return count, () if before is None else before.finished()
 
-    def delete(self, found: list[Found]) -> None:
+    def delete(self, found: list[IndexHit]) -> None:
         """Delete the given live keys in order."""
         main = self.state.current_revision + 1
         sub = len(self.events) + self.unlisted
@@ -227,7 +227,7 @@ class StoreWriter:
             if entry[ENTRY_FLAGS] & HAS_LEASE:
                 self._detach(place, entry)
             if self.usage is not None:
-                self.usage.note(key, self.view.stored_bytes(entry), 0)
+                self.usage.record(key, self.view.stored_bytes(entry), 0)
             self._append_record(
                 pack_key(main, sub), pack_header(0, 0, 0, TOMBSTONE, len(key)) + key
             )
@@ -257,7 +257,7 @@ class StoreWriter:
         """Delete all keys attached to a lease as part of the current revision, and return how many were deleted."""
         count = 0
         for keys in lease_slices(self.view, self._lease_keys, lease, self.slicer):
-            found: list[Found] = []
+            found: list[IndexHit] = []
             for key in keys:
                 entry = self.view.entry(key)
                 if entry is None:
@@ -275,7 +275,7 @@ class StoreWriter:
 
     def _add_entry(self, place: bytes, entry: bytes) -> None:
         self._index.add(place, entry)
-        self._recent.wrote(place, entry)
+        self._recent.record_write(place, entry)
 
     def _detach(self, place: bytes, entry: bytes) -> None:
         """Detach a key from its current lease."""
@@ -284,10 +284,10 @@ class StoreWriter:
             raise self._lease_keys.damaged(
                 "a key is attached to a lease but is missing from that lease's key list"
             )
-        self._recent.attached(lease, -1)
+        self._recent.record_attached(lease, -1)
         self.detached[lease] = None
 
 
 def keys_of_lease(view: View, places: list[bytes]) -> list[bytes]:
     """Convert index keys to full keys and return them in sorted order."""
-    return sorted(view.whole_key(place) for place in places)
+    return sorted(view.full_key(place) for place in places)

@@ -47,7 +47,7 @@ class TxnPath(NamedTuple):
     nested: tuple[TxnPath, ...] = ()
 
 
-def chosen(request: TxnRequest, path: TxnPath) -> tuple[RequestOp, ...]:
+def chosen_branch(request: TxnRequest, path: TxnPath) -> tuple[RequestOp, ...]:
     """Return the operations in the chosen branch."""
     return request.success if path.succeeded else request.failure
 
@@ -78,7 +78,7 @@ def check_path(view: View, request: TxnRequest, path: TxnPath, leases: Container
         Compacted, FutureRev: a range requests a revision that is not available.
     """
     nested = iter(path.nested)
-    for operation in chosen(request, path):
+    for operation in chosen_branch(request, path):
         if isinstance(operation, PutRequest):
             _check_kept_fields(view, operation)
             _check_lease(operation, leases)
@@ -117,7 +117,7 @@ def operations_of(request: TxnRequest, path: TxnPath) -> list[RequestOp]:
     """Return the operations in the chosen branch, in order, with nested transactions flattened."""
     operations: list[RequestOp] = []
     nested = iter(path.nested)
-    for operation in chosen(request, path):
+    for operation in chosen_branch(request, path):
         if isinstance(operation, TxnRequest):
             operations += operations_of(operation, next(nested))
         else:
@@ -152,8 +152,8 @@ def execute_path(
     """
     responses: list[ResponseOp] = []
     nested = iter(path.nested)
-    for operation in chosen(request, path):
-        writer.slicer.worked(1)
+    for operation in chosen_branch(request, path):
+        writer.slicer.record_work(1)
         if not wants_responses:
             _execute_silently(writer, operation, nested)
         else:
@@ -168,7 +168,9 @@ def _execute(writer: StoreWriter, operation: RequestOp, nested: Iterator[TxnPath
         return PutResponse(ResponseHeader(writer.revision, 0), before)
     if isinstance(operation, RangeRequest):
         header = ResponseHeader(writer.revision, 0)
-        return range_response(writer.view, operation, header, writer.slicer, writer.room)
+        return range_response(
+            writer.view, operation, header, writer.slicer, writer.response_capacity
+        )
     if isinstance(operation, DeleteRangeRequest):
         deleted, prev_kvs = writer.execute_delete_range(operation)
         response = DeleteRangeResponse(ResponseHeader(writer.revision, 0), deleted)

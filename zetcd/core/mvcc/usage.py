@@ -7,8 +7,8 @@ Only the latest value of each key counts toward a limit. History is excluded bec
 usage, but they compact at different times.
 
 Keys that already exist when a limit is set are counted in slices, one slice per log entry, so that counting a large
-prefix does not block other requests. `Use.place` tracks the progress of this scan, and is the same on all members at a
-given log index::
+prefix does not block other requests. `UsageCounter.resume_key` tracks the progress of this scan, and is the same on all
+members at a given log index::
 
     keys below /a/     /a/1   /a/2   /a/3   /a/4   /a/5
                        counted       ▲ place: later keys are counted when the scan reaches them
@@ -27,7 +27,7 @@ from zetcd.core.mvcc.interval import IntervalSet
 from zetcd.core.mvcc.revision import ENTRY_FLAGS, TOMBSTONE, entry_bound
 from zetcd.core.mvcc.slices import Slicer, live_slices
 from zetcd.core.mvcc.span_map import Span, SpanMap
-from zetcd.core.mvcc.view import Found, View
+from zetcd.core.mvcc.view import IndexHit, View
 from zetcd.errors import LimitReached
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
 from zetcd.messages.limits import Holder
@@ -45,7 +45,7 @@ def holder_text(holder: Holder) -> str:
     return f"for user {user}" if user else f"below {prefix.decode('utf-8', 'backslashreplace')}"
 
 
-class Use:
+class UsageCounter:
     """Tracks the number of keys and bytes in use under one limit, along with the maximums allowed."""
 
     __slots__ = (
@@ -53,7 +53,7 @@ class Use:
         "holder",
         "keys",
         "keys_max",
-        "place",
+        "resume_key",
         "skips_compacted",
         "spans",
         "stored_bytes",
@@ -66,7 +66,7 @@ class Use:
         *,
         keys: int = 0,
         stored_bytes: int = 0,
-        place: bytes | None = None,
+        resume_key: bytes | None = None,
         skips_compacted: bool = False,
     ) -> None:
         """Initialize the usage counts. ``place`` is the next index key to count, or None if counting is complete."""
@@ -78,7 +78,7 @@ class Use:
         self.bytes_max = 0
         self.keys = keys
         self.stored_bytes = stored_bytes
-        self.place = place
+        self.resume_key = resume_key
         #: Whether the initial usage count ignores compacted tombstones, which some members may already have removed.
         #: This is False only for prefix limits that were set under log version 1.
         self.skips_compacted = skips_compacted or bool(holder[0])
@@ -102,36 +102,36 @@ class Use:
         )
 
 
-class Usage:
+class UsageTracker:
     """Tracks and enforces a store's key and byte limits.
 
-    Invariant: a `Use` counts a live key if and only if the key is in one of its spans and the index key precedes
+    Invariant: a counter includes a live key if and only if the key is in one of its spans and the index key precedes
     ``place``.
     """
 
-    __slots__ = ("_by_span", "_uses", "changed_uses", "is_counting")
+    __slots__ = ("_by_span", "_counters", "changed_counters", "is_counting")
 
-    def __init__(self, uses: Iterable[Use] = ()) -> None:
-        self._uses = {each.holder: each for each in uses}
-        self._by_span = SpanMap([(span, use) for use in self.uses for span in use.spans])
+    def __init__(self, counters: Iterable[UsageCounter] = ()) -> None:
+        self._counters = {each.holder: each for each in counters}
+        self._by_span = SpanMap([(span, use) for use in self.counters for span in use.spans])
         #: Whether the initial count of existing keys is still in progress for any limit.
-        self.is_counting = any(each.place is not None for each in self._uses.values())
+        self.is_counting = any(each.resume_key is not None for each in self._counters.values())
         #: The usage counts that have unsaved changes.
-        self.changed_uses: dict[Holder, Use] = {}
+        self.changed_counters: dict[Holder, UsageCounter] = {}
 
     @property
-    def uses(self) -> list[Use]:
+    def counters(self) -> list[UsageCounter]:
         """The usage for each limit, sorted with prefix limits before user limits."""
-        return [self._uses[holder] for holder in sorted(self._uses)]
+        return [self._counters[holder] for holder in sorted(self._counters)]
 
-    def note(self, key: bytes, before: int, after: int) -> None:
+    def record(self, key: bytes, before: int, after: int) -> None:
         """Update the usage counts after a key-value pair changes size. A size of 0 means that the key is absent."""
         place = index_key(key)
-        for use in self._by_span.over(place):
-            if use.place is None or place < use.place:
+        for use in self._by_span.matching(place):
+            if use.resume_key is None or place < use.resume_key:
                 use.keys += (after > 0) - (before > 0)
                 use.stored_bytes += after - before
-                self.changed_uses[use.holder] = use
+                self.changed_counters[use.holder] = use
 
     def check(
         self,
@@ -148,7 +148,7 @@ class Usage:
         """
         growth: dict[Holder, tuple[int, int]] = {}
         for put in puts:
-            if uses := self._limiting(put.key, user):
+            if uses := self._limits_for(put.key, user):
                 entry = view.entry(put.key)
                 before = 0 if entry is None else view.stored_bytes(entry)
                 after = before if put.ignore_value else len(put.key) + len(put.value)
@@ -158,7 +158,7 @@ class Usage:
         if deletes:
             self._shrink(view, growth, deletes, user, slicer or Slicer())
         for holder, (keys, size) in growth.items():
-            self._uses[holder].check(keys, size)
+            self._counters[holder].check(keys, size)
 
     def _shrink(
         self,
@@ -175,12 +175,14 @@ class Usage:
         for start, end in deleted.ranges():
             for found in live_slices(view, start, end, slicer):
                 for key, entry in found:
-                    if uses := self._limiting(key, user):
+                    if uses := self._limits_for(key, user):
                         _grow(growth, uses, -1, -view.stored_bytes(entry))
 
-    def _limiting(self, key: bytes, user: str) -> list[Use]:
+    def _limits_for(self, key: bytes, user: str) -> list[UsageCounter]:
         """Return the limits that apply when ``user`` writes to ``key``."""
-        return [use for use in self._by_span.over(index_key(key)) if use.holder[0] in ("", user)]
+        return [
+            use for use in self._by_span.matching(index_key(key)) if use.holder[0] in ("", user)
+        ]
 
     def count_slice(
         self,
@@ -200,26 +202,30 @@ class Usage:
                 scanned, size = _count(view, uses, entries, keys_left, bytes_left)
                 keys_left -= scanned
                 bytes_left -= size
-                self.changed_uses.update({use.holder: use for use in uses})
-        self.is_counting = any(use.place is not None for use in self._uses.values())
+                self.changed_counters.update({use.holder: use for use in uses})
+        self.is_counting = any(use.resume_key is not None for use in self._counters.values())
 
-    def _scans(self) -> list[tuple[bytes, list[Use]]]:
+    def _scans(self) -> list[tuple[bytes, list[UsageCounter]]]:
         """Group the limits whose initial counts can share a scan, and return each group with its next index key."""
-        scans: dict[tuple[bytes, bool, tuple[Span, ...]], list[Use]] = {}
-        for use in self.uses:
-            if use.place is not None:
-                scans.setdefault((use.place, use.skips_compacted, tuple(use.spans)), []).append(use)
+        scans: dict[tuple[bytes, bool, tuple[Span, ...]], list[UsageCounter]] = {}
+        for use in self.counters:
+            if use.resume_key is not None:
+                scans.setdefault(
+                    (use.resume_key, use.skips_compacted, tuple(use.spans)), []
+                ).append(use)
         return [(scan[0], uses) for scan, uses in scans.items()]
 
 
-def _grow(growth: dict[Holder, tuple[int, int]], uses: list[Use], keys: int, size: int) -> None:
+def _grow(
+    growth: dict[Holder, tuple[int, int]], uses: list[UsageCounter], keys: int, size: int
+) -> None:
     for use in uses:
         known = growth.get(use.holder, (0, 0))
         growth[use.holder] = (known[0] + keys, known[1] + size)
 
 
 def _count(
-    view: View, uses: list[Use], entries: Iterator[Found], keys_max: int, bytes_max: int
+    view: View, uses: list[UsageCounter], entries: Iterator[IndexHit], keys_max: int, bytes_max: int
 ) -> tuple[int, int]:
     """Count ``entries`` toward ``uses``. Return the number of keys scanned and the total size of the live ones."""
     scanned = keys = size = 0
@@ -235,17 +241,17 @@ def _count(
     for use in uses:
         use.keys += keys
         use.stored_bytes += size
-        use.place = following
+        use.resume_key = following
     return scanned, size
 
 
-def _entries(view: View, use: Use, first: bytes, slicer: Slicer) -> Iterator[Found]:
+def _entries(view: View, use: UsageCounter, first: bytes, slicer: Slicer) -> Iterator[IndexHit]:
     """Yield the index keys that count toward a slice, with their newest entries, starting at ``first``."""
     compacted = entry_bound(max(view.state.compact_revision - 1, 0))
     for start, stop in use.spans:
         if stop is None or first < stop:
             for place, entry in view.index.scan(max(start, first), stop):
-                slicer.worked(1)
+                slicer.record_work(1)
                 if (
                     not use.skips_compacted
                     or entry < compacted

@@ -46,7 +46,7 @@ _COUNT_BATCH_KEYS: Final = 256
 _ENTRY_CREATED: Final = 12
 
 #: A live key and its index entry.
-Found: TypeAlias = tuple[bytes, bytes]
+IndexHit: TypeAlias = tuple[bytes, bytes]
 
 
 class View:
@@ -113,7 +113,7 @@ class View:
                 self.recent.verifies_others
                 and entry is not None
                 and place != self._verified
-                and not self.recent.remembers(place)
+                and not self.recent.is_cached(place)
             ):
                 self.verify(place, entry)
                 self._verified = place
@@ -145,7 +145,7 @@ class View:
 
     def live(
         self, key: bytes, range_end: bytes, revision: Revision | None = None
-    ) -> Iterator[Found]:
+    ) -> Iterator[IndexHit]:
         """Yield the live keys in ``[key, range_end)``, in key order.
 
         If ``revision`` is None, the current revision is used. A ``range_end`` of b"" selects a single key, and a zero
@@ -164,7 +164,7 @@ class View:
             return ordered
         return _within(ordered, key, None if stop is None else range_end)
 
-    def live_of(self, newest: list[Found], revision: Revision | None) -> list[Found]:
+    def live_of(self, newest: list[IndexHit], revision: Revision | None) -> list[IndexHit]:
         """Select the index keys that were live at ``revision``, and return them with their entries at that time."""
         bound = b"" if revision is None else entry_bound(revision)
         has_deleted = False
@@ -197,7 +197,7 @@ class View:
         if stop is not None and stop <= start:
             return 0, None
         blocks = self.blocks()
-        total, place, end = blocks.whole(start or FIRST, stop, revision)
+        total, place, end = blocks.sum_full_blocks(start or FIRST, stop, revision)
         while place is not None and keys_max > 0:
             keys = min(_COUNT_BATCH_KEYS, keys_max)
             counted, following = self._visit(place, end, revision, keys)
@@ -205,7 +205,7 @@ class View:
             keys_max -= keys
             if following is None and end != stop:
                 assert end is not None
-                counted, following, end = blocks.whole(end, stop, revision)
+                counted, following, end = blocks.sum_full_blocks(end, stop, revision)
                 total += counted
             place = following
         return total, place
@@ -226,7 +226,7 @@ class View:
         newest = islice(self.index.scan(place, end), keys)
         return sum(1 for _ in self._live_at(newest, revision)), following
 
-    def kvs(self, found: Sequence[Found], *, keys_only: bool = False) -> tuple[KeyValue, ...]:
+    def kvs(self, found: Sequence[IndexHit], *, keys_only: bool = False) -> tuple[KeyValue, ...]:
         """Return the key-value pairs for ``found``. If ``keys_only`` is set, the values are left empty."""
         if keys_only:
             return tuple([self._key_only(key, entry) for key, entry in found])
@@ -245,7 +245,7 @@ class View:
         """Return the combined size of the key and value that an index entry refers to."""
         return len(self.record(b"", entry)) - HEADER_BYTES
 
-    def whole_key(self, place: bytes) -> bytes:
+    def full_key(self, place: bytes) -> bytes:
         """Return the full key that corresponds to an index key."""
         if len(place) <= PLAIN_BYTES_MAX:
             return place
@@ -262,7 +262,7 @@ class View:
         self._check(key, entry, record)
         return record
 
-    def records(self, found: Sequence[Found], record_keys: Sequence[bytes]) -> list[bytes]:
+    def records(self, found: Sequence[IndexHit], record_keys: Sequence[bytes]) -> list[bytes]:
         """Read the records at ``record_keys`` and verify them against the index entries in ``found``."""
         records = self.rev.get_many(record_keys)
         for at, (key, entry) in enumerate(found):
@@ -291,7 +291,7 @@ class View:
         lease = lease_of(self.record(key, entry)) if flags & HAS_LEASE else 0
         return KeyValue(key, create_revision, MAIN_MAX - main, version, b"", lease)
 
-    def _live_at(self, newest: Iterator[Found], revision: Revision) -> Iterator[Found]:
+    def _live_at(self, newest: Iterator[IndexHit], revision: Revision) -> Iterator[IndexHit]:
         """Yield the index keys that were live at ``revision``, with their entries at that revision."""
         bound = entry_bound(revision)
         for place, entry in newest:
@@ -301,9 +301,9 @@ class View:
             if then is not None and not then[ENTRY_FLAGS] & TOMBSTONE:
                 yield place, then
 
-    def _ordered(self, found: Iterator[Found]) -> Iterator[Found]:
+    def _ordered(self, found: Iterator[IndexHit]) -> Iterator[IndexHit]:
         """Convert index keys to full keys, and sort each group of long keys that share a prefix."""
-        group: list[Found] = []
+        group: list[IndexHit] = []
         for item in found:
             place = item[0]
             if group and place[:PLAIN_BYTES_MAX] != group[0][0][:PLAIN_BYTES_MAX]:
@@ -324,7 +324,7 @@ def _key_value(key: bytes, head: tuple[int, ...], record: bytes) -> KeyValue:
     return KeyValue(key, create_revision, MAIN_MAX - main, version, value, lease)
 
 
-def _not_deleted(newest: Iterator[Found]) -> Iterator[Found]:
+def _not_deleted(newest: Iterator[IndexHit]) -> Iterator[IndexHit]:
     """Yield the index keys whose newest entry is not a tombstone.
 
     This function and `_within` avoid generator expressions, because mypyc would evaluate them eagerly into a list of
@@ -335,11 +335,11 @@ def _not_deleted(newest: Iterator[Found]) -> Iterator[Found]:
             yield item
 
 
-def _within(found: Iterator[Found], key: bytes, range_end: bytes | None) -> Iterator[Found]:
+def _within(found: Iterator[IndexHit], key: bytes, range_end: bytes | None) -> Iterator[IndexHit]:
     """Yield the keys that are in ``[key, range_end)``. If ``range_end`` is None, there is no upper bound."""
     for item in found:
         if item[0] >= key and (range_end is None or item[0] < range_end):
             yield item
 
 
-__all__ = ["Found", "View"]
+__all__ = ["IndexHit", "View"]

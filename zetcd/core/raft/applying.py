@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from zetcd.messages.storage import ApplyState, LogReadResp
 
 
-class Applying:
+class ApplyTracker:
     """Tracks the entries that have been sent to the apply actor but not yet reported as applied.
 
     Invariant: ``sizes`` is sorted by index, and ``bytes_total`` is the sum of its byte counts.
@@ -59,10 +59,10 @@ class Applying:
 
 def has_storage_apply(r: Raft) -> bool:
     """Return whether `take_storage_apply` has any work to do."""
-    return r.applying.snapshot_to_load is not None or _may_hand_out(r)
+    return r.applying.snapshot_to_load is not None or _can_send_entries(r)
 
 
-def _may_hand_out(r: Raft) -> bool:
+def _can_send_entries(r: Raft) -> bool:
     """Return whether the next committed entries are ready to be sent to the apply actor or read from disk."""
     log = r.log
     if log.applying >= log.committed or r.applying.bytes_total >= r.options.applying_bytes_max:
@@ -74,7 +74,7 @@ def _may_hand_out(r: Raft) -> bool:
 def take_storage_apply(r: Raft) -> tuple[StorageApply | None, SnapshotMetadata | None]:
     """Return the next entries for the apply actor, along with any snapshot that it must load first."""
     snapshot, r.applying.snapshot_to_load = r.applying.snapshot_to_load, None
-    if not _may_hand_out(r):
+    if not _can_send_entries(r):
         return None, snapshot
     entries = _next_entries(r)
     if not entries:
@@ -98,12 +98,12 @@ def _next_entries(r: Raft) -> Sequence[LogEntry]:
     """Return the next entries to apply, from memory or disk. The result is empty while a disk read is pending."""
     log = r.log
     low = log.applying + 1
-    answer, r.applying.read = r.applying.read, None
+    response, r.applying.read = r.applying.read, None
     if low >= log.tail.first_index:
         held = log.tail.slice(low, log.committed + 1)
         return limit_bytes(held, r.options.apply_bytes_max)
-    if answer is not None and answer.low == low:
-        return answer.entries
+    if response is not None and response.low == low:
+        return response.entries
     r.applying.read_low = low
     high = min(log.committed + 1, log.tail.first_index)
     r.log_reads.append(LogRead(0, low, high, r.options.apply_bytes_max))
@@ -119,11 +119,11 @@ def handle_log_read(r: Raft, response: LogReadResp) -> None:
     entries = response.entries
     is_wanted = bool(entries) and response.low == log.applying + 1
     # Committed entries are never replaced, so these checks fail only if the wal actor read the wrong entries.
-    if is_wanted and entries[-1].index <= log.committed and log.agrees_with(entries):
+    if is_wanted and entries[-1].index <= log.committed and log.contains_entries(entries):
         r.applying.read = response
 
 
-def note_applied(r: Raft, index: Index) -> None:
+def record_applied(r: Raft, index: Index) -> None:
     """Record that the apply actor has reached ``index``."""
     log = r.log
     if index <= log.applied:
@@ -155,7 +155,7 @@ def resume(r: Raft, state: ApplyState) -> None:
     if state.applied_index < log.snapshot_index:
         # The store needs entries that have been compacted out of the log, so the store must load a snapshot.
         assert r.snapshot is not None, "the log was compacted, but there is no snapshot"
-        refill.load_or_ask(r, r.snapshot, state.missing_index)
+        refill.load_or_request(r, r.snapshot, state.missing_index)
     elif state.applied_index > max(handed, r.conf_index):
         # The store was loaded from a newer checkpoint. Adopt the checkpoint's membership, because the changes leading
         # up to it will never be applied individually.

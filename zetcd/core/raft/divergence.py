@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from zetcd.messages.raft import FOUNDING_TERM, Divergence, TermStart
+from zetcd.messages.raft import BOOTSTRAP_TERM, Divergence, TermStart
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -34,7 +34,7 @@ def contradicts(r: Raft, index: Index, term: Term) -> bool:
     """Return whether an entry with this ``index`` and ``term`` conflicts with the local committed entries."""
     log = r.log
     newest = log.term_at(log.committed) or 0
-    if newest <= FOUNDING_TERM:
+    if newest <= BOOTSTRAP_TERM:
         # The log contains only the bootstrap member list. That list is not user data, and it may be outdated.
         return False
     if index > log.committed:
@@ -60,8 +60,8 @@ def check_offer(r: Raft, m: InstallSnapshot) -> None:
     """Mark this member as diverged if the offered snapshot conflicts with the local committed entries."""
     if contradicts(r, m.snapshot.index, m.snapshot.term):
         diverge(r, m.sender, m.snapshot.index)
-    elif m.known is not None:
-        check_terms(r, m.sender, m.known.terms, m.snapshot.index)
+    elif m.known_logs is not None:
+        check_terms(r, m.sender, m.known_logs.terms, m.snapshot.index)
 
 
 def check_terms(r: Raft, leader: NodeID, starts: Sequence[TermStart], commit: Index) -> None:
@@ -69,7 +69,7 @@ def check_terms(r: Raft, leader: NodeID, starts: Sequence[TermStart], commit: In
 
     ``commit`` is the leader's commit index.
     """
-    own = {each.term: each for each in r.histories.state.known.terms}
+    own = {each.term: each for each in r.histories.state.known_logs.terms}
     for start in starts:
         has_two_leaders = own.get(start.term, start) != start
         if has_two_leaders or (start.index <= commit and contradicts(r, start.index, start.term)):
@@ -80,7 +80,7 @@ def check_terms(r: Raft, leader: NodeID, starts: Sequence[TermStart], commit: In
 def diverge(r: Raft, leader: NodeID, index: Index) -> None:
     """Stop participating in consensus because the leader's log differs at or before ``index``."""
     committed = r.log.committed
-    r.say(f"has committed other entries than {leader:x}")
+    r.trace_event(f"has committed other entries than {leader:x}")
     found = Divergence(leader, min(index, committed), committed)
     r.histories.state = replace(r.histories.state, divergence=found)
     r.become_follower(r.term, 0)
@@ -90,7 +90,7 @@ def diverge(r: Raft, leader: NodeID, index: Index) -> None:
 
 def term_starts(r: Raft) -> tuple[TermStart, ...]:
     """Return the `TermStart` records for recent terms. On the leader, this includes the current term."""
-    stored = r.histories.state.known.terms
+    stored = r.histories.state.known_logs.terms
     own = r.term_start
     return stored if own is None or own in stored else (*stored, own)
 
@@ -98,10 +98,10 @@ def term_starts(r: Raft) -> tuple[TermStart, ...]:
 def store_terms(r: Raft, starts: Sequence[TermStart], commit: Index) -> None:
     """Store the leader's `TermStart` records up to ``commit``. The two logs must match up to that index."""
     state = r.histories.state
-    stored = state.known.terms
+    stored = state.known_logs.terms
     committed = [each for each in starts if each.index <= commit]
     if r.histories.stamp and any(each not in stored for each in committed):
         by_term = {each.term: each for each in (*stored, *committed)}
         terms = tuple([by_term[term] for term in sorted(by_term)[-_TERMS_MAX:]])
         if terms != stored:
-            r.histories.state = replace(state, known=replace(state.known, terms=terms))
+            r.histories.state = replace(state, known_logs=replace(state.known_logs, terms=terms))

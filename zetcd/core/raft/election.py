@@ -44,7 +44,7 @@ def may_campaign(r: Raft) -> bool:
     return (
         r.role is not Role.LEADER
         and r.is_voter
-        and not r.life.is_mute
+        and not r.log_identity.is_recovering
         and r.histories.state.divergence is None
         # A member that has just installed a snapshot must wait until the snapshot is durable.
         and r.persistence.snapshot_index == 0
@@ -63,7 +63,7 @@ def awaits_own_vote(r: Raft) -> bool:
     return r.role is Role.CANDIDATE and r.node_id not in r.votes
 
 
-def _own_vote_is_durable(r: Raft) -> None:
+def _on_own_vote_durable(r: Raft) -> None:
     """Extend the election timeout by the time that it took to persist this candidate's own vote.
 
     The other voters' disks may be as slow as this member's. If the timeout expired before those voters could persist
@@ -74,7 +74,7 @@ def _own_vote_is_durable(r: Raft) -> None:
     r.election_elapsed = -r.election_elapsed
 
 
-def _leave_to_better_log(r: Raft) -> None:
+def _delay_campaign(r: Raft) -> None:
     """Delay the next campaign by one election timeout, because another member's log is more up to date.
 
     If this member campaigned first, it would vote for itself, although the member with the more up-to-date log may need
@@ -89,19 +89,19 @@ def _leave_to_better_log(r: Raft) -> None:
     is why Raft §5.2 does not rank candidates.
     """
     if r.leader == 0:
-        r.deference = r.options.election_ticks
+        r.extra_election_ticks = r.options.election_ticks
 
 
 def campaign_by_timeout(r: Raft) -> None:
     """Start an election after the election timeout has expired with no message from a leader (Raft §5.2)."""
     if not may_campaign(r):
         return
-    if r.is_alone and _commit_own_change(r):
+    if r.is_sole_voter and _commit_own_change(r):
         return
     if r.options.pre_vote:
-        _ask_for_pre_votes(r)
+        _request_pre_votes(r)
     else:
-        _ask_for_votes(r, is_transfer=False)
+        _request_votes(r, is_transfer=False)
 
 
 def _commit_own_change(r: Raft) -> bool:
@@ -116,30 +116,38 @@ def _commit_own_change(r: Raft) -> bool:
     return bool(changes) and changes[0].index <= r.log.durable and r.log.commit_to(changes[0].index)
 
 
-def _ask_for_pre_votes(r: Raft) -> None:
+def _request_pre_votes(r: Raft) -> None:
     """Request pre-votes to check whether this member could win, without incrementing the term (thesis §9.6)."""
     r.become_pre_candidate()
-    log, known = r.log, old_logs.known(r)
+    log, known = r.log, old_logs.known_logs(r)
     for voter in r.conf.voters:
         if voter != r.node_id:
             r.messages.append(
-                PreVote(r.node_id, voter, r.term + 1, log.last_index, log.last_term, known=known)
+                PreVote(
+                    r.node_id, voter, r.term + 1, log.last_index, log.last_term, known_logs=known
+                )
             )
     # This member's own pre-vote does not have to be persisted, so count it immediately.
     _count_pre_vote(r, r.node_id, is_granted=True)
 
 
-def _ask_for_votes(r: Raft, *, is_transfer: bool) -> None:
+def _request_votes(r: Raft, *, is_transfer: bool) -> None:
     """Increment the term, become a candidate and request votes (Raft §5.2)."""
     r.become_candidate()
     # Wait until the term and vote are durable before counting this member's own vote or sending any requests. See
     # `persistence`, rules 1 and 2.
     persistence.send_when_durable(r, VoteResp(r.node_id, r.node_id, r.term))
-    log, known = r.log, old_logs.known(r)
+    log, known = r.log, old_logs.known_logs(r)
     for voter in r.conf.voters:
         if voter != r.node_id:
             request = Vote(
-                r.node_id, voter, r.term, log.last_index, log.last_term, is_transfer, known=known
+                r.node_id,
+                voter,
+                r.term,
+                log.last_index,
+                log.last_term,
+                is_transfer,
+                known_logs=known,
             )
             persistence.send_when_durable(r, request)
 
@@ -163,17 +171,17 @@ def is_protected_by_lease(r: Raft, m: Vote | PreVote) -> bool:
 
 def handle_vote(r: Raft, m: Vote) -> None:
     """Grant or reject a vote request. A member votes for at most one candidate per term (Raft §5.2, §5.4.1)."""
-    if not old_logs.hears_candidate(r, m):
+    if not old_logs.accepts_candidate(r, m):
         return
     # Learners also respond to vote requests, because a learner may not know yet that it has been promoted.
     is_free = r.vote == m.sender or (r.vote == 0 and r.leader == 0)
     is_up_to_date = r.log.is_up_to_date(m.last_index, m.last_term)
-    if is_free and is_up_to_date and not r.life.is_mute:
+    if is_free and is_up_to_date and not r.log_identity.is_recovering:
         r.vote = m.sender
         r.election_elapsed = 0
         persistence.send_when_durable(r, VoteResp(r.node_id, m.sender, r.term))
     else:
-        persistence.send_answer(r, refuse_vote(r, m))
+        persistence.send_response(r, refuse_vote(r, m))
 
 
 def refuse_vote(r: Raft, m: Vote) -> VoteResp:
@@ -183,32 +191,40 @@ def refuse_vote(r: Raft, m: Vote) -> VoteResp:
     first.
     """
     if (m.last_term, m.last_index) > (r.log.last_term, r.log.last_index):
-        _leave_to_better_log(r)
-    return VoteResp(r.node_id, m.sender, r.term, True, *_committed(r), r.life.is_mute)
+        _delay_campaign(r)
+    return VoteResp(
+        r.node_id, m.sender, r.term, True, *_last_committed(r), r.log_identity.is_recovering
+    )
 
 
 def handle_pre_vote(r: Raft, m: PreVote) -> None:
     """Tell a pre-candidate whether it would receive this member's vote, without casting it (thesis §9.6)."""
-    if not old_logs.hears_candidate(r, m):
+    if not old_logs.accepts_candidate(r, m):
         return
     is_free = m.term > r.term or r.vote == m.sender or (r.vote == 0 and r.leader == 0)
-    if is_free and not r.life.is_mute and r.log.is_up_to_date(m.last_index, m.last_term):
+    if (
+        is_free
+        and not r.log_identity.is_recovering
+        and r.log.is_up_to_date(m.last_index, m.last_term)
+    ):
         r.messages.append(PreVoteResp(r.node_id, m.sender, m.term))
     else:
-        persistence.send_answer(r, refuse_pre_vote(r, m))
+        persistence.send_response(r, refuse_pre_vote(r, m))
 
 
 def refuse_pre_vote(r: Raft, m: PreVote) -> PreVoteResp:
     """Build a rejection for a pre-vote request."""
     term = r.term
-    if r.life.is_mute:
+    if r.log_identity.is_recovering:
         # A recovering member's term may be behind. Respond with the candidate's term so that the response is not
         # ignored.
         term = max(term, m.term - 1)
-    return PreVoteResp(r.node_id, m.sender, term, True, *_committed(r), r.life.is_mute)
+    return PreVoteResp(
+        r.node_id, m.sender, term, True, *_last_committed(r), r.log_identity.is_recovering
+    )
 
 
-def _committed(r: Raft) -> tuple[Index, Term]:
+def _last_committed(r: Raft) -> tuple[Index, Term]:
     """Return the index and term of the last entry known to be committed, to include in a vote rejection."""
     index = r.log.committed
     return index, r.log.term_at(index) or 0
@@ -228,7 +244,7 @@ def _learn_commit(r: Raft, m: PreVoteResp | VoteResp) -> None:
         # Back off only after a real vote. A pre-candidate does not increment the term, so it cannot block other
         # members.
         if isinstance(m, VoteResp):
-            _leave_to_better_log(r)
+            _delay_campaign(r)
         return
     log.commit_to(m.commit)
     if r.role is not Role.FOLLOWER and membership.has_unapplied_change(r):
@@ -241,7 +257,7 @@ def handle_pre_vote_resp(r: Raft, m: PreVoteResp) -> None:
     _learn_commit(r, m)
     if r.role is not Role.PRE_CANDIDATE:
         return
-    _note_recovering(r, m)
+    _record_recovering_voter(r, m)
     # Ignore responses from an earlier pre-vote round.
     if m.rejected or m.term == r.term + 1:
         _count_pre_vote(r, m.sender, is_granted=not m.rejected)
@@ -252,7 +268,7 @@ def _count_pre_vote(r: Raft, voter: NodeID, *, is_granted: bool) -> None:
     r.votes.setdefault(voter, is_granted)
     result = _result(r)
     if result is VoteResult.WON:
-        _ask_for_votes(r, is_transfer=False)
+        _request_votes(r, is_transfer=False)
     elif result is VoteResult.LOST:
         r.become_follower(r.term, 0)
 
@@ -263,44 +279,46 @@ def handle_vote_resp(r: Raft, m: VoteResp) -> None:
     if r.role is not Role.CANDIDATE:
         return
     if m.sender == r.node_id:
-        _own_vote_is_durable(r)
-    _note_recovering(r, m)
+        _on_own_vote_durable(r)
+    _record_recovering_voter(r, m)
     r.votes.setdefault(m.sender, not m.rejected)
     result = _result(r)
     if result is VoteResult.WON:
-        _lead(r)
+        _become_leader(r)
     elif result is VoteResult.LOST:
         r.become_follower(r.term, 0)
 
 
-def _note_recovering(r: Raft, m: PreVoteResp | VoteResp) -> None:
+def _record_recovering_voter(r: Raft, m: PreVoteResp | VoteResp) -> None:
     """Remember the voter if it rejected the request because it is still recovering."""
-    if m.is_mute:
-        r.answers.recovering_voter = m.sender
+    if m.is_recovering:
+        r.recovery_responses.recovering_voter = m.sender
 
 
 def _result(r: Raft) -> VoteResult:
     """Return the election result based on the votes received so far."""
-    if r.answers.recovering_voter and recovery.may_lead_alone(r):
+    if r.recovery_responses.recovering_voter and recovery.may_lead_alone(r):
         # The other voter's response may arrive before this member's own vote has been persisted.
         return VoteResult.WON if r.votes.get(r.node_id) else VoteResult.PENDING
     result = quorum.vote_result(r.conf.voters, r.votes)
     if result is VoteResult.WON:
         # If a pending removal would leave two voters, require votes from both. Otherwise, a voter that did not vote
         # might already know that the removal is committed, and could later win the same term on its own.
-        pair = membership.future_pair(r)
-        if any(not r.votes.get(each) and each != r.answers.recovering_voter for each in pair):
+        pair = membership.remaining_voter_pair(r)
+        if any(
+            not r.votes.get(each) and each != r.recovery_responses.recovering_voter for each in pair
+        ):
             return VoteResult.PENDING
     return result
 
 
-def _lead(r: Raft) -> None:
+def _become_leader(r: Raft) -> None:
     """Become leader and append an empty entry in order to commit all earlier entries (Raft §5.4.2, §8)."""
     r.become_leader()
     r.open_changes = [entry.index for entry in membership.uncommitted_changes(r)]
     # Delay automatic leadership transfers for one election timeout, so that every peer can first report whether it is
     # fit to lead.
-    r.fitness.next_try = r.fitness.now + r.options.election_ticks
+    r.fitness.next_transfer_at = r.fitness.now + r.options.election_ticks
     r.fitness.probe_index = 0
     proposal.append_entries(r, ((EntryType.NORMAL, b""),))
     r.term_start = TermStart(r.term, r.log.last_index, r.options.history_id)
@@ -319,22 +337,22 @@ def tick_leader_period(r: Raft) -> None:
     The leader checks that it still has a quorum, resends snapshot offers, and aborts any unfinished leadership
     transfer.
     """
-    replication.offer_snapshots_again(r)
+    replication.resend_snapshot_offers(r)
     refill.offer(r)
-    log_hold.review(r)
+    log_hold.review_holds(r)
     old_logs.record_acknowledged(r)
-    if r.options.check_quorum and not _hears_quorum(r):
+    if r.options.check_quorum and not _is_quorum_active(r):
         # Step down, because a "no leader" error is more useful to clients than a leader that cannot commit (thesis
         # §6.2).
-        r.say("hears no quorum")
+        r.trace_event("hears no quorum")
         r.become_follower(r.term, 0)
         return
     if r.transferee:
-        r.say(f"gave up the transfer to {r.transferee:x}")
+        r.trace_event(f"gave up the transfer to {r.transferee:x}")
         r.transferee = 0
 
 
-def _hears_quorum(r: Raft) -> bool:
+def _is_quorum_active(r: Raft) -> bool:
     """Return whether a quorum of voters has responded since the last call.
 
     If a recovering voter has responded, a majority of the other voters is sufficient, because that majority can admit
@@ -372,7 +390,7 @@ def _start_transfer(r: Raft, target: NodeID, *, is_chosen: bool = False) -> None
     progress = r.progress.get(target)
     if progress is None or progress.is_learner or target == r.transferee:
         return
-    r.say(f"hands over to {target:x}")
+    r.trace_event(f"hands over to {target:x}")
     r.transferee = target
     r.preference.is_transferee_chosen = is_chosen
     # Allow one full election timeout for the transfer to complete.
@@ -392,7 +410,7 @@ def _best_successor(r: Raft) -> NodeID:
     return -max(candidates)[3] if candidates else 0
 
 
-def hand_over_if_due(r: Raft) -> None:
+def transfer_if_due(r: Raft) -> None:
     """Transfer leadership if this member is unfit to lead or an eligible voter has a higher priority.
 
     See `fitness` and `priority`.
@@ -411,23 +429,23 @@ def hand_over_if_due(r: Raft) -> None:
     if not _has_majority_synced(r):
         return
     if not is_committed:
-        if sync_probe.is_own_disk_silent(r):
+        if sync_probe.is_own_disk_stalled(r):
             # A transfer cannot finish without this member's disk, but the others can hold an election.
-            r.say("cannot commit, and leaves the election to the others")
+            r.trace_event("cannot commit, and leaves the election to the others")
             r.become_follower(r.term, 0)
         return
     if fitness.may_keep_leading(r):
         if not priority.outranks(r, r.progress[target]):
             # The probe has committed, so this member's disk is slow rather than stalled.
-            r.fitness.next_try = r.fitness.now + r.options.election_ticks
+            r.fitness.next_transfer_at = r.fitness.now + r.options.election_ticks
             return
-        r.say(
+        r.trace_event(
             f"has priority {r.options.priority}, and {target:x} has {r.progress[target].priority}"
         )
-        priority.note_transfer(r, target)
+        priority.record_transfer(r, target)
     else:
-        r.say("is not fit to lead")
-    r.fitness.next_try = r.fitness.now + 2 * r.options.election_ticks
+        r.trace_event("is not fit to lead")
+    r.fitness.next_transfer_at = r.fitness.now + 2 * r.options.election_ticks
     # A transfer to a peer that cannot catch up would only block proposals.
     if not (fitness.is_storage_stalled(r) and sync_probe.needs_leader_disk(r, r.progress[target])):
         _start_transfer(r, target)
@@ -439,7 +457,7 @@ def _should_resign(r: Raft) -> bool:
 
 def _due_successor(r: Raft) -> NodeID:
     """Return the voter to which leadership should be transferred now, or 0 if there is none."""
-    if r.transferee or r.fitness.now < r.fitness.next_try:
+    if r.transferee or r.fitness.now < r.fitness.next_transfer_at:
         return 0
     target = _best_successor(r)
     if not target or not r.progress[target].is_fit:
@@ -459,7 +477,7 @@ def _has_majority_synced(r: Raft) -> bool:
     if own.now - own.probed_at > r.options.unstable_ticks_max:
         # The probe was slow, so the other members' disks may also have stalled and then recovered. Postpone the
         # transfer in case this leader's disk recovers too.
-        own.next_try = own.now + 2 * r.options.election_ticks
+        own.next_transfer_at = own.now + 2 * r.options.election_ticks
         return False
     return True
 
@@ -467,6 +485,6 @@ def _has_majority_synced(r: Raft) -> bool:
 def handle_timeout_now(r: Raft, m: TimeoutNow) -> None:
     """Start an election immediately at the leader's request (thesis §3.10)."""
     if r.role is Role.FOLLOWER and m.sender != r.node_id and may_campaign(r):
-        _ask_for_votes(r, is_transfer=True)
+        _request_votes(r, is_transfer=True)
         if m.is_chosen:
-            priority.note_chosen(r)
+            priority.record_chosen(r)

@@ -5,7 +5,7 @@ commit entries through its followers. However, its clients receive no responses,
 memory without limit. A member that is unfit to lead therefore behaves as follows:
 
 * As leader, it transfers leadership if another voter is fit to lead and a majority of voters have working disks
-  (`election.hand_over_if_due`). If that majority cannot commit without this member's disk, it steps down instead.
+  (`election.transfer_if_due`). If that majority cannot commit without this member's disk, it steps down instead.
 * As a follower, it skips its first few campaigns so that another member can win.
 * In every heartbeat response, it reports that it is unfit to lead, so that leadership is not transferred to it.
 
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 #: leadership from flapping when a disk stalls intermittently.
 _RECOVERY_FACTOR: Final = 3
 #: A member that is unfit to lead does not campaign for this many election timeouts, so that another member can win.
-_HELD_BACK_MAX: Final = 2
+_SKIPPED_CAMPAIGNS_MAX: Final = 2
 
 
 class Fitness:
@@ -51,15 +51,15 @@ class Fitness:
 
     __slots__ = (
         "announced_index",
+        "are_actors_responsive",
         "confirmed_at",
         "confirmed_count",
-        "held_back",
-        "is_able",
         "lagging_ticks",
-        "next_try",
+        "next_transfer_at",
         "now",
         "probe_index",
         "probed_at",
+        "skipped_campaigns",
         "unfit_until",
         "was_write_slow",
         "writes",
@@ -69,7 +69,7 @@ class Fitness:
         #: Number of ticks since startup.
         self.now: Ticks = 0
         #: Whether the node's other actors are responsive.
-        self.is_able = True
+        self.are_actors_responsive = True
         #: The pending writes, as (write number, tick when sent to the wal actor) pairs. At most one pair is stored per
         #: tick.
         self.writes: deque[tuple[int, Ticks]] = deque()
@@ -85,7 +85,7 @@ class Fitness:
         #: Number of ticks for which the backlog of unapplied entries has exceeded its limit.
         self.lagging_ticks: Ticks = 0
         #: The earliest tick at which a leader may try to transfer leadership.
-        self.next_try: Ticks = 0
+        self.next_transfer_at: Ticks = 0
         #: Index of the empty entry that must commit before a leadership transfer, or 0 if there is none.
         self.probe_index: Index = 0
         #: The tick at which the entry at ``probe_index`` was appended.
@@ -93,7 +93,7 @@ class Fitness:
         #: On a follower, the latest probe of the current leader for which it has tested its disk (`sync_probe`).
         self.announced_index: Index = 0
         #: Number of campaigns that this member has skipped since it last heard from a leader.
-        self.held_back = 0
+        self.skipped_campaigns = 0
 
     def check(self) -> None:
         """Assert the invariants."""
@@ -108,8 +108,8 @@ def tick(r: Raft) -> None:
     fitness, disk = r.fitness, r.persistence
     fitness.now += 1
     writes = fitness.writes
-    if disk.handed_count > (writes[-1][0] if writes else disk.confirmed_count):
-        writes.append((disk.handed_count, fitness.now))
+    if disk.submitted_count > (writes[-1][0] if writes else disk.confirmed_count):
+        writes.append((disk.submitted_count, fitness.now))
     if disk.confirmed_count != fitness.confirmed_count:
         fitness.confirmed_count = disk.confirmed_count
         fitness.confirmed_at = fitness.now
@@ -136,7 +136,7 @@ def is_storage_stalled(r: Raft) -> bool:
     options, disk = r.options, r.persistence
     return (
         r.log.unstable_bytes > options.unstable_bytes_max
-        or disk.handed_count - disk.confirmed_count > options.unstable_writes_max
+        or disk.submitted_count - disk.confirmed_count > options.unstable_writes_max
         or unstable_ticks(r) > options.unstable_ticks_max
     )
 
@@ -154,8 +154,8 @@ def may_keep_leading(r: Raft) -> bool:
 def _is_fit_apart_from_disk(r: Raft) -> bool:
     fitness = r.fitness
     return (
-        fitness.is_able
-        and not r.life.is_mute
+        fitness.are_actors_responsive
+        and not r.log_identity.is_recovering
         and not r.applying.wanted_snapshot
         and fitness.lagging_ticks < r.options.election_ticks
     )
@@ -169,15 +169,15 @@ def reason(r: Raft) -> str:
         return "too many log writes are waiting for the disk"
     if r.fitness.lagging_ticks >= r.options.election_ticks:
         return "too many entries are waiting to be applied"
-    if r.life.is_mute:
+    if r.log_identity.is_recovering:
         return "it has a new log and is waiting to be admitted by the other members"
     return ""
 
 
-def holds_back(r: Raft) -> bool:
+def should_skip_campaign(r: Raft) -> bool:
     """Return whether to skip this campaign because the member is unfit to lead. Call this once per election timeout."""
-    if is_fit(r) or r.is_alone or r.fitness.held_back >= _HELD_BACK_MAX:
+    if is_fit(r) or r.is_sole_voter or r.fitness.skipped_campaigns >= _SKIPPED_CAMPAIGNS_MAX:
         return False
-    r.fitness.held_back += 1
-    r.say("is not fit to lead, and leaves the election to the others")
+    r.fitness.skipped_campaigns += 1
+    r.trace_event("is not fit to lead, and leaves the election to the others")
     return True

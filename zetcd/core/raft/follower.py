@@ -36,18 +36,18 @@ def _acknowledge_leader(r: Raft, m: Append | Heartbeat | InstallSnapshot) -> Non
     r.election_elapsed = 0
 
 
-def _take_known(r: Raft, leader: NodeID, known: KnownLogs, commit: Index) -> bool:
+def _merge_known_logs(r: Raft, leader: NodeID, known: KnownLogs, commit: Index) -> bool:
     """Merge the leader's `KnownLogs` record, and return False if it shows that this member has diverged."""
     divergence.check_terms(r, leader, known.terms, commit)
     if r.histories.state.divergence is not None:
         return False
-    old_logs.learn(r, known)
+    old_logs.merge_known_logs(r, known)
     return True
 
 
 def handle_append(r: Raft, m: Append) -> None:
     """Append the leader's entries, or reject them with a hint about where the logs may match (Raft §5.3)."""
-    if m.known is not None and not _take_known(r, m.sender, m.known, m.commit):
+    if m.known_logs is not None and not _merge_known_logs(r, m.sender, m.known_logs, m.commit):
         return
     _acknowledge_leader(r, m)
     log = r.log
@@ -73,7 +73,7 @@ def handle_append(r: Raft, m: Append) -> None:
             r.node_id, m.sender, r.term, m.prev_index, rejected=True,
             hint_index=hint_index, hint_term=hint_term,
         )  # fmt: skip
-        persistence.send_answer(r, refusal)
+        persistence.send_response(r, refusal)
         return
     # Commit only up to last_new, because later entries in this log may differ from the leader's.
     log.commit_to(min(m.commit, last_new))
@@ -87,35 +87,35 @@ def _accept(r: Raft, m: Append, index: Index) -> None:
     A recovering member does not acknowledge entries, because its acknowledgments would count toward the quorum. It
     reports its progress in `HeartbeatResp` instead.
     """
-    index = max(index, r.answers.admitted_index)
-    if not m.is_news and not r.life.is_mute:
+    index = max(index, r.recovery_responses.admitted_index)
+    if not m.is_commit_update and not r.log_identity.is_recovering:
         persistence.send_accepted(r, AppendResp(r.node_id, m.sender, r.term, index))
 
 
 def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
     """Handle the leader's heartbeat, and respond without waiting for the disk."""
-    if m.known is not None and not _take_known(r, m.sender, m.known, m.commit):
+    if m.known_logs is not None and not _merge_known_logs(r, m.sender, m.known_logs, m.commit):
         return
     _acknowledge_leader(r, m)
-    if m.admitted_life:
+    if m.admitted_log_id:
         recovery.handle_admission(r, m)
-    if m.commit > r.log.last_index and not r.life.is_mute:
-        old_logs.note_lost_entries(r, m.commit)
-    if r.life.is_mute:
+    if m.commit > r.log.last_index and not r.log_identity.is_recovering:
+        old_logs.record_lost_entries(r, m.commit)
+    if r.log_identity.is_recovering:
         # Ignore the heartbeat's commit index, because it is based on the log that this member lost. An `Append` will
         # provide the correct one.
-        _answer_mutely(r, m)
+        _respond_while_recovering(r, m)
         return
     r.log.commit_to(m.commit)
-    r.read_only.has_heard_leader = True
-    if m.known is not None:
-        divergence.store_terms(r, m.known.terms, m.commit)
+    r.read_only.has_leader_contact = True
+    if m.known_logs is not None:
+        divergence.store_terms(r, m.known_logs.terms, m.commit)
     # Report the last matching index even if it is not durable yet. Otherwise, a new leader would stop sending entries
     # until the earlier ones were synced and acknowledged.
     agreed_index = r.log.agreed if r.log.agreed > r.log.durable else 0
     log_id = 0
-    if recovery.is_taken_for_recovering(r, m):
-        agreed_index, log_id = recovery.agreed_index(r), r.life.id
+    if recovery.is_treated_as_recovering(r, m):
+        agreed_index, log_id = recovery.agreed_index(r), r.log_identity.id
     is_sync_pending = sync_probe.is_sync_pending(r, m.probe_index)
     r.messages.append(
         HeartbeatResp(
@@ -123,11 +123,11 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
             m.sender,
             r.term,
             m.read_context,
-            r.is_awaited,
+            r.wants_commit_updates,
             fitness.is_fit(r),
             agreed_index,
             log_id,
-            priority=priority.offered(r),
+            priority=priority.advertised(r),
             wanted_snapshot=r.applying.wanted_snapshot,
             has_backlog=is_sync_pending or fitness.unstable_ticks(r) > r.options.heartbeat_ticks,
             probe_index=m.probe_index,
@@ -135,22 +135,22 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
     )
 
 
-def _answer_mutely(r: Raft, m: Heartbeat) -> None:
+def _respond_while_recovering(r: Raft, m: Heartbeat) -> None:
     """Respond to a heartbeat while recovering, reporting progress without confirming any reads."""
     if not m.admits_logs and not recovery.follow_without_admission(r, m):
         return
-    answer = HeartbeatResp(
+    response = HeartbeatResp(
         r.node_id,
         m.sender,
         r.term,
         0,
-        r.is_awaited,
+        r.wants_commit_updates,
         False,
         recovery.agreed_index(r),
-        r.life.id,
+        r.log_identity.id,
         wanted_snapshot=r.applying.wanted_snapshot,
     )
-    r.messages.append(answer)
+    r.messages.append(response)
 
 
 def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
@@ -161,8 +161,8 @@ def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
     divergence.check_offer(r, m)
     if r.histories.state.divergence is not None:
         return
-    if m.known is not None:
-        old_logs.learn(r, m.known)
+    if m.known_logs is not None:
+        old_logs.merge_known_logs(r, m.known_logs)
     _acknowledge_leader(r, m)
     log = r.log
     if needs_snapshot(r, m.snapshot):
@@ -172,7 +172,7 @@ def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
         log.commit_to(m.snapshot.index)
     if refill.is_wanted(r, m.snapshot):
         refill.load(r, m.snapshot)
-    if not r.life.is_mute:
+    if not r.log_identity.is_recovering:
         persistence.send_accepted(r, AppendResp(r.node_id, m.sender, r.term, log.committed))
 
 
@@ -201,4 +201,4 @@ def _restore(r: Raft, m: InstallSnapshot) -> None:
     if r.conf_index < snapshot.index:
         r.conf_index = snapshot.index
         membership.switch_to(r, snapshot.conf_state)
-    r.say(f"restored snapshot at index {snapshot.index}")
+    r.trace_event(f"restored snapshot at index {snapshot.index}")

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 def broadcast_heartbeat(r: Raft) -> None:
     """Send a heartbeat to every peer. This also retransmits any ReadIndex round that is in progress."""
     divergence.store_terms(r, divergence.term_starts(r), r.log.committed)
-    known = old_logs.known(r)
+    known = old_logs.known_logs(r)
     for peer in r.progress:
         send_heartbeat(r, peer, known)
 
@@ -28,7 +28,7 @@ def send_heartbeat(r: Raft, peer: NodeID, known: KnownLogs | None = None) -> Non
     commit = min(progress.match_index, r.log.committed)
     admitted = recovery.admission(r, peer, progress)
     if known is None:
-        known = old_logs.known_for(r, progress)
+        known = old_logs.known_logs_for(r, progress)
     round_id = r.read_only.round_id
     probe = r.fitness.probe_index
     r.messages.append(

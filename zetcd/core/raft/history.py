@@ -32,11 +32,11 @@ from msgspec.structs import replace
 
 from zetcd.core.raft import old_logs
 from zetcd.messages.raft import (
-    FOUNDING_TERM,
+    BOOTSTRAP_TERM,
     Append,
     AppendResp,
-    FounderAnswer,
     FounderQuery,
+    FounderResponse,
     Greeting,
     Heartbeat,
     HeartbeatResp,
@@ -50,20 +50,20 @@ if TYPE_CHECKING:
     from zetcd.common.scalars import NodeID, Ticks
     from zetcd.core.raft.options import RaftOptions, RaftStart
     from zetcd.core.raft.raft import Raft
-    from zetcd.messages.raft import Life, PeerMessage, StampedMessage
+    from zetcd.messages.raft import LogIdentity, PeerMessage, StampedMessage
 
 T = TypeVar("T")
 
 #: Message types that are not stamped with a history id, because they follow their own rules or are internal to the
 #: member.
-UNSTAMPED: Final = frozenset({FounderQuery, FounderAnswer, Greeting, StorageAppendResp})
+UNSTAMPED: Final = frozenset({FounderQuery, FounderResponse, Greeting, StorageAppendResp})
 #: Maximum number of senders to track. The limit is larger than any real cluster.
 _SENDERS_MAX: Final = 64
 #: A member from another history is no longer tracked once it has been silent for this many election timeouts.
 _FOREIGN_TIMEOUTS: Final = 10
 
 
-class Foreign:
+class ForeignMember:
     """A member from a different cluster history that has recently contacted this member."""
 
     __slots__ = ("first_tick", "greeting", "last_tick")
@@ -74,17 +74,17 @@ class Foreign:
         self.last_tick = now
 
 
-class Histories:
+class HistoryTracker:
     """Tracks this member's cluster history and the histories reported by other members."""
 
     __slots__ = (
         "accepted",
-        "answers",
         "foreign",
-        "held",
         "id",
         "next_greeting",
         "now",
+        "peer_log_ids",
+        "pending_messages",
         "stamp",
         "state",
     )
@@ -94,24 +94,24 @@ class Histories:
 
         A history that was bootstrapped by version 0.2.0 is identified by its founders' log ids.
         """
-        state, life, node_id = start.history, start.life, options.node_id
-        if life.founders and not state.history.logs:
-            logs = _founding_logs(node_id, life)
+        state, log_identity, node_id = start.history, start.log_identity, options.node_id
+        if log_identity.founders and not state.history.logs:
+            logs = _bootstrap_logs(node_id, log_identity)
             state = replace(state, history=replace(state.history, logs=logs))
         #: This member's history state. It is persisted in the same way as the vote.
         self.state = state
         self.id = state.history.id
         #: The id stamped on outgoing messages. This is the history id, or the log id if no history id has been assigned
         #: yet.
-        self.stamp = (self.id or life.id or node_id) if options.history_id else 0
+        self.stamp = (self.id or log_identity.id or node_id) if options.history_id else 0
         #: Greetings from senders that use a different stamp but have been confirmed to share this member's history.
         self.accepted: dict[NodeID, Greeting] = {}
-        self.foreign: dict[NodeID, Foreign] = {}
+        self.foreign: dict[NodeID, ForeignMember] = {}
         #: The latest message from each sender whose greeting has not arrived yet.
-        self.held: dict[NodeID, StampedMessage] = {}
+        self.pending_messages: dict[NodeID, StampedMessage] = {}
         self.next_greeting: dict[NodeID, Ticks] = {}
         #: The log id of each peer that has responded in this term. The leader needs them to assign a history id.
-        self.answers: dict[NodeID, int] = {}
+        self.peer_log_ids: dict[NodeID, int] = {}
         self.now: Ticks = 0
 
 
@@ -130,9 +130,9 @@ def is_empty(r: Raft) -> bool:
     Such a log contains at most the bootstrap entries.
     """
     return (
-        r.life.is_mute
-        and r.log.last_term <= FOUNDING_TERM
-        and not r.life.restored_revision
+        r.log_identity.is_recovering
+        and r.log.last_term <= BOOTSTRAP_TERM
+        and not r.log_identity.restored_revision
         and not r.histories.id
         and not r.histories.state.is_outdated
     )
@@ -170,12 +170,12 @@ def admits(r: Raft, m: StampedMessage) -> bool:
     known = r.histories
     stamp = m.stamp
     if (stamp != known.id or not stamp) and m.sender != r.node_id:
-        if not (_is_known(r, m.sender, stamp) if stamp else meet_old_version(r, m.sender)):
+        if not (_is_known(r, m.sender, stamp) if stamp else accept_old_version(r, m.sender)):
             if stamp:
-                _remember(known.held, m.sender, m)
+                _remember(known.pending_messages, m.sender, m)
                 greet(r, m.sender)
             return False
-        _note_admitted(r, m)
+        _record_accepted(r, m)
     if known.foreign:
         known.foreign.pop(m.sender, None)
     if 0 < m.counts_since < r.old_logs.admitted.get(m.sender, 0):
@@ -192,7 +192,7 @@ def _is_known(r: Raft, sender: NodeID, stamp: int) -> bool:
     return (sender, stamp) in r.histories.state.history.logs and not is_empty(r)
 
 
-def _note_admitted(r: Raft, m: StampedMessage) -> None:
+def _record_accepted(r: Raft, m: StampedMessage) -> None:
     """Update the cluster history state after accepting a message.
 
     A member with an empty log adopts the leader's history. A leader records the sender's log id.
@@ -201,11 +201,11 @@ def _note_admitted(r: Raft, m: StampedMessage) -> None:
     if isinstance(m, (Append, Heartbeat, InstallSnapshot)):
         if is_empty(r) and m.term >= r.term:
             greeting = known.accepted.get(m.sender) if m.stamp else None
-            _enter(r, History() if greeting is None else greeting.history)
+            _adopt(r, History() if greeting is None else greeting.history)
             if greeting is not None:
                 known.accepted[m.sender] = greeting
     elif r.is_leader and m.term == r.term and isinstance(m, (AppendResp, HeartbeatResp)):
-        known.answers[m.sender] = m.stamp
+        known.peer_log_ids[m.sender] = m.stamp
 
 
 def greet(r: Raft, peer: NodeID) -> None:
@@ -233,42 +233,42 @@ def greeting_for(r: Raft, peer: NodeID, *, wants_answer: bool = False) -> Greeti
         peer,
         0,
         r.histories.state.history,
-        r.life.id or r.node_id,
+        r.log_identity.id or r.node_id,
         r.log.committed,
         is_empty(r),
-        r.log.last_term > FOUNDING_TERM,
-        _lists(r, peer),
+        r.log.last_term > BOOTSTRAP_TERM,
+        _is_member(r, peer),
         wants_answer,
-        old_logs.known(r),
+        old_logs.known_logs(r),
     )
 
 
-def _lists(r: Raft, peer: NodeID) -> bool:
+def _is_member(r: Raft, peer: NodeID) -> bool:
     return peer in r.conf.voters or peer in r.conf.learners
 
 
 def handle_greeting(r: Raft, theirs: Greeting) -> StampedMessage | None:
     """Check whether the sender shares this member's history. If so, return any message held for that sender."""
     known, sender = r.histories, theirs.sender
-    held = known.held.pop(sender, None)
+    held = known.pending_messages.pop(sender, None)
     own = greeting_for(r, sender)
-    if _is_renamed(own, theirs):
-        _enter(r, theirs.history)
+    if _has_new_id(own, theirs):
+        _adopt(r, theirs.history)
         own = greeting_for(r, sender)
     is_dismissed = own.is_empty and theirs.has_begun and theirs.history.id in known.state.dismissed
     if is_dismissed or not _is_same_history(own, theirs):
         held = None
-        meet_foreign(r, theirs)
+        record_foreign(r, theirs)
     else:
         if own.is_empty:
-            _note_older(r, theirs)
+            _record_older_history(r, theirs)
         elif theirs.history.id and not known.id:
-            _enter(r, theirs.history)
+            _adopt(r, theirs.history)
         known.foreign.pop(sender, None)
         _remember(known.accepted, sender, theirs)
-        if theirs.known is not None and not own.is_empty and theirs.history.id == known.id:
-            old_logs.learn(r, theirs.known)
-    if theirs.wants_answer:
+        if theirs.known_logs is not None and not own.is_empty and theirs.history.id == known.id:
+            old_logs.merge_known_logs(r, theirs.known_logs)
+    if theirs.wants_response:
         r.messages.append(greeting_for(r, sender))
     # Drop the deferred message if the sender's log has been replaced since the message was sent.
     is_theirs = held is not None and held.stamp in (theirs.history.id, theirs.log_id)
@@ -312,7 +312,7 @@ def _is_unknown(history: History) -> bool:
     return not history.id and history.origin is HistoryOrigin.UPGRADED
 
 
-def _is_renamed(own: Greeting, theirs: Greeting) -> bool:
+def _has_new_id(own: Greeting, theirs: Greeting) -> bool:
     """Return whether a later leader has assigned a different id to this member's history.
 
     A history gets a second id only if the leader that assigned the first id failed before any other member had stored
@@ -333,17 +333,21 @@ def greeting_of_old_version(r: Raft, sender: NodeID) -> Greeting:
     return Greeting(sender, r.node_id, 0, History(), 0, has_begun=True, lists_receiver=True)
 
 
-def meet_old_version(r: Raft, sender: NodeID) -> bool:
+def accept_old_version(r: Raft, sender: NodeID) -> bool:
     """Return whether to accept messages from a sender whose zetcd version does not report a cluster history."""
     theirs = greeting_of_old_version(r, sender)
     if is_empty(r):
-        _note_older(r, theirs)
+        _record_older_history(r, theirs)
         return True
     # Also accept the sender if this member does not appear in its own member list yet, because the list must then be
     # outdated.
-    if _is_unknown(r.histories.state.history) or _lists(r, sender) or not _lists(r, r.node_id):
+    if (
+        _is_unknown(r.histories.state.history)
+        or _is_member(r, sender)
+        or not _is_member(r, r.node_id)
+    ):
         return True
-    meet_foreign(r, theirs)
+    record_foreign(r, theirs)
     return False
 
 
@@ -364,7 +368,7 @@ def may_remove(r: Raft, theirs: Greeting | None) -> bool:
 # --- foreign histories --------------------------------------------------------------------------
 
 
-def meet_foreign(r: Raft, theirs: Greeting) -> None:
+def record_foreign(r: Raft, theirs: Greeting) -> None:
     """Record that the sender belongs to a different cluster history.
 
     If this member appears to have bootstrapped by accident, also record the sender's history as the older one (see
@@ -372,28 +376,28 @@ def meet_foreign(r: Raft, theirs: Greeting) -> None:
     """
     known, sender = r.histories, theirs.sender
     known.accepted.pop(sender, None)
-    foreign = known.foreign.get(sender) or Foreign(theirs, known.now)
+    foreign = known.foreign.get(sender) or ForeignMember(theirs, known.now)
     foreign.greeting, foreign.last_tick = theirs, known.now
     _remember(known.foreign, sender, foreign)
     own, other = known.state.history, theirs.history
     if is_empty(r):
-        _note_older(r, theirs)
+        _record_older_history(r, theirs)
     elif (
         own.origin is HistoryOrigin.FOUNDED
         and other.began_ms < own.began_ms
         and not _share_a_log(own, other)
-        and (bool(other.logs) or _is_surely_no_member(r, foreign))
+        and (bool(other.logs) or _is_known_non_member(r, foreign))
     ):
         _yield_to(r, theirs)
 
 
-def _is_surely_no_member(r: Raft, foreign: Foreign) -> bool:
+def _is_known_non_member(r: Raft, foreign: ForeignMember) -> bool:
     """Return whether the member list is recent enough to show that the sender is not a newly added member."""
     has_waited = foreign.last_tick - foreign.first_tick >= r.options.election_ticks
     return has_waited and r.is_leader and max(r.conf_index, r.pending_conf_index) <= r.log.applied
 
 
-def _note_older(r: Raft, theirs: Greeting) -> None:
+def _record_older_history(r: Raft, theirs: Greeting) -> None:
     """Prevent a member with an empty log from bootstrapping if an older cluster history exists.
 
     No action is needed if the sender is one of the founding members, because the sender will reject this member's
@@ -408,46 +412,46 @@ def _yield_to(r: Raft, theirs: Greeting) -> None:
     is_dismissed = theirs.history.id in state.dismissed
     if theirs.has_begun and theirs.lists_receiver and state.older is None and not is_dismissed:
         r.histories.state = replace(state, older=theirs)
-        r.say(f"is listed by the history of {theirs.sender:x}")
+        r.trace_event(f"is listed by the history of {theirs.sender:x}")
 
 
 # --- starting a history and assigning its id ----------------------------------------------------
 
 
-def _founding_logs(node_id: NodeID, life: Life) -> tuple[tuple[NodeID, int], ...]:
-    return tuple(sorted({**dict(life.founders), node_id: life.id}.items()))
+def _bootstrap_logs(node_id: NodeID, log_identity: LogIdentity) -> tuple[tuple[NodeID, int], ...]:
+    return tuple(sorted({**dict(log_identity.founders), node_id: log_identity.id}.items()))
 
 
-def found(r: Raft) -> None:
+def bootstrap(r: Raft) -> None:
     """Start a new history with the founders that have just accepted this member's log."""
     history = r.histories.state.history
-    if not r.life.restored_revision:
+    if not r.log_identity.restored_revision:
         history = History(origin=HistoryOrigin.FOUNDED)
-    logs = _founding_logs(r.node_id, r.life)
-    _enter(r, replace(history, began_ms=r.options.started_ms, logs=logs))
+    logs = _bootstrap_logs(r.node_id, r.log_identity)
+    _adopt(r, replace(history, began_ms=r.options.started_ms, logs=logs))
 
 
-def name_if_all_have_answered(r: Raft) -> None:
+def maybe_assign_id(r: Raft) -> None:
     """On the leader, assign the history id once all members have responded.
 
     The responses prove that no member already has a different history id.
     """
     known = r.histories
-    if not known.stamp or not all(known.answers.get(peer) for peer in r.progress):
+    if not known.stamp or not all(known.peer_log_ids.get(peer) for peer in r.progress):
         return
     if r.pending_conf_index > r.log.applying:
         # The member list may be about to change.
         return
-    logs = [(peer, known.answers[peer]) for peer in r.progress]
+    logs = [(peer, known.peer_log_ids[peer]) for peer in r.progress]
     logs.append((r.node_id, known.stamp))
     history = known.state.history
-    _enter(r, replace(history, id=r.options.history_id, term=r.term, logs=tuple(sorted(logs))))
-    r.say(f"names the history {known.id:016x}")
+    _adopt(r, replace(history, id=r.options.history_id, term=r.term, logs=tuple(sorted(logs))))
+    r.trace_event(f"names the history {known.id:016x}")
     # Send the greetings first, because the peers drop messages with an unknown history id.
     r.messages[:0] = [greeting_for(r, peer) for peer in r.progress]
 
 
-def _enter(r: Raft, history: History) -> None:
+def _adopt(r: Raft, history: History) -> None:
     """Adopt ``history`` as this member's cluster history."""
     known = r.histories
     state = known.state

@@ -25,8 +25,8 @@ def idle_ticks(r: Raft) -> Ticks:
 
 def _is_idle(r: Raft) -> bool:
     last, disk = r.log.last_index, r.persistence
-    if r.log.applied < last or disk.confirmed_count < disk.handed_count:
+    if r.log.applied < last or disk.confirmed_count < disk.submitted_count:
         return False
-    if not r.leader or r.life.is_mute or r.transferee or r.read_only.round_id:
+    if not r.leader or r.log_identity.is_recovering or r.transferee or r.read_only.round_id:
         return False
     return all(min(each.match_index, each.sent_commit) >= last for each in r.progress.values())

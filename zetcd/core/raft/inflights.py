@@ -84,7 +84,7 @@ class Inflights:
         self.bytes_total += bytes_count
         self._is_catching_up = last_index < self.catch_up_index
 
-    def note_received(self, index: Index) -> None:
+    def record_received(self, index: Index) -> None:
         """Record that the peer has received the entries up to ``index``, although they may not be durable yet."""
         window, last_index, bytes_count = self._window, 0, 0
         while window and window[0][0] <= index:

@@ -26,39 +26,39 @@ from typing import NamedTuple
 from zetcd.common.scalars import Ticks
 
 
-class Silence:
+class IdleTimer:
     """Tracks the time since the last message from another actor.
 
     Invariant: at most one probe is outstanding.
     """
 
-    __slots__ = ("_ask_ticks", "is_asked", "ticks")
+    __slots__ = ("_probe_ticks", "is_probed", "ticks")
 
-    def __init__(self, ask_ticks: Ticks) -> None:
-        """Create a tracker that requests a probe after ``ask_ticks`` ticks without a message."""
-        self._ask_ticks = ask_ticks
+    def __init__(self, probe_ticks: Ticks) -> None:
+        """Create a tracker that requests a probe after ``probe_ticks`` ticks without a message."""
+        self._probe_ticks = probe_ticks
         #: Number of ticks since the last message from the monitored actor.
         self.ticks: Ticks = 0
-        self.is_asked = False
+        self.is_probed = False
 
-    def heard(self) -> None:
+    def record_contact(self) -> None:
         """Record that a message was received from the monitored actor."""
         self.ticks = 0
-        self.is_asked = False
+        self.is_probed = False
 
     def restarted(self) -> None:
         """Record that the monitored actor has restarted. The new process has not been probed or heard from yet."""
-        self.is_asked = False
+        self.is_probed = False
 
     def tick(self) -> bool:
         """Advance by one tick, and return whether to send a probe now."""
         self.ticks += 1
-        is_due = self.ticks >= self._ask_ticks and not self.is_asked
-        self.is_asked = self.is_asked or is_due
+        is_due = self.ticks >= self._probe_ticks and not self.is_probed
+        self.is_probed = self.is_probed or is_due
         return is_due
 
 
-class Questions(NamedTuple):
+class DueProbes(NamedTuple):
     """Indicates which actors are due to be probed."""
 
     wal: bool
@@ -68,22 +68,22 @@ class Questions(NamedTuple):
 class Liveness:
     """Tracks whether the wal and apply actors are responsive enough for this member to lead."""
 
-    def __init__(self, *, silence_ticks_max: Ticks, unstable_ticks_max: Ticks) -> None:
+    def __init__(self, *, idle_ticks_max: Ticks, unstable_ticks_max: Ticks) -> None:
         """Initialize the tracker as if the wal and apply actors had both just responded.
 
         Args:
-            silence_ticks_max: the election timeout, in ticks.
+            idle_ticks_max: the election timeout, in ticks.
             unstable_ticks_max: the maximum number of ticks that a write may wait for the disk.
         """
-        ask_ticks = max(1, silence_ticks_max // 4)
-        self._silence_ticks_max = silence_ticks_max
-        self._wal_ticks_max = max(silence_ticks_max, 2 * unstable_ticks_max)
-        self.wal = Silence(ask_ticks)
-        self.apply = Silence(ask_ticks)
+        ask_ticks = max(1, idle_ticks_max // 4)
+        self._idle_ticks_max = idle_ticks_max
+        self._wal_ticks_max = max(idle_ticks_max, 2 * unstable_ticks_max)
+        self.wal = IdleTimer(ask_ticks)
+        self.apply = IdleTimer(ask_ticks)
 
-    def tick(self) -> Questions:
+    def tick(self) -> DueProbes:
         """Advance by one tick and return which actors should be probed."""
-        return Questions(self.wal.tick(), self.apply.tick())
+        return DueProbes(self.wal.tick(), self.apply.tick())
 
     def unfit_reason(
         self, is_wal_stopped: Callable[[], bool], is_apply_busy: Callable[[], bool] = bool
@@ -95,12 +95,12 @@ class Liveness:
                 unresponsive.
             is_apply_busy: returns whether the apply process is busy. Called only if that actor is unresponsive.
         """
-        if self.apply.ticks >= self._silence_ticks_max and (
+        if self.apply.ticks >= self._idle_ticks_max and (
             self.apply.ticks >= self._wal_ticks_max or not is_apply_busy()
         ):
             return "apply is silent"
         if self.wal.ticks >= self._wal_ticks_max:
             return "wal is silent"
-        if self.wal.ticks >= self._silence_ticks_max and is_wal_stopped():
+        if self.wal.ticks >= self._idle_ticks_max and is_wal_stopped():
             return "wal is stopped"
         return ""

@@ -50,16 +50,16 @@ class RaftLog:
         "applying",
         "committed",
         "durable",
-        "handed",
         "last_index",
         "last_term",
         "snapshot_index",
         "snapshot_term",
+        "submitted",
         "tail",
         "tail_bytes_max",
         "uncommitted_bytes",
-        "unhanded_bytes",
         "unstable_bytes",
+        "unsubmitted_bytes",
     )
 
     def __init__(self, start: RaftStart, *, tail_bytes_max: int) -> None:
@@ -83,9 +83,9 @@ class RaftLog:
         #: When the in-memory tail exceeds this size, entries that are both durable and committed are evicted.
         self.tail_bytes_max = tail_bytes_max
         #: The index of the last entry sent to the wal actor.
-        self.handed: Index = start.last_index
+        self.submitted: Index = start.last_index
         #: Size of the entries that have not been sent to the wal actor yet.
-        self.unhanded_bytes = 0
+        self.unsubmitted_bytes = 0
         #: The last index that is known to be durable on this member's disk.
         self.durable: Index = start.last_index
         self.committed: Index = self._initial_commit(start)
@@ -156,17 +156,17 @@ class RaftLog:
         index = self._runs.last_at_most(index, term)
         return index, self.term_at(index) or 0
 
-    def agrees_with(self, entries: Sequence[LogEntry]) -> bool:
+    def contains_entries(self, entries: Sequence[LogEntry]) -> bool:
         """Return whether ``entries``, which were read from disk earlier, are all still in the log."""
         return all(self.term_at(entry.index) == entry.term for entry in entries)
 
-    def take_unhanded(self) -> tuple[LogEntry, ...]:
+    def take_unsubmitted(self) -> tuple[LogEntry, ...]:
         """Return the entries that have not been sent to the wal actor yet, and mark them as sent."""
-        self.unhanded_bytes = 0
-        if self.handed == self.last_index:
+        self.unsubmitted_bytes = 0
+        if self.submitted == self.last_index:
             return ()
-        entries = tuple(self.tail.slice(self.handed + 1, self.last_index + 1))
-        self.handed = self.last_index
+        entries = tuple(self.tail.slice(self.submitted + 1, self.last_index + 1))
+        self.submitted = self.last_index
         return entries
 
     # --- appending, truncating and compacting ---------------------------------------------------
@@ -180,7 +180,7 @@ class RaftLog:
         )
         bytes_count = entries_bytes(entries)
         self.tail.append(entries, bytes_count)
-        self.unhanded_bytes += bytes_count
+        self.unsubmitted_bytes += bytes_count
         self.unstable_bytes += bytes_count
         self.uncommitted_bytes += bytes_count
         last = entries[-1]
@@ -227,7 +227,7 @@ class RaftLog:
         self.last_term = last_term
         # The replacement entries are not durable until their own write completes. The wal actor processes messages in
         # order, and a response to an older write can be recognized by its term.
-        self.handed = min(self.handed, self.last_index)
+        self.submitted = min(self.submitted, self.last_index)
         self.durable = min(self.durable, self.last_index)
         self.unstable_bytes = self._tail_bytes_after(self.durable)
         self.uncommitted_bytes = self._tail_bytes_after(self.committed)
@@ -242,7 +242,7 @@ class RaftLog:
         self.tail.restart(snapshot.index + 1)
         self.last_index = snapshot.index
         self.last_term = snapshot.term
-        self.handed = snapshot.index
+        self.submitted = snapshot.index
         self.committed = snapshot.index
         self.applying = max(self.applying, snapshot.index)
         self.unstable_bytes = 0
@@ -295,7 +295,7 @@ class RaftLog:
         self.trim()
         return True
 
-    def note_durable(self, index: Index, term: Term) -> bool:
+    def record_durable(self, index: Index, term: Term) -> bool:
         """Record that the local log is durable up to the entry with the given ``index`` and ``term``.
 
         Returns:
@@ -313,7 +313,7 @@ class RaftLog:
     def check(self) -> None:
         """Assert the invariants."""
         assert self.snapshot_index <= self.committed <= self.last_index
-        assert self.durable <= self.handed <= self.last_index
+        assert self.durable <= self.submitted <= self.last_index
         assert self.applied <= self.applying
         assert self.tail.next_index == self.last_index + 1
         assert self.tail.first_index > self.snapshot_index

@@ -30,7 +30,7 @@ def release_index(r: Raft) -> Index:
     return min([r.snapshot.index, *held])
 
 
-def review(r: Raft) -> None:
+def review_holds(r: Raft) -> None:
     """Stop retaining log entries for peers that no longer need them.
 
     Call this once per election timeout, before the quorum check.

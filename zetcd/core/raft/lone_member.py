@@ -37,7 +37,7 @@ def conf_after(conf: ConfState, entries: Iterable[LogEntry]) -> ConfState:
     return conf
 
 
-def others(conf: ConfState, node_id: NodeID) -> tuple[NodeID, ...]:
+def other_members(conf: ConfState, node_id: NodeID) -> tuple[NodeID, ...]:
     """Return the sorted ids of all members except ``node_id``."""
     return tuple(each for each in sorted((*conf.voters, *conf.learners)) if each != node_id)
 
@@ -52,7 +52,7 @@ def successor(member: Member, history_id: int) -> Member:
     return Member(successor_id(member, history_id), "", member.peer_urls, is_learner=True)
 
 
-def alone(  # noqa: PLR0913
+def sole_voter_append(  # noqa: PLR0913
     conf: ConfState,
     node_id: NodeID,
     *,
@@ -76,7 +76,9 @@ def alone(  # noqa: PLR0913
     assert node_id in conf.voters or node_id in conf.learners, (
         "the node is not a member of the cluster"
     )
-    changes = [ConfChange(ConfChangeType.REMOVE_NODE, each) for each in others(conf, node_id)]
+    changes = [
+        ConfChange(ConfChangeType.REMOVE_NODE, each) for each in other_members(conf, node_id)
+    ]
     if node_id in conf.learners:
         # Promote the learner first, because the last voter cannot be removed.
         changes.insert(0, ConfChange(ConfChangeType.ADD_NODE, node_id))

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 decode_conf_change = decoder_of(ConfChange).decode
 
 #: The types of change that alter the set of voters, and therefore the quorum.
-_OF_VOTERS: Final = frozenset({ConfChangeType.ADD_NODE, ConfChangeType.REMOVE_NODE})
+_VOTER_CHANGES: Final = frozenset({ConfChangeType.ADD_NODE, ConfChangeType.REMOVE_NODE})
 
 
 def bootstrap_entries(members: Sequence[Member]) -> tuple[LogEntry, ...]:
@@ -100,12 +100,12 @@ def refusal(r: Raft, changes: Sequence[bytes]) -> RefusalReason | None:
     is_last_voter = r.conf.voters == (change.node_id,)
     if is_last_voter and change.type == ConfChangeType.REMOVE_NODE:
         return RefusalReason.CONF_CHANGE_INVALID
-    if _lacks_votes(r, change):
+    if _would_lose_quorum(r, change):
         return RefusalReason.CONF_CHANGE_PENDING
     return None
 
 
-def _lacks_votes(r: Raft, change: ConfChange) -> bool:
+def _would_lose_quorum(r: Raft, change: ConfChange) -> bool:
     """Return whether ``change`` would leave too few members that are able to vote.
 
     A new voter cannot vote until this leader has admitted it (`recovery`). In the meantime, the other voters must be
@@ -141,7 +141,7 @@ def uncommitted_changes(r: Raft) -> list[LogEntry]:
     return [entry for entry in entries if entry.type == EntryType.CONF_CHANGE]
 
 
-def future_pair(r: Raft) -> tuple[NodeID, ...]:
+def remaining_voter_pair(r: Raft) -> tuple[NodeID, ...]:
     """Return the remaining voters if an uncommitted removal would leave exactly two, or else an empty tuple."""
     for entry in uncommitted_changes(r):
         voters = next_conf_state(r.conf, decode_conf_change(entry.data)).voters
@@ -150,12 +150,12 @@ def future_pair(r: Raft) -> tuple[NodeID, ...]:
     return ()
 
 
-def has_open_voters(r: Raft, recovering_voter: NodeID) -> bool:
+def has_pending_voter_change(r: Raft, recovering_voter: NodeID) -> bool:
     """Return whether an unapplied entry may add or remove a voter other than ``recovering_voter``."""
     return _has_change(
         r,
         r.log.last_index,
-        lambda change: change.type in _OF_VOTERS and change.node_id != recovering_voter,
+        lambda change: change.type in _VOTER_CHANGES and change.node_id != recovering_voter,
     )
 
 
@@ -182,7 +182,7 @@ def apply_change(r: Raft, entry: LogEntry) -> None:
     # Send the commit index now instead of waiting for the next append. After the change, the leader may step down or
     # stop contacting a removed peer, so this is the last chance to notify every peer.
     for progress in r.progress.values():
-        progress.is_news_due = True
+        progress.is_commit_update_due = True
     replication.send_appends(r)
     r.conf_index = entry.index
     change = decode_conf_change(entry.data)
@@ -197,22 +197,22 @@ def switch_to(r: Raft, conf: ConfState) -> None:
     if conf == r.conf:
         return
     r.conf = conf
-    r.say(f"members are {_names(conf.voters)}, learners {_names(conf.learners)}")
+    r.trace_event(f"members are {_format_ids(conf.voters)}, learners {_format_ids(conf.learners)}")
     if not r.is_leader:
         return
     if not r.is_voter:
         # A leader that was removed steps down once the change is committed (thesis §4.2.2).
         r.become_follower(r.term, 0)
         return
-    _follow_conf(r)
+    _sync_progress(r)
 
 
-def _names(nodes: Sequence[NodeID]) -> str:
+def _format_ids(nodes: Sequence[NodeID]) -> str:
     """Format member ids for a trace message."""
     return "(" + " ".join(f"{node:x}" for node in nodes) + ")"
 
 
-def _follow_conf(r: Raft) -> None:
+def _sync_progress(r: Raft) -> None:
     """Update the leader's replication state to match the new membership."""
     conf = r.conf
     old = r.progress

@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from zetcd.core.raft import divergence, history, recovery
-from zetcd.messages.raft import KnownLogs, Life
+from zetcd.messages.raft import KnownLogs, LogIdentity
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -50,13 +50,13 @@ class OldLogs:
         "admitted",
         "counts_since",
         "next_store",
-        "own_life",
+        "original_identity",
         "record_index",
         "to_store",
     )
 
     def __init__(self, start: RaftStart) -> None:
-        known = start.history.known
+        known = start.history.known_logs
         self.admitted: dict[NodeID, Index] = dict(known.admitted)
         self.acknowledged: dict[NodeID, Index] = dict(known.acknowledged)
         #: The index from which this member's log counts toward quorums, or 0 while the member is recovering. It is
@@ -65,9 +65,10 @@ class OldLogs:
         #: Used only on the leader. Any peer that has the entry at this index has also stored the current ``admitted``
         #: record.
         self.record_index: Index = 0
-        #: The log's original `Life` record, saved here while the log is outdated. The outdated status is stored in the
-        #: history file instead of the log, because the log format of version 0.1.0 does not support `Life` records.
-        self.own_life: Life = start.life
+        #: The log's original `LogIdentity` record, saved here while the log is outdated. The outdated status is stored
+        #: in the history file instead of the log, because the log format of version 0.1.0 does not support
+        #: `LogIdentity` records.
+        self.original_identity: LogIdentity = start.log_identity
         self.to_store = known.acknowledged
         self.next_store: Ticks = 0
 
@@ -81,7 +82,7 @@ def start(r: Raft) -> None:
     state = r.histories.state
     if state.is_outdated:
         _recover(r)
-    elif not r.life.is_mute:
+    elif not r.log_identity.is_recovering:
         count_since(r, state.counts_since or max(1, r.log.committed))
 
 
@@ -94,8 +95,8 @@ def count_since(r: Raft, index: Index) -> None:
     if not r.histories.stamp and not state.is_outdated:
         return
     r.old_logs.counts_since = index
-    if state.is_outdated and not r.old_logs.own_life.is_mute:
-        r.life = r.persistence.handed_life = r.old_logs.own_life
+    if state.is_outdated and not r.old_logs.original_identity.is_recovering:
+        r.log_identity = r.persistence.submitted_identity = r.old_logs.original_identity
     if state.counts_since != index or state.is_outdated:
         r.histories.state = replace(state, counts_since=index, is_outdated=False)
 
@@ -110,7 +111,7 @@ def would_be_outdated(r: Raft, counts_since: Index) -> bool:
 # --- sharing log state with peers ---------------------------------------------------------------
 
 
-def known(r: Raft) -> KnownLogs | None:
+def known_logs(r: Raft) -> KnownLogs | None:
     """Build the `KnownLogs` record that this member sends to its peers."""
     if not r.histories.stamp:
         return None
@@ -118,10 +119,10 @@ def known(r: Raft) -> KnownLogs | None:
     return KnownLogs(_pairs(logs.admitted), _pairs(logs.acknowledged), divergence.term_starts(r))
 
 
-def known_for(r: Raft, progress: Progress) -> KnownLogs | None:
+def known_logs_for(r: Raft, progress: Progress) -> KnownLogs | None:
     """Return the `KnownLogs` that a peer must store before accepting entries, or None if it already has them."""
     return (
-        known(r)
+        known_logs(r)
         if progress.match_index < r.old_logs.record_index or progress.recovering_log_id
         else None
     )
@@ -136,7 +137,7 @@ def record_admission(r: Raft, peer: NodeID, index: Index) -> None:
 
     The other members receive this information along with the leader's next entry.
     """
-    _note_admitted(r, ((peer, index),))
+    _record_admitted(r, ((peer, index),))
     r.old_logs.record_index = r.log.last_index + 1
 
 
@@ -154,8 +155,10 @@ def tick(r: Raft) -> None:
     if now < logs.next_store:
         return
     state = r.histories.state
-    if logs.to_store != state.known.acknowledged:
-        r.histories.state = replace(state, known=replace(state.known, acknowledged=logs.to_store))
+    if logs.to_store != state.known_logs.acknowledged:
+        r.histories.state = replace(
+            state, known_logs=replace(state.known_logs, acknowledged=logs.to_store)
+        )
     logs.to_store = _pairs(logs.acknowledged)
     logs.next_store = now + _STORE_TIMEOUTS * r.options.election_ticks
 
@@ -163,41 +166,43 @@ def tick(r: Raft) -> None:
 # --- receiving log state from peers -------------------------------------------------------------
 
 
-def learn(r: Raft, theirs: KnownLogs) -> None:
+def merge_known_logs(r: Raft, theirs: KnownLogs) -> None:
     """Merge another member's `KnownLogs`, and enter recovery if they show that the local log is outdated."""
     if not r.histories.stamp:
         return
-    _note_admitted(r, theirs.admitted)
+    _record_admitted(r, theirs.admitted)
     _merge(r, r.old_logs.acknowledged, theirs.acknowledged)
-    if not r.life.is_mute and would_be_outdated(r, r.old_logs.counts_since):
+    if not r.log_identity.is_recovering and would_be_outdated(r, r.old_logs.counts_since):
         _become_outdated(r)
 
 
-def hears_candidate(r: Raft, m: PreVote | Vote) -> bool:
+def accepts_candidate(r: Raft, m: PreVote | Vote) -> bool:
     """Merge a candidate's `KnownLogs`, and return whether to respond to its vote request.
 
     If the candidate has lost entries that it previously acknowledged, do not respond to the vote request. Instead, send
     a greeting that informs the candidate of the loss.
     """
-    if m.known is None:
+    if m.known_logs is None:
         return True
-    learn(r, m.known)
+    merge_known_logs(r, m.known_logs)
     if m.last_index < r.old_logs.acknowledged.get(m.sender, 0):
         history.greet(r, m.sender)
         return False
     return True
 
 
-def note_lost_entries(r: Raft, index: Index) -> None:
+def record_lost_entries(r: Raft, index: Index) -> None:
     """Mark the local log as outdated because it has lost entries that were acknowledged up to ``index``."""
     _merge(r, r.old_logs.acknowledged, ((r.node_id, index),))
     _become_outdated(r)
 
 
-def _note_admitted(r: Raft, pairs: Iterable[tuple[NodeID, Index]]) -> None:
+def _record_admitted(r: Raft, pairs: Iterable[tuple[NodeID, Index]]) -> None:
     admitted, state = r.old_logs.admitted, r.histories.state
     if _merge(r, admitted, pairs):
-        r.histories.state = replace(state, known=replace(state.known, admitted=_pairs(admitted)))
+        r.histories.state = replace(
+            state, known_logs=replace(state.known_logs, admitted=_pairs(admitted))
+        )
 
 
 def _merge(r: Raft, own: dict[NodeID, Index], pairs: Iterable[tuple[NodeID, Index]]) -> bool:
@@ -222,10 +227,10 @@ def _is_removed(r: Raft, member: NodeID, index: Index) -> bool:
 
 
 def _become_outdated(r: Raft) -> None:
-    r.say("has an outdated log: another member knows of a newer one")
+    r.trace_event("has an outdated log: another member knows of a newer one")
     r.histories.state = replace(r.histories.state, counts_since=0, is_outdated=True)
     r.become_follower(r.term, 0 if r.is_leader else r.leader)
-    r.read_only.has_heard_leader = False
+    r.read_only.has_leader_contact = False
     # Drop the queued messages. They would now be stamped as coming from a recovering member, which would let them
     # bypass the receiver's check for superseded logs.
     r.messages.clear()
@@ -235,6 +240,8 @@ def _become_outdated(r: Raft) -> None:
 
 def _recover(r: Raft) -> None:
     logs = r.old_logs
-    logs.own_life, logs.counts_since = r.life, 0
-    r.life = r.persistence.handed_life = Life(r.life.id or r.node_id, is_mute=True)
-    r.answers.admitted_index = 0
+    logs.original_identity, logs.counts_since = r.log_identity, 0
+    r.log_identity = r.persistence.submitted_identity = LogIdentity(
+        r.log_identity.id or r.node_id, is_recovering=True
+    )
+    r.recovery_responses.admitted_index = 0

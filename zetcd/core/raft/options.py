@@ -7,7 +7,14 @@ from dataclasses import dataclass, field
 from typing import Protocol, TypeAlias
 
 from zetcd.common.scalars import Index, NodeID, Term, Ticks
-from zetcd.messages.raft import ConfState, HardState, HistoryState, Life, LogEntry, SnapshotMetadata
+from zetcd.messages.raft import (
+    ConfState,
+    HardState,
+    HistoryState,
+    LogEntry,
+    LogIdentity,
+    SnapshotMetadata,
+)
 from zetcd.messages.storage import ApplyState, TermRun, WalState
 
 #: A callback that receives a trace line whenever the role, leader, membership or snapshot changes. It is never called
@@ -87,7 +94,7 @@ class RaftOptions:
     reads_waiting_max: int = 4096
     #: Whether to defer sending a new commit index to a peer until the next append or tick, unless one of the peer's
     #: clients is waiting for it. This avoids waking idle followers for every commit.
-    defers_news: bool = False
+    defers_commit_updates: bool = False
     #: A random id that this member assigns to the cluster history if it becomes leader before the history has one. If
     #: this is 0, the core behaves like versions 0.1.0 and 0.2.0, which do not use history ids or message stamps.
     history_id: int = 0
@@ -151,7 +158,7 @@ class RaftStart:
     #: See `ApplyState.missing_index`.
     missing_index: Index = 0
     #: The log id, and whether the log counts toward quorums.
-    life: Life = field(default_factory=Life)
+    log_identity: LogIdentity = field(default_factory=LogIdentity)
     #: The cluster history that the log belongs to.
     history: HistoryState = field(default_factory=HistoryState)
 
@@ -170,6 +177,6 @@ class RaftStart:
             applied_term=apply.applied_term,
             conf_state=apply.conf_state,
             missing_index=apply.missing_index,
-            life=wal.life,
+            log_identity=wal.log_identity,
             history=wal.history,
         )

@@ -36,7 +36,13 @@ from zetcd.messages.storage import StorageAppend
 if TYPE_CHECKING:
     from zetcd.common.scalars import Index, NodeID, Term, Ticks
     from zetcd.core.raft.raft import Raft
-    from zetcd.messages.raft import AppendResp, HistoryState, Life, PeerMessage, SnapshotMetadata
+    from zetcd.messages.raft import (
+        AppendResp,
+        HistoryState,
+        LogIdentity,
+        PeerMessage,
+        SnapshotMetadata,
+    )
 
 #: While the wal actor is far behind, entries are batched until they reach this size.
 COLLECTED_BYTES: Final = 1024 * 1024
@@ -48,34 +54,37 @@ IDLE_TIMEOUTS: Final = 4
 class Persistence:
     """Tracks which writes are queued for the wal actor, which have been sent, and which are confirmed.
 
-    Invariant: ``confirmed_count <= handed_count``.
+    Invariant: ``confirmed_count <= submitted_count``.
     """
 
     __slots__ = (
-        "answers_count",
         "commit_wanted",
         "confirmed_count",
-        "handed_count",
-        "handed_history",
-        "handed_life",
-        "handed_state",
         "idle_ticks",
         "responses",
+        "responses_count",
         "snapshot",
         "snapshot_index",
         "state_at_count",
+        "submitted_count",
+        "submitted_history",
+        "submitted_identity",
+        "submitted_state",
     )
 
-    def __init__(self, durable_state: HardState, life: Life, history_state: HistoryState) -> None:
-        #: The hard state, `Life` record and history state most recently sent to the wal actor.
-        self.handed_state = durable_state
-        self.handed_life = life
-        self.handed_history = history_state
+    def __init__(
+        self, durable_state: HardState, log_identity: LogIdentity, history_state: HistoryState
+    ) -> None:
+        #: The hard state, `LogIdentity` record and history state most recently sent to the wal actor.
+        self.submitted_state = durable_state
+        self.submitted_identity = log_identity
+        self.submitted_history = history_state
         #: The number of `StorageAppend` messages sent to the wal actor with a `StorageAppendResp` attached.
-        self.handed_count = 0
+        self.submitted_count = 0
         #: The number of `StorageAppend` messages that the wal actor has confirmed.
         self.confirmed_count = 0
-        #: The sequence number (see `handed_count`) of the write that contained the latest term, vote or `Life` record.
+        #: The sequence number (see `submitted_count`) of the write that contained the latest term, vote or
+        #: `LogIdentity` record.
         self.state_at_count = 0
         #: A commit index at least this high must be persisted, even if there is nothing else to write.
         self.commit_wanted: Index = 0
@@ -83,7 +92,7 @@ class Persistence:
         self.idle_ticks: Ticks = 0
         #: Number of response-only messages sent to the wal actor since its last confirmation. The wal actor does not
         #: confirm such messages.
-        self.answers_count = 0
+        self.responses_count = 0
         #: The responses to attach to the next `StorageAppend`.
         self.responses: list[PeerMessage] = []
         #: The snapshot to include in the next `StorageAppend`, if any.
@@ -92,17 +101,17 @@ class Persistence:
         self.snapshot_index: Index = 0
 
     def has_new_state(self, r: Raft) -> bool:
-        """Return whether a new term, vote, `Life` record or commit index needs to be written."""
-        handed = self.handed_state
+        """Return whether a new term, vote, `LogIdentity` record or commit index needs to be written."""
+        handed = self.submitted_state
         return self._has_new_term(r) or handed.commit < self.commit_wanted
 
     def _has_new_term(self, r: Raft) -> bool:
-        handed = self.handed_state
+        handed = self.submitted_state
         return (
             handed.term != r.term
             or handed.vote != r.vote
-            or self.handed_life is not r.life
-            or self.handed_history is not r.histories.state
+            or self.submitted_identity is not r.log_identity
+            or self.submitted_history is not r.histories.state
         )
 
     def is_state_durable(self, r: Raft) -> bool:
@@ -111,9 +120,9 @@ class Persistence:
 
     def check(self, r: Raft) -> None:
         """Assert the invariants."""
-        assert 0 <= self.confirmed_count <= self.handed_count
-        assert self.state_at_count <= self.handed_count
-        assert self.handed_state.term <= r.term
+        assert 0 <= self.confirmed_count <= self.submitted_count
+        assert self.state_at_count <= self.submitted_count
+        assert self.submitted_state.term <= r.term
         assert self.snapshot_index <= r.log.snapshot_index
 
 
@@ -123,8 +132,8 @@ def tick(r: Raft) -> None:
     The only voter of a cluster does not need to, because it commits its whole log when it starts.
     """
     disk = r.persistence
-    is_idle = disk.confirmed_count == disk.handed_count
-    if is_idle and disk.handed_state.commit < r.log.committed and not r.is_alone:
+    is_idle = disk.confirmed_count == disk.submitted_count
+    if is_idle and disk.submitted_state.commit < r.log.committed and not r.is_sole_voter:
         disk.idle_ticks += 1
         if disk.idle_ticks >= IDLE_TIMEOUTS * r.options.election_ticks:
             disk.commit_wanted = r.log.committed
@@ -143,7 +152,7 @@ def send_when_durable(r: Raft, message: PeerMessage) -> None:
     disk.responses.append(message)
 
 
-def send_answer(r: Raft, message: PeerMessage) -> None:
+def send_response(r: Raft, message: PeerMessage) -> None:
     """Send a response that depends only on the current term, as soon as the term is durable."""
     if r.persistence.is_state_durable(r):
         r.messages.append(message)
@@ -151,19 +160,19 @@ def send_answer(r: Raft, message: PeerMessage) -> None:
         send_when_durable(r, message)
 
 
-def send_accepted(r: Raft, answer: AppendResp) -> None:
+def send_accepted(r: Raft, response: AppendResp) -> None:
     """Send an append acknowledgment as soon as the log is durable up to ``answer.index``."""
-    if answer.index <= r.log.durable and r.persistence.is_state_durable(r):
-        r.messages.append(answer)
+    if response.index <= r.log.durable and r.persistence.is_state_durable(r):
+        r.messages.append(response)
     else:
-        send_when_durable(r, answer)
+        send_when_durable(r, response)
 
 
 def _is_backed_up(r: Raft) -> bool:
     """Return whether too many messages are waiting for the wal actor's confirmation."""
     disk = r.persistence
-    under_way = disk.handed_count - disk.confirmed_count
-    return under_way > 0 and under_way + disk.answers_count >= r.options.paced_messages_min
+    under_way = disk.submitted_count - disk.confirmed_count
+    return under_way > 0 and under_way + disk.responses_count >= r.options.paced_messages_min
 
 
 def has_storage_append(r: Raft) -> bool:
@@ -171,9 +180,9 @@ def has_storage_append(r: Raft) -> bool:
     disk = r.persistence
     if disk.snapshot is not None or disk.has_new_state(r):
         return True
-    if r.log.handed == r.log.last_index and not disk.responses:
+    if r.log.submitted == r.log.last_index and not disk.responses:
         return False
-    return r.log.unhanded_bytes >= COLLECTED_BYTES or not _is_backed_up(r)
+    return r.log.unsubmitted_bytes >= COLLECTED_BYTES or not _is_backed_up(r)
 
 
 def take_storage_append(r: Raft) -> StorageAppend | None:
@@ -182,32 +191,34 @@ def take_storage_append(r: Raft) -> StorageAppend | None:
     log = r.log
     if not has_storage_append(r):
         return None
-    entries = log.take_unhanded()
+    entries = log.take_unsubmitted()
     snapshot, disk.snapshot = disk.snapshot, None
     hard_state = _take_hard_state(r, has_company=bool(entries) or snapshot is not None)
-    # A new `Life` record counts as a state change, so it is always written together with the hard state.
-    life = r.life if r.life is not disk.handed_life else None
-    history_state = r.histories.state if r.histories.state is not disk.handed_history else None
+    # A new `LogIdentity` record counts as a state change, so it is always written together with the hard state.
+    log_identity = r.log_identity if r.log_identity is not disk.submitted_identity else None
+    history_state = r.histories.state if r.histories.state is not disk.submitted_history else None
     if entries or hard_state is not None or snapshot is not None:
         # Put the confirmation first, so that this core knows the write is durable before it counts its own vote.
         disk.responses.insert(0, _confirmation(r, snapshot))
-        disk.handed_count += 1
+        disk.submitted_count += 1
         disk.idle_ticks = 0
-        is_new_pair = hard_state is not None and _pair(hard_state) != _pair(disk.handed_state)
-        if is_new_pair or life is not None or history_state is not None:
-            disk.state_at_count = disk.handed_count
+        is_new_pair = hard_state is not None and _term_and_vote(hard_state) != _term_and_vote(
+            disk.submitted_state
+        )
+        if is_new_pair or log_identity is not None or history_state is not None:
+            disk.state_at_count = disk.submitted_count
     else:
-        disk.answers_count += 1
+        disk.responses_count += 1
     if hard_state is not None:
-        disk.handed_state = hard_state
-    disk.handed_life = r.life
-    disk.handed_history = r.histories.state
+        disk.submitted_state = hard_state
+    disk.submitted_identity = r.log_identity
+    disk.submitted_history = r.histories.state
     responses = history.stamped(r, disk.responses)
     disk.responses = []
-    return StorageAppend(entries, hard_state, snapshot, responses, life, history_state)
+    return StorageAppend(entries, hard_state, snapshot, responses, log_identity, history_state)
 
 
-def _pair(state: HardState) -> tuple[Term, NodeID]:
+def _term_and_vote(state: HardState) -> tuple[Term, NodeID]:
     """Return the term and vote, which are the parts of the hard state that a response may depend on."""
     return state.term, state.vote
 
@@ -222,7 +233,7 @@ def _take_hard_state(r: Raft, *, has_company: bool) -> HardState | None:
     """
     disk = r.persistence
     commit = r.log.committed
-    if disk.has_new_state(r) or (has_company and commit != disk.handed_state.commit):
+    if disk.has_new_state(r) or (has_company and commit != disk.submitted_state.commit):
         return HardState(r.term, r.vote, commit)
     return None
 
@@ -243,14 +254,14 @@ def _confirmation(r: Raft, snapshot: SnapshotMetadata | None) -> StorageAppendRe
 def handle_storage_append_resp(r: Raft, m: StorageAppendResp) -> None:
     """Record that a local write is durable. Only then does a leader count itself toward the quorum."""
     disk = r.persistence
-    if m.sender != r.node_id or disk.confirmed_count >= disk.handed_count:
+    if m.sender != r.node_id or disk.confirmed_count >= disk.submitted_count:
         return
     disk.confirmed_count += 1
-    disk.answers_count = 0
+    disk.responses_count = 0
     if m.snapshot_index >= disk.snapshot_index:
         disk.snapshot_index = 0
     # Accept only confirmations from the current term, to avoid an ABA race. Leaders in later terms may have replaced an
     # entry and then restored it, while the disk still contains the replacement. This cannot happen within a single
     # term, where an entry is replaced at most once, and only by an entry from a different term.
-    if m.term == r.term and m.index and r.log.note_durable(m.index, m.log_term) and r.is_leader:
+    if m.term == r.term and m.index and r.log.record_durable(m.index, m.log_term) and r.is_leader:
         replication.maybe_commit(r)

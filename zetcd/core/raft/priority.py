@@ -1,7 +1,7 @@
 """Ranks the members that are fit to lead (see `fitness`) by their configured leader priority.
 
 Each follower reports its priority in its heartbeat responses. Only the leader acts on priorities, by transferring
-leadership (`election.hand_over_if_due`). Proposals are blocked during a transfer, so a member's priority is considered
+leadership (`election.transfer_if_due`). Proposals are blocked during a transfer, so a member's priority is considered
 only while the member is up to date and fit to lead.
 
 For example, suppose that the election timeout is 1 s, member A has priority 1, and members B and C have priority 0. A
@@ -61,12 +61,12 @@ class Preference:
         self.yielded_to: NodeID = 0
 
 
-def offered(r: Raft) -> int:
+def advertised(r: Raft) -> int:
     """Return this follower's advertised priority, or 0 if it is unfit to lead or its last write was slow."""
     return r.options.priority if fitness.is_fit(r) and not r.fitness.was_write_slow else 0
 
 
-def note_answer(r: Raft, progress: Progress, priority: int) -> None:
+def record_response(r: Raft, progress: Progress, priority: int) -> None:
     """Record the priority from a peer's heartbeat response, and track whether the peer is keeping up."""
     if not priority or progress.is_learner or progress.recovering_log_id:
         progress.priority = 0
@@ -108,7 +108,7 @@ def _doublings(r: Raft) -> int:
     return r.preference.doublings if r.fitness.now < r.preference.forget_at else 0
 
 
-def note_transfer(r: Raft, peer: NodeID) -> None:
+def record_transfer(r: Raft, peer: NodeID) -> None:
     """Record a transfer to a peer that `outranks` this leader, and increase the delay before the next one."""
     r.preference.doublings = min(_doublings(r) + 1, _DOUBLINGS_MAX)
     r.preference.forget_at = r.fitness.now + _FORGET_TIMEOUTS * r.options.election_ticks
@@ -116,7 +116,7 @@ def note_transfer(r: Raft, peer: NodeID) -> None:
     r.progress[peer].steady_since = r.fitness.now
 
 
-def note_chosen(r: Raft) -> None:
+def record_chosen(r: Raft) -> None:
     """Record that this member is campaigning in the current term because an administrator chose it as leader."""
     r.preference.chosen_term = r.term
     r.preference.chosen_until = r.fitness.now + _CHOSEN_TIMEOUTS * r.options.election_ticks

@@ -51,27 +51,26 @@ class Progress:
 
     __slots__ = (
         "admission_index",
-        "answered_probe",
+        "are_old_logs_superseded",
         "awaited_index",
         "caught_up_at",
+        "echoed_probe",
         "goal_at",
         "goal_index",
         "held_goal",
         "held_index",
         "inflights",
-        "is_awaited",
+        "is_commit_update_due",
         "is_fit",
         "is_learner",
-        "is_news_due",
+        "is_paced_send_due",
         "is_probe_sent",
-        "is_recorded",
-        "is_turn_due",
         "log_read_low",
         "match_index",
         "must_send",
         "next_index",
         "no_backlog_at",
-        "offered",
+        "offered_snapshot",
         "pending_snapshot",
         "priority",
         "recent_active",
@@ -81,6 +80,7 @@ class Progress:
         "state",
         "steady_since",
         "wanted_snapshot",
+        "wants_commit_updates",
     )
 
     def __init__(self, *, next_index: Index, is_learner: bool, inflights: Inflights) -> None:
@@ -96,17 +96,17 @@ class Progress:
         #: commit.
         self.awaited_index: Index = 0
         #: Whether the peer has watchers, and therefore needs to be notified of every commit.
-        self.is_awaited = False
+        self.wants_commit_updates = False
         #: Whether it is time to send the peer a deferred commit index update.
-        self.is_news_due = False
+        self.is_commit_update_due = False
         #: True if no entries have been sent to the peer since the last tick.
-        self.is_turn_due = False
+        self.is_paced_send_due = False
         #: Whether the peer has responded since the last quorum check.
         self.recent_active = False
         #: Whether the peer reports that it is fit to lead (`fitness`).
         self.is_fit = True
         #: The latest probe that the peer has echoed in a heartbeat response (`sync_probe`).
-        self.answered_probe: Index = 0
+        self.echoed_probe: Index = 0
         #: The tick of the latest response with that probe, or 0 if the response reported a backlog of writes.
         self.no_backlog_at: Ticks = 0
         #: The priority that the peer advertises. The next four fields are maintained only while it is nonzero (see
@@ -129,7 +129,7 @@ class Progress:
         self.admission_index: Index = 0
         #: Whether the leader has marked the peer's older logs as superseded. If so, `admission_index` is the index of
         #: the first entry appended after that.
-        self.is_recorded = False
+        self.are_old_logs_superseded = False
         #: Whether a probe has been sent and is awaiting a response. Used only in the PROBE state.
         self.is_probe_sent = False
         #: Whether an `Append` must be sent to detect lost messages. If the window is full, an empty one is sent. This
@@ -142,7 +142,7 @@ class Progress:
         #: The snapshot index that the peer requested in its latest `HeartbeatResp`.
         self.wanted_snapshot: Index = 0
         #: The snapshot most recently offered to the peer.
-        self.offered: SnapshotMetadata | None = None
+        self.offered_snapshot: SnapshotMetadata | None = None
         #: While the peer catches up from a snapshot, the entries after this index are retained. The value is 0 if no
         #: entries are being retained.
         self.held_index: Index = 0
@@ -233,7 +233,7 @@ class Progress:
 
     def hold(self, snapshot: SnapshotMetadata) -> None:
         """Record that the peer was offered ``snapshot``, and retain the log entries after it."""
-        self.offered = snapshot
+        self.offered_snapshot = snapshot
         self.held_index = max(self.held_index, snapshot.index)
         self.held_goal = 0
         self.silent_periods = 0

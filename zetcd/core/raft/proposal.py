@@ -59,7 +59,7 @@ def _refusal(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalRe
     if log.unstable_bytes and log.unstable_bytes + bytes_count > options.unstable_bytes_max:
         return RefusalReason.STORAGE_FULL
     disk = r.persistence
-    if disk.handed_count - disk.confirmed_count > options.unstable_writes_max:
+    if disk.submitted_count - disk.confirmed_count > options.unstable_writes_max:
         return RefusalReason.STORAGE_FULL
     if log.committed - log.applied > options.apply_lag_entries_max:
         return RefusalReason.APPLY_LAGGING

@@ -23,9 +23,9 @@ from zetcd.core.raft import (
     refill,
     replication,
 )
-from zetcd.core.raft.applying import Applying
+from zetcd.core.raft.applying import ApplyTracker
 from zetcd.core.raft.fitness import Fitness
-from zetcd.core.raft.history import Histories
+from zetcd.core.raft.history import HistoryTracker
 from zetcd.core.raft.inflights import Inflights
 from zetcd.core.raft.log import RaftLog
 from zetcd.core.raft.old_logs import OldLogs
@@ -33,7 +33,7 @@ from zetcd.core.raft.persistence import Persistence
 from zetcd.core.raft.priority import Preference
 from zetcd.core.raft.progress import Progress
 from zetcd.core.raft.read_only import ReadOnly
-from zetcd.core.raft.recovery import Answers
+from zetcd.core.raft.recovery import RecoveryResponses
 from zetcd.messages.node import Role
 from zetcd.messages.raft import (
     Append,
@@ -41,8 +41,8 @@ from zetcd.messages.raft import (
     ForwardProposal,
     ForwardReadIndex,
     ForwardTransfer,
-    FounderAnswer,
     FounderQuery,
+    FounderResponse,
     Greeting,
     Heartbeat,
     HeartbeatResp,
@@ -88,21 +88,19 @@ class Raft:
     """
 
     __slots__ = (
-        "answers",
         "applying",
         "conf",
         "conf_index",
-        "deference",
         "dropped",
         "election_elapsed",
         "election_timeout",
+        "extra_election_ticks",
         "fitness",
         "heartbeat_elapsed",
         "histories",
-        "is_awaited",
         "leader",
-        "life",
         "log",
+        "log_identity",
         "log_reads",
         "messages",
         "node_id",
@@ -115,6 +113,7 @@ class Raft:
         "progress",
         "read_only",
         "read_states",
+        "recovery_responses",
         "refused_reads",
         "rng",
         "role",
@@ -125,6 +124,7 @@ class Raft:
         "transferee",
         "vote",
         "votes",
+        "wants_commit_updates",
     )  # fmt: skip
 
     def __init__(
@@ -144,11 +144,11 @@ class Raft:
         #: The leader of the current term, or 0 if it is unknown.
         self.leader: NodeID = 0
         self.log = RaftLog(start, tail_bytes_max=options.log_tail_bytes_max)
-        self.histories = Histories(options, start)
-        self.persistence = Persistence(start.hard_state, start.life, self.histories.state)
+        self.histories = HistoryTracker(options, start)
+        self.persistence = Persistence(start.hard_state, start.log_identity, self.histories.state)
         #: The log id, and whether the log counts toward a quorum. This is persisted in the same way as ``vote``.
-        self.life = start.life
-        self.answers = Answers()
+        self.log_identity = start.log_identity
+        self.recovery_responses = RecoveryResponses()
         self.old_logs = OldLogs(start)
 
         # --- membership ---
@@ -168,7 +168,7 @@ class Raft:
         #: The election timeout, randomized on every role or term change to avoid repeated split votes (§5.2).
         self.election_timeout: Ticks = self._draw_election_timeout()
         #: Ticks added to ``election_timeout`` so that a more up-to-date member can campaign first; see `election`.
-        self.deference: Ticks = 0
+        self.extra_election_ticks: Ticks = 0
         #: The votes that this candidate has received. Its own vote is included once it is durable.
         self.votes: dict[NodeID, bool] = {}
 
@@ -182,12 +182,12 @@ class Raft:
         #: The latest snapshot that is available to send to peers, or None if there is none yet.
         self.snapshot: SnapshotMetadata | None = start.snapshot if start.snapshot.index else None
 
-        self.applying = Applying()
-        self._load_what_apply_lacks(start)
+        self.applying = ApplyTracker()
+        self._load_snapshot_if_needed(start)
         self.read_only = ReadOnly(options.read_round_seed)
         self.fitness = Fitness()
         #: Whether local clients need to be notified of every commit. Each heartbeat response carries this flag.
-        self.is_awaited = False
+        self.wants_commit_updates = False
 
         # --- outboxes, emptied by RawNode.ready ---
         #: Messages to send to peers immediately.
@@ -198,11 +198,11 @@ class Raft:
         self.dropped: dict[RefusalReason, int] = {}
         old_logs.start(self)
 
-    def _load_what_apply_lacks(self, start: RaftStart) -> None:
+    def _load_snapshot_if_needed(self, start: RaftStart) -> None:
         """Load the snapshot if the entries that the store is missing are no longer in the log."""
         if start.applied_index < self.log.snapshot_index:
             snapshot = start.snapshot
-            refill.load_or_ask(self, snapshot, start.missing_index)
+            refill.load_or_request(self, snapshot, start.missing_index)
             self.conf, self.conf_index = snapshot.conf_state, snapshot.index
 
     # --- views ----------------------------------------------------------------------------------
@@ -223,7 +223,7 @@ class Raft:
         return self.node_id in self.conf.voters
 
     @property
-    def is_alone(self) -> bool:
+    def is_sole_voter(self) -> bool:
         """Whether this member is the only voter, and therefore forms a quorum by itself."""
         return self.conf.voters == (self.node_id,)
 
@@ -235,20 +235,20 @@ class Raft:
             assert term > self.term, "the term must never decrease"
             self.term = term
             self.vote = 0
-            self.deference = 0
-            self.answers.admitted_index = 0
+            self.extra_election_ticks = 0
+            self.recovery_responses.admitted_index = 0
         self.set_leader(0)
         self.election_elapsed = 0
         self.heartbeat_elapsed = 0
         self.election_timeout = self._draw_election_timeout()
         self.votes = {}
-        self.answers.recovering_voter = 0
+        self.recovery_responses.recovering_voter = 0
         self.progress = {}
         self.term_start = None
         self.transferee = 0
         self.pending_conf_index = 0
         self.open_changes = []
-        self.histories.answers = {}
+        self.histories.peer_log_ids = {}
 
     def set_leader(self, leader: NodeID) -> None:
         """Set the current leader, and reject all pending reads if the leader has changed."""
@@ -257,10 +257,10 @@ class Raft:
             self.leader = leader
             self.log.agreed = 0
             if leader:
-                self.fitness.held_back = 0
+                self.fitness.skipped_campaigns = 0
                 self.fitness.announced_index = 0
-                self.deference = 0
-                self.say(f"leader is {leader:x}")
+                self.extra_election_ticks = 0
+                self.trace_event(f"leader is {leader:x}")
 
     def become_follower(self, term: Term, leader: NodeID) -> None:
         """Become a follower of ``leader`` in ``term``. Pass 0 for ``leader`` if it is not known yet."""
@@ -269,7 +269,7 @@ class Raft:
             return
         self._reset(term)
         self.role = Role.FOLLOWER
-        self.say("became follower")
+        self.trace_event("became follower")
         self.set_leader(leader)
 
     def become_pre_candidate(self) -> None:
@@ -277,9 +277,9 @@ class Raft:
         assert self.role is not Role.LEADER
         self.role = Role.PRE_CANDIDATE
         self.votes = {}
-        self.answers.recovering_voter = 0
+        self.recovery_responses.recovering_voter = 0
         self.set_leader(0)
-        self.say("became pre-candidate")
+        self.trace_event("became pre-candidate")
 
     def become_candidate(self) -> None:
         """Become a candidate. The member increments its term and votes for itself (Raft §5.2)."""
@@ -287,14 +287,14 @@ class Raft:
         self._reset(self.term + 1)
         self.role = Role.CANDIDATE
         self.vote = self.node_id
-        self.say("became candidate")
+        self.trace_event("became candidate")
 
     def become_leader(self) -> None:
         """Become the leader of ``term``, and reset the replication progress of all peers."""
         assert self.role in (Role.CANDIDATE, Role.PRE_CANDIDATE)
         self._reset(self.term)
         self.role = Role.LEADER
-        self.say("became leader")
+        self.trace_event("became leader")
         self.set_leader(self.node_id)
         for peer in sorted((*self.conf.voters, *self.conf.learners)):
             if peer != self.node_id:
@@ -319,7 +319,7 @@ class Raft:
         """Count a forwarded proposal that was dropped."""
         self.dropped[reason] = self.dropped.get(reason, 0) + 1
 
-    def say(self, text: str) -> None:
+    def trace_event(self, text: str) -> None:
         """Write a trace message for an infrequent event, if tracing is enabled."""
         if self.trace is not None:
             self.trace(f"{self.node_id:x} at term {self.term}: {text}")
@@ -336,7 +336,7 @@ class Raft:
         assert (
             self.options.election_ticks <= self.election_timeout < 2 * self.options.election_ticks
         )
-        assert self.deference == 0 or self.leader == 0, (
+        assert self.extra_election_ticks == 0 or self.leader == 0, (
             "the extra election delay (deference) must be 0 while a leader is known"
         )
         self.applying.check()
@@ -347,7 +347,7 @@ class Raft:
             members = sorted({*self.conf.voters, *self.conf.learners} - {self.node_id})
             assert sorted(self.progress) == members
             assert self.is_voter, "the leader must be a voter"
-            assert not self.life.is_mute, "a recovering member must not be the leader"
+            assert not self.log_identity.is_recovering, "a recovering member must not be the leader"
         else:
             assert not self.progress
             assert self.transferee == 0
@@ -370,8 +370,8 @@ def tick(r: Raft) -> None:
     old_logs.tick(r)
     persistence.tick(r)
     r.election_elapsed += 1
-    if r.life.is_mute:
-        recovery.ask_founders(r)
+    if r.log_identity.is_recovering:
+        recovery.query_founders(r)
     if r.role is Role.LEADER:
         replication.tick(r)
         r.heartbeat_elapsed += 1
@@ -381,16 +381,16 @@ def tick(r: Raft) -> None:
         if r.is_leader and r.heartbeat_elapsed >= r.options.heartbeat_ticks:
             r.heartbeat_elapsed = 0
             heartbeat.broadcast_heartbeat(r)
-            election.hand_over_if_due(r)
-    elif r.election_elapsed >= r.election_timeout + r.deference or r.is_alone:
+            election.transfer_if_due(r)
+    elif r.election_elapsed >= r.election_timeout + r.extra_election_ticks or r.is_sole_voter:
         if election.awaits_own_vote(r):
             # Keep the timer running, because the timeout is extended by the time it takes to persist this member's
             # vote; see `election`.
             return
         # Reset the timer even if this member cannot campaign, so that it waits a full timeout before trying again.
         r.election_elapsed = 0
-        r.deference = 0
-        if not fitness.holds_back(r) and r.persistence.is_state_durable(r):
+        r.extra_election_ticks = 0
+        if not fitness.should_skip_campaign(r) and r.persistence.is_state_durable(r):
             election.campaign_by_timeout(r)
         if r.role is Role.FOLLOWER:
             # Clear the unresponsive leader even though no campaign was started, so that this member can vote for other
@@ -401,7 +401,7 @@ def tick(r: Raft) -> None:
 # --- dispatch -----------------------------------------------------------------------------------
 
 
-def _row(kind: type[M], handler: Callable[[Raft, M], None]) -> tuple[type, Handler]:
+def _handler_entry(kind: type[M], handler: Callable[[Raft, M], None]) -> tuple[type, Handler]:
     """Build an entry for `HANDLERS`. This is the only place where a handler's message type is cast."""
     return kind, cast("Handler", handler)
 
@@ -415,25 +415,25 @@ def _handle_greeting(r: Raft, m: Greeting) -> None:
 #: Maps every `PeerMessage` type to its handler. Handlers run after the message's term has been checked.
 HANDLERS: Final[dict[type, Handler]] = dict(
     (
-        _row(PreVote, election.handle_pre_vote),
-        _row(PreVoteResp, election.handle_pre_vote_resp),
-        _row(Vote, election.handle_vote),
-        _row(VoteResp, election.handle_vote_resp),
-        _row(TimeoutNow, election.handle_timeout_now),
-        _row(ForwardTransfer, election.handle_forward_transfer),
-        _row(Append, follower.handle_append),
-        _row(Heartbeat, follower.handle_heartbeat),
-        _row(InstallSnapshot, follower.handle_install_snapshot),
-        _row(AppendResp, replication.handle_append_resp),
-        _row(HeartbeatResp, replication.handle_heartbeat_resp),
-        _row(SnapshotFailed, replication.handle_snapshot_failed),
-        _row(ForwardProposal, proposal.handle_forward_proposal),
-        _row(ForwardReadIndex, read_only.handle_forward_read_index),
-        _row(ReadIndexResp, read_only.handle_read_index_resp),
-        _row(FounderQuery, recovery.handle_founder_query),
-        _row(FounderAnswer, recovery.handle_founder_answer),
-        _row(Greeting, _handle_greeting),
-        _row(StorageAppendResp, persistence.handle_storage_append_resp),
+        _handler_entry(PreVote, election.handle_pre_vote),
+        _handler_entry(PreVoteResp, election.handle_pre_vote_resp),
+        _handler_entry(Vote, election.handle_vote),
+        _handler_entry(VoteResp, election.handle_vote_resp),
+        _handler_entry(TimeoutNow, election.handle_timeout_now),
+        _handler_entry(ForwardTransfer, election.handle_forward_transfer),
+        _handler_entry(Append, follower.handle_append),
+        _handler_entry(Heartbeat, follower.handle_heartbeat),
+        _handler_entry(InstallSnapshot, follower.handle_install_snapshot),
+        _handler_entry(AppendResp, replication.handle_append_resp),
+        _handler_entry(HeartbeatResp, replication.handle_heartbeat_resp),
+        _handler_entry(SnapshotFailed, replication.handle_snapshot_failed),
+        _handler_entry(ForwardProposal, proposal.handle_forward_proposal),
+        _handler_entry(ForwardReadIndex, read_only.handle_forward_read_index),
+        _handler_entry(ReadIndexResp, read_only.handle_read_index_resp),
+        _handler_entry(FounderQuery, recovery.handle_founder_query),
+        _handler_entry(FounderResponse, recovery.handle_founder_response),
+        _handler_entry(Greeting, _handle_greeting),
+        _handler_entry(StorageAppendResp, persistence.handle_storage_append_resp),
     )
 )
 
@@ -451,7 +451,7 @@ def step(r: Raft, message: PeerMessage) -> None:
     if kind not in history.UNSTAMPED:
         if not history.admits(r, cast("StampedMessage", message)):
             return
-        if r.life.is_mute and r.life.restored_revision:
+        if r.log_identity.is_recovering and r.log_identity.restored_revision:
             # A member restored from a backup ignores Raft messages until all founders have confirmed that they have the
             # same data.
             return
@@ -492,14 +492,14 @@ def _admit_older_term(r: Raft, message: PeerMessage) -> bool:
         # vote requests as long as they hear from that leader. If this member did not respond, it could never rejoin.
         # Responding with the newer term forces the leader to step down, and the next election moves all members to the
         # same term.
-        answer = AppendResp(r.node_id, message.sender, r.term, 0)
-        persistence.send_answer(r, answer)
+        response = AppendResp(r.node_id, message.sender, r.term, 0)
+        persistence.send_response(r, response)
     elif isinstance(message, PreVote):
         # Respond with the newer term. Otherwise the candidate could never win, and would keep retrying forever.
-        persistence.send_answer(r, election.refuse_pre_vote(r, message))
+        persistence.send_response(r, election.refuse_pre_vote(r, message))
     elif isinstance(message, Vote):
         # Respond with the newer term (Raft §5.1, RequestVote 1) to prevent an election livelock. Suppose that member A
         # has the longer log but an older term, while member B cannot win and never requests A's vote, but keeps
         # incrementing the term. Without this response, A would always campaign with a stale term.
-        persistence.send_answer(r, election.refuse_vote(r, message))
+        persistence.send_response(r, election.refuse_vote(r, message))
     return False

@@ -26,7 +26,7 @@ from zetcd.core.raft import (
 )
 from zetcd.core.raft.raft import Raft, step, tick
 from zetcd.core.raft.ready import Ready, RefusalReason, SoftState
-from zetcd.core.raft.status import AwaitedAppend, CoreStatus, PeerStatus
+from zetcd.core.raft.status import CoreStatus, PeerStatus, UnackedAppend
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -118,16 +118,16 @@ class RawNode:
         """
         election.request_transfer(self._raft, target)
 
-    def set_awaited(self, *, is_awaited: bool) -> None:
+    def set_wants_commit_updates(self, *, wants_commit_updates: bool) -> None:
         """Set whether this node has clients that are waiting to be notified of every commit.
 
         If there are such clients, the leader sends commit index updates to this node immediately.
         """
-        self._raft.is_awaited = is_awaited
+        self._raft.wants_commit_updates = wants_commit_updates
 
     def set_fit(self, *, is_fit: bool) -> None:
         """Set whether this node's other actors are healthy. If not, the node is unfit to lead (see `fitness`)."""
-        self._raft.fitness.is_able = is_fit
+        self._raft.fitness.are_actors_responsive = is_fit
 
     def campaign(self) -> None:
         """Start an election without waiting for the timeout, if this member is allowed to campaign."""
@@ -135,7 +135,7 @@ class RawNode:
 
     def applied(self, index: Index) -> None:
         """Record that all entries up to ``index`` have been applied."""
-        applying.note_applied(self._raft, index)
+        applying.record_applied(self._raft, index)
 
     def resume_apply(self, state: ApplyState) -> None:
         """Record that the apply actor has restarted from ``state``, and resend the entries after that point."""
@@ -152,16 +152,18 @@ class RawNode:
         """Record that messages to ``peer`` were probably lost, so that it is probed before streaming resumes."""
         replication.report_unreachable(self._raft, peer)
 
-    def meet(self, sender: NodeID, greeting: Greeting | None, *, is_of_cluster: bool) -> None:
+    def handle_greeting(
+        self, sender: NodeID, greeting: Greeting | None, *, is_of_cluster: bool
+    ) -> None:
         """Process the greeting that a member sends to introduce itself.
 
         ``greeting`` is None if the sender runs version 0.1.0 or 0.2.0.
         """
         r = self._raft
         if not is_of_cluster:
-            history.meet_foreign(r, greeting or history.greeting_of_old_version(r, sender))
+            history.record_foreign(r, greeting or history.greeting_of_old_version(r, sender))
         elif greeting is None:
-            history.meet_old_version(r, sender)
+            history.accept_old_version(r, sender)
         else:
             step(r, greeting)
 
@@ -174,7 +176,7 @@ class RawNode:
         is_admitted = self.history.divergence is None and history.admits(r, offer)
         # Discard the offer if it was deferred. Otherwise it would be handled later without the snapshot having been
         # fetched.
-        r.histories.held.pop(offer.sender, None)
+        r.histories.pending_messages.pop(offer.sender, None)
         if is_admitted:
             divergence.check_offer(r, offer)
         return is_admitted and self.history.divergence is None
@@ -190,9 +192,9 @@ class RawNode:
         return self._raft.applying.wanted_snapshot != 0
 
     @property
-    def has_no_source(self) -> bool:
+    def has_no_snapshot_source(self) -> bool:
         """Whether the store needs a snapshot but there is no other voter to send one."""
-        return refill.has_no_source(self._raft)
+        return refill.has_no_snapshot_source(self._raft)
 
     def checkpoint_due(self) -> Index:
         """Return the minimum checkpoint index that peers need from this leader, or 0 if no peer is waiting."""
@@ -208,7 +210,7 @@ class RawNode:
 
     def snapshot_available(self, snapshot: SnapshotMetadata) -> None:
         """Record that ``snapshot`` is durable and can be sent in place of compacted entries."""
-        replication.note_snapshot(self._raft, snapshot)
+        replication.record_snapshot(self._raft, snapshot)
 
     def compact(self, index: Index) -> Index:
         """Compact the log up to ``index``, discarding only applied entries that are covered by a snapshot.
@@ -250,11 +252,11 @@ class RawNode:
         # Do this before collecting messages. A membership change can commit more entries by shrinking the quorum, start
         # probing a new peer, or make this leader step down.
         apply, snapshot = applying.take_storage_apply(r)
-        recovery.ask_founders_first(r)
+        recovery.query_founders_early(r)
         if not r.histories.id and r.is_leader:
-            history.name_if_all_have_answered(r)
+            history.maybe_assign_id(r)
         if 0 < r.fitness.probe_index <= r.log.committed and r.is_leader:
-            election.hand_over_if_due(r)
+            election.transfer_if_due(r)
         read_only.start_round(r)
         replication.send_appends(r)
         # This step must come last, because it collects the entries, hard state and responses produced by the earlier
@@ -354,7 +356,7 @@ class RawNode:
         r = self._raft
         return history.must_stop(r) and r.persistence.is_state_durable(r)
 
-    def foreign(self) -> tuple[Greeting, ...]:
+    def foreign_greetings(self) -> tuple[Greeting, ...]:
         """Return the greetings from recently seen members that belong to a different cluster history."""
         return tuple([each.greeting for each in self._raft.histories.foreign.values()])
 
@@ -386,13 +388,13 @@ class RawNode:
         r = self._raft
         return max(r.conf_index, r.pending_conf_index) <= r.log.applied
 
-    def new_log(self) -> recovery.NewLog | None:
+    def recovery_status(self) -> recovery.RecoveryStatus | None:
         """Return the recovery status of this member's new log, or None if it already counts toward the quorum."""
-        return recovery.new_log(self._raft)
+        return recovery.recovery_status(self._raft)
 
-    def awaited_appends(self) -> list[AwaitedAppend]:
+    def unacked_appends(self) -> list[UnackedAppend]:
         """Return the oldest unacknowledged message sent to each follower. The list is empty on a non-leader."""
-        return replication.awaited_appends(self._raft)
+        return replication.unacked_appends(self._raft)
 
     def status(self) -> CoreStatus:
         """Return the current status of the Raft core."""

@@ -60,16 +60,16 @@ class ReadOnly:
     __slots__ = (
         "acknowledged",
         "deadline",
+        "fastest_voters",
         "forwarded",
-        "has_heard_leader",
+        "has_leader_contact",
         "index",
         "last_id",
         "now",
-        "quickest",
         "requests",
         "round_id",
+        "skipped_voters",
         "to_forward",
-        "unasked",
         "waiting",
         "waiting_since",
     )
@@ -95,10 +95,10 @@ class ReadOnly:
         #: The tick at which the current round times out.
         self.deadline: Ticks = 0
         #: Voters that have not been sent a heartbeat in the current round.
-        self.unasked: list[NodeID] = []
+        self.skipped_voters: list[NodeID] = []
         #: The members that confirmed the previous round. The next round contacts them first. The set is cleared on
         #: every tick.
-        self.quickest: set[NodeID] = set()
+        self.fastest_voters: set[NodeID] = set()
         # --- follower ---
         #: The contexts of the reads that have not been forwarded to the leader yet.
         self.to_forward: list[int] = []
@@ -106,7 +106,7 @@ class ReadOnly:
         self.forwarded: deque[ForwardedRound] = deque()
         #: Whether a heartbeat from the current leader has confirmed that this member still has all the entries it
         #: acknowledged.
-        self.has_heard_leader = False
+        self.has_leader_contact = False
 
     def next_id(self) -> int:
         """Return a new, unique round id."""
@@ -116,8 +116,8 @@ class ReadOnly:
     @property
     def count(self) -> int:
         """The number of pending reads, including those forwarded to the leader."""
-        asked = sum(len(forwarded.contexts) for forwarded in self.forwarded)
-        return len(self.waiting) + len(self.requests) + len(self.to_forward) + asked
+        requested = sum(len(forwarded.contexts) for forwarded in self.forwarded)
+        return len(self.waiting) + len(self.requests) + len(self.to_forward) + requested
 
     def check(self, r: Raft) -> None:
         """Assert the invariants."""
@@ -143,7 +143,7 @@ def read_index(r: Raft, context: int) -> None:
     elif r.read_only.count >= r.options.reads_waiting_max:
         _refuse(r, context, RefusalReason.READS_FULL)
     elif r.is_leader:
-        _wait(r, ReadRequest(r.node_id, context))
+        _enqueue(r, ReadRequest(r.node_id, context))
     else:
         r.read_only.to_forward.append(context)
 
@@ -163,9 +163,9 @@ def handle_forward_read_index(r: Raft, m: ForwardReadIndex) -> None:
         # does not prove that it is receiving the leader's messages.
         progress.is_probe_sent = False
     if r.is_leader and m.acknowledges and _is_confirmed_by(r, m.sender):
-        _answer(r, m.sender, m.context, r.log.committed)
+        _respond(r, m.sender, m.context, r.log.committed)
     elif r.is_leader and r.read_only.count < r.options.reads_waiting_max:
-        _wait(r, ReadRequest(m.sender, m.context))
+        _enqueue(r, ReadRequest(m.sender, m.context))
     else:
         r.messages.append(
             ReadIndexResp(r.node_id, m.sender, r.term, m.context, index=0, rejected=True)
@@ -177,7 +177,7 @@ def _is_confirmed_by(r: Raft, peer: NodeID) -> bool:
     return _knows_commit(r) and quorum.has_majority(r.conf.voters, (r.node_id, peer))
 
 
-def _wait(r: Raft, request: ReadRequest) -> None:
+def _enqueue(r: Raft, request: ReadRequest) -> None:
     """Queue a read for the next round."""
     reads = r.read_only
     if not reads.waiting:
@@ -211,7 +211,7 @@ def start_round(r: Raft) -> None:
         deadline = reads.now + r.options.election_ticks
         reads.forwarded.append(ForwardedRound(round_id, tuple(reads.to_forward), deadline))
         reads.to_forward = []
-        acknowledges = reads.has_heard_leader
+        acknowledges = reads.has_leader_contact
         r.messages.append(ForwardReadIndex(r.node_id, r.leader, r.term, round_id, acknowledges))
         return
     reads.round_id = reads.next_id()
@@ -219,26 +219,26 @@ def start_round(r: Raft) -> None:
     reads.requests, reads.waiting = reads.waiting, []
     reads.acknowledged = {r.node_id}
     reads.deadline = reads.now + r.options.election_ticks
-    _ask_voters(r)
+    _send_round_heartbeats(r)
     # In a single-voter cluster, the leader already has a quorum.
     maybe_finish_round(r)
 
 
-def _ask_voters(r: Raft) -> None:
+def _send_round_heartbeats(r: Raft) -> None:
     """Send heartbeats for a new round, contacting only the fastest voters if they form a majority."""
     reads = r.read_only
-    are_enough = quorum.has_majority(r.conf.voters, reads.quickest)
-    reads.unasked = []
+    are_enough = quorum.has_majority(r.conf.voters, reads.fastest_voters)
+    reads.skipped_voters = []
     for peer, progress in r.progress.items():
         if progress.is_learner:
             continue
-        if are_enough and peer not in reads.quickest:
-            reads.unasked.append(peer)
+        if are_enough and peer not in reads.fastest_voters:
+            reads.skipped_voters.append(peer)
         else:
             heartbeat.send_heartbeat(r, peer)
 
 
-def note_acknowledged(r: Raft, peer: NodeID, round_id: int) -> None:
+def record_ack(r: Raft, peer: NodeID, round_id: int) -> None:
     """Record that ``peer`` still recognized this leader after the round started."""
     reads = r.read_only
     if reads.round_id and round_id == reads.round_id:
@@ -252,15 +252,15 @@ def maybe_finish_round(r: Raft) -> None:
     if not reads.round_id or not quorum.has_majority(r.conf.voters, reads.acknowledged):
         return
     requests, reads.requests, reads.round_id = reads.requests, [], 0
-    reads.quickest = reads.acknowledged
+    reads.fastest_voters = reads.acknowledged
     for origin, context in requests:
         if origin == r.node_id:
             r.read_states.append(ReadState(context, reads.index))
         else:
-            _answer(r, origin, context, reads.index)
+            _respond(r, origin, context, reads.index)
 
 
-def _answer(r: Raft, origin: NodeID, context: int, index: Index) -> None:
+def _respond(r: Raft, origin: NodeID, context: int, index: Index) -> None:
     """Send a read index to the requesting member, and record that the member is waiting for that commit index."""
     r.messages.append(ReadIndexResp(r.node_id, origin, r.term, context, index))
     progress = r.progress.get(origin)
@@ -272,12 +272,12 @@ def handle_read_index_resp(r: Raft, m: ReadIndexResp) -> None:
     """Complete the forwarded reads that were waiting for this response from the leader."""
     forwarded = r.read_only.forwarded
     if m.rejected:
-        for asked in [asked for asked in forwarded if asked.round_id == m.context]:
-            forwarded.remove(asked)
-            for context in asked.contexts:
+        for requested in [requested for requested in forwarded if requested.round_id == m.context]:
+            forwarded.remove(requested)
+            for context in requested.contexts:
                 _refuse(r, context, RefusalReason.READ_REJECTED)
         return
-    if not any(asked.round_id == m.context for asked in forwarded):
+    if not any(requested.round_id == m.context for requested in forwarded):
         return
     if divergence.contradicts(r, m.index, m.term):
         # The read index refers to an entry from the leader's term, but this member has committed conflicting entries.
@@ -297,10 +297,10 @@ def tick(r: Raft) -> None:
     reads = r.read_only
     reads.now += 1
     if reads.round_id:
-        for peer in reads.unasked:
+        for peer in reads.skipped_voters:
             if peer in r.progress:
                 heartbeat.send_heartbeat(r, peer)
-    reads.unasked, reads.quickest = [], set()
+    reads.skipped_voters, reads.fastest_voters = [], set()
     while reads.forwarded and reads.forwarded[0].deadline <= reads.now:
         for context in reads.forwarded.popleft().contexts:
             _refuse(r, context, RefusalReason.READ_TIMEOUT)
@@ -317,8 +317,8 @@ def refuse_all(r: Raft) -> None:
     reads = r.read_only
     for context in reads.to_forward:
         _refuse(r, context, RefusalReason.LEADER_CHANGED)
-    for asked in reads.forwarded:
-        for context in asked.contexts:
+    for requested in reads.forwarded:
+        for context in requested.contexts:
             _refuse(r, context, RefusalReason.LEADER_CHANGED)
     # Reject only local reads. Other members reject their own reads when they detect the change.
     own = [request for request in (*reads.requests, *reads.waiting) if request.origin == r.node_id]
@@ -329,7 +329,7 @@ def refuse_all(r: Raft) -> None:
     reads.requests = []
     reads.waiting = []
     reads.round_id = 0
-    reads.has_heard_leader = False
+    reads.has_leader_contact = False
 
 
 def _refuse_requests(r: Raft, requests: list[ReadRequest], reason: RefusalReason) -> None:

@@ -3,8 +3,8 @@
 A member that loses its disk restarts with its old id and an empty log, and has no record of the votes it cast or the
 entries it acknowledged. If it were allowed to vote, it could help elect a leader that is missing those entries. Every
 new log therefore gets a random *log id* and starts out *recovering*. A recovering member accepts entries from a leader,
-but does not campaign, vote, acknowledge entries or confirm reads. Messages carry the log id as ``life`` and the
-recovering state as ``is_mute``. Recovery completes in one of the following two ways; see
+but does not campaign, vote, acknowledge entries or confirm reads. Messages carry the log id as ``log_id`` and the
+recovering state as ``is_recovering``. Recovery completes in one of the following two ways; see
 docs/decisions/0093-a-new-log-has-no-vote.md for the proofs.
 
 Bootstrapping
@@ -14,8 +14,8 @@ Bootstrapping
     all founders, and from then on it accepts only those ids::
 
         founder 1 (log id a)                       founder 2 (log id b)
-        FounderQuery life=a  ────────────────────►
-                             ◄──────────────────── FounderAnswer life=b accepted=a
+        FounderQuery log_id=a  ────────────────────►
+                             ◄──────────────────── FounderResponse log_id=b accepted=a
 
     A log restored from a backup can be accepted only during bootstrap, and only by founders that were restored from the
     same data. An index and a term are not enough to distinguish two backups, so a leader could otherwise replicate its
@@ -26,11 +26,11 @@ Admission by a leader
 
         leader of term 7                           recovering member (log id a)
         Heartbeat            ────────────────────►
-                             ◄──────────────────── HeartbeatResp life=a
+                             ◄──────────────────── HeartbeatResp log_id=a
         resets the member's progress, appends an empty entry at 42; a majority of the others has it
-                             ◄──────────────────── HeartbeatResp life=a agreed_index=42
+                             ◄──────────────────── HeartbeatResp log_id=a agreed_index=42
         supersedes the member's older logs (`old_logs`), appends another at 43; a majority of the others has it
-        Heartbeat admitted_life=a admitted_index=43 ──►
+        Heartbeat admitted_log_id=a admitted_index=43 ──►
                                                    has persisted entry 43 of term 7; now counts toward quorums
 
     In a two-member cluster, neither member can normally win an election without the other's vote. If one member is
@@ -46,7 +46,7 @@ from msgspec.structs import replace
 
 from zetcd.core.raft import history, membership, old_logs, persistence, proposal, quorum
 from zetcd.core.raft.progress import ProgressState
-from zetcd.messages.raft import FOUNDING_TERM, AppendResp, EntryType, FounderAnswer, FounderQuery
+from zetcd.messages.raft import BOOTSTRAP_TERM, AppendResp, EntryType, FounderQuery, FounderResponse
 
 if TYPE_CHECKING:
     from zetcd.common.scalars import Index, NodeID
@@ -55,13 +55,13 @@ if TYPE_CHECKING:
     from zetcd.messages.raft import Heartbeat, HeartbeatResp
 
 
-class Answers:
+class RecoveryResponses:
     """Tracks the recovery-related responses received from other members."""
 
-    __slots__ = ("admitted_index", "founders", "has_asked", "recovering_voter")
+    __slots__ = ("admitted_index", "founders", "has_queried", "recovering_voter")
 
     def __init__(self) -> None:
-        self.has_asked = False
+        self.has_queried = False
         #: One entry for each founder that has responded. The value is the founder's log id, or 0 if the founder
         #: rejected this member's log.
         self.founders: dict[NodeID, int] = {}
@@ -71,11 +71,11 @@ class Answers:
         self.admitted_index: Index = 0
 
 
-class NewLog(NamedTuple):
+class RecoveryStatus(NamedTuple):
     """The status of a new log that does not count toward the quorum yet."""
 
     #: Whether the other founders can admit this log. If false, only a leader can admit it.
-    is_founding: bool
+    is_bootstrapping: bool
     #: The founders that have not accepted this log yet. Empty unless the member is bootstrapping a cluster.
     missing: tuple[NodeID, ...]
     #: The founders that rejected this log because they have recorded an older log for this member. This is a subset of
@@ -85,21 +85,21 @@ class NewLog(NamedTuple):
     restored_revision: int = 0
 
 
-def new_log(r: Raft) -> NewLog | None:
+def recovery_status(r: Raft) -> RecoveryStatus | None:
     """Return the recovery status of this member's log, or None if it already counts toward the quorum."""
-    if not r.life.is_mute:
+    if not r.log_identity.is_recovering:
         return None
-    if not is_founding(r):
-        return NewLog(False, (), ())
-    missing, answers = missing_founders(r), r.answers.founders
-    refusing = tuple(each for each in missing if each in answers)
-    return NewLog(True, missing, refusing, r.life.restored_revision)
+    if not is_bootstrapping(r):
+        return RecoveryStatus(False, (), ())
+    missing, responses = missing_founders(r), r.recovery_responses.founders
+    refusing = tuple(each for each in missing if each in responses)
+    return RecoveryStatus(True, missing, refusing, r.log_identity.restored_revision)
 
 
 # --- bootstrapping ------------------------------------------------------------------------------
 
 
-def is_founding(r: Raft) -> bool:
+def is_bootstrapping(r: Raft) -> bool:
     """Return whether this member is waiting to bootstrap a cluster.
 
     This is true only if the member is recovering, has only the initial member list in its log, and is not known to
@@ -107,8 +107,8 @@ def is_founding(r: Raft) -> bool:
     """
     log = r.log
     return (
-        r.life.is_mute
-        and log.last_term == FOUNDING_TERM
+        r.log_identity.is_recovering
+        and log.last_term == BOOTSTRAP_TERM
         and log.applying == log.committed == log.last_index
         and r.is_voter
         and not r.histories.id
@@ -119,76 +119,78 @@ def is_founding(r: Raft) -> bool:
 
 def missing_founders(r: Raft) -> tuple[NodeID, ...]:
     """Return the other founders that have not accepted this member's log yet."""
-    answers = r.answers.founders
-    return tuple(each for each in r.conf.voters if each != r.node_id and not answers.get(each))
+    responses = r.recovery_responses.founders
+    return tuple(each for each in r.conf.voters if each != r.node_id and not responses.get(each))
 
 
-def ask_founders(r: Raft) -> None:
+def query_founders(r: Raft) -> None:
     """Query every founder that has not accepted this log yet, unless there is already a leader."""
-    if not is_founding(r) or r.leader:
+    if not is_bootstrapping(r) or r.leader:
         return
-    r.answers.has_asked = True
+    r.recovery_responses.has_queried = True
     for founder in missing_founders(r):
         r.messages.append(_query(r, founder))
-    _found_if_accepted(r)
+    _bootstrap_if_accepted(r)
 
 
 def _query(r: Raft, founder: NodeID) -> FounderQuery:
-    digest = r.histories.state.history.digest if r.life.restored_revision else b""
-    return FounderQuery(r.node_id, founder, 0, r.life.id, r.life.restored_revision, digest)
+    digest = r.histories.state.history.digest if r.log_identity.restored_revision else b""
+    return FounderQuery(
+        r.node_id, founder, 0, r.log_identity.id, r.log_identity.restored_revision, digest
+    )
 
 
-def _begins_alike(r: Raft, m: FounderQuery) -> bool:
+def _has_same_initial_state(r: Raft, m: FounderQuery) -> bool:
     """Return whether the sender's log starts from the same store contents as this member's log.
 
     Members running version 0.2.0 report only the revision.
     """
     digest = r.histories.state.history.digest
     is_same = not digest or not m.digest or m.digest == digest
-    return is_same and m.restored_revision == r.life.restored_revision
+    return is_same and m.restored_revision == r.log_identity.restored_revision
 
 
-def ask_founders_first(r: Raft) -> None:
+def query_founders_early(r: Raft) -> None:
     """Query the founders as soon as they are known, because the first election has to wait for their responses."""
-    if r.life.is_mute and not r.answers.has_asked:
-        ask_founders(r)
+    if r.log_identity.is_recovering and not r.recovery_responses.has_queried:
+        query_founders(r)
 
 
 def handle_founder_query(r: Raft, m: FounderQuery) -> None:
     """Respond to another founder, indicating whether its log is accepted for bootstrapping the cluster."""
-    is_open = is_founding(r)
-    if r.life.is_mute and not is_open:
+    is_open = is_bootstrapping(r)
+    if r.log_identity.is_recovering and not is_open:
         return
-    is_open = is_open and _begins_alike(r, m)
-    is_accepted = is_open or dict(r.life.founders).get(m.sender) == m.life
+    is_open = is_open and _has_same_initial_state(r, m)
+    is_accepted = is_open or dict(r.log_identity.founders).get(m.sender) == m.log_id
     r.messages.append(
-        FounderAnswer(r.node_id, m.sender, 0, r.life.id, m.life if is_accepted else 0)
+        FounderResponse(r.node_id, m.sender, 0, r.log_identity.id, m.log_id if is_accepted else 0)
     )
-    if is_open and r.answers.founders.get(m.sender) != m.life:
+    if is_open and r.recovery_responses.founders.get(m.sender) != m.log_id:
         # The sender has just started or has restarted with a different log, so any earlier query to it was lost.
-        r.answers.founders.pop(m.sender, None)
+        r.recovery_responses.founders.pop(m.sender, None)
         r.messages.append(_query(r, m.sender))
 
 
-def handle_founder_answer(r: Raft, m: FounderAnswer) -> None:
+def handle_founder_response(r: Raft, m: FounderResponse) -> None:
     """Record a founder's response. This log counts toward the quorum once all founders have accepted it."""
-    if is_founding(r) and m.accepted_life in (0, r.life.id):
-        r.answers.founders[m.sender] = m.life if m.accepted_life else 0
-        _found_if_accepted(r)
+    if is_bootstrapping(r) and m.accepted_log_id in (0, r.log_identity.id):
+        r.recovery_responses.founders[m.sender] = m.log_id if m.accepted_log_id else 0
+        _bootstrap_if_accepted(r)
 
 
-def _found_if_accepted(r: Raft) -> None:
+def _bootstrap_if_accepted(r: Raft) -> None:
     if missing_founders(r):
         return
-    founders = tuple(sorted(r.answers.founders.items()))
-    r.life = replace(r.life, is_mute=False, founders=founders)
-    history.found(r)
+    founders = tuple(sorted(r.recovery_responses.founders.items()))
+    r.log_identity = replace(r.log_identity, is_recovering=False, founders=founders)
+    history.bootstrap(r)
     old_logs.count_since(r, r.log.committed)
-    r.say("founds the cluster")
-    _take_turn(r)
+    r.trace_event("founds the cluster")
+    _schedule_first_campaign(r)
 
 
-def _take_turn(r: Raft) -> None:
+def _schedule_first_campaign(r: Raft) -> None:
     """Schedule the first campaign early, since there is no previous leader to wait for.
 
     The founders campaign at staggered times.
@@ -203,19 +205,19 @@ def _take_turn(r: Raft) -> None:
 # --- admission: the leader's side ---------------------------------------------------------------
 
 
-def note_log_id(r: Raft, m: HeartbeatResp, progress: Progress) -> Progress:
+def record_log_id(r: Raft, m: HeartbeatResp, progress: Progress) -> Progress:
     """Mark a peer as recovering and return its progress. The progress is reset whenever the log id changes."""
-    if m.life != progress.recovering_log_id:
+    if m.log_id != progress.recovering_log_id:
         progress = r.new_progress(is_learner=progress.is_learner)
-        progress.recovering_log_id = m.life
+        progress.recovering_log_id = m.log_id
         r.progress[m.sender] = progress
-        r.say(f"admits the new log of {m.sender:x}")
+        r.trace_event(f"admits the new log of {m.sender:x}")
         proposal.append_entries(r, ((EntryType.NORMAL, b""),))
         progress.admission_index = r.log.last_index
     return progress
 
 
-def note_refusal(m: AppendResp, progress: Progress) -> None:
+def record_rejection(m: AppendResp, progress: Progress) -> None:
     """Reset a recovering peer's match index if the peer rejects that index.
 
     Such a rejection means that the peer's log was replaced.
@@ -236,21 +238,29 @@ def supersede_if_due(r: Raft, peer: NodeID, progress: Progress) -> None:
     that disk while the new log is catching up or while other members are down.
     """
     has_caught_up = progress.match_index >= progress.admission_index
-    if not progress.is_recorded and has_caught_up and _is_secured(r, peer, progress):
+    if (
+        not progress.are_old_logs_superseded
+        and has_caught_up
+        and _is_admission_durable(r, peer, progress)
+    ):
         old_logs.record_admission(r, peer, progress.admission_index)
         proposal.append_entries(r, ((EntryType.NORMAL, b""),))
         progress.admission_index = r.log.last_index
-        progress.is_recorded = True
+        progress.are_old_logs_superseded = True
 
 
 def admission(r: Raft, peer: NodeID, progress: Progress) -> tuple[int, Index]:
     """Return the log id and index to send in a heartbeat to admit ``peer``, or (0, 0) if no admission is due."""
-    if progress.recovering_log_id and progress.is_recorded and _is_secured(r, peer, progress):
+    if (
+        progress.recovering_log_id
+        and progress.are_old_logs_superseded
+        and _is_admission_durable(r, peer, progress)
+    ):
         return progress.recovering_log_id, progress.admission_index
     return 0, 0
 
 
-def _is_secured(r: Raft, peer: NodeID, progress: Progress) -> bool:
+def _is_admission_durable(r: Raft, peer: NodeID, progress: Progress) -> bool:
     """Return whether a majority of the *other* voters have persisted the admission entry for ``peer``.
 
     With an even number of voters, admitting a log requires one fewer voter than committing an entry does. With two
@@ -282,21 +292,21 @@ def handle_admission(r: Raft, m: Heartbeat) -> None:
     # the leader's term also contains all earlier entries.
     index = max(m.admitted_index, log.snapshot_index)
     if (
-        m.admitted_life == r.life.id
+        m.admitted_log_id == r.log_identity.id
         and log.durable >= m.admitted_index
         and log.term_at(index) == m.term
         and r.persistence.snapshot_index == 0
         and not membership.has_unapplied_change(r)
         and not old_logs.would_be_outdated(r, m.admitted_index)
     ):
-        r.answers.admitted_index = m.admitted_index
-        if r.life.is_mute:
-            r.life = replace(r.life, is_mute=False)
+        r.recovery_responses.admitted_index = m.admitted_index
+        if r.log_identity.is_recovering:
+            r.log_identity = replace(r.log_identity, is_recovering=False)
             old_logs.count_since(r, m.admitted_index)
-            r.say("is admitted with its new log")
+            r.trace_event("is admitted with its new log")
 
 
-def is_taken_for_recovering(r: Raft, m: Heartbeat) -> bool:
+def is_treated_as_recovering(r: Raft, m: Heartbeat) -> bool:
     """Return whether the leader still treats this member as recovering even though it has been admitted.
 
     A delayed response, sent before this log was admitted, can cause the leader to restart the admission process. The
@@ -304,7 +314,9 @@ def is_taken_for_recovering(r: Raft, m: Heartbeat) -> bool:
     if it were still recovering.
     """
     return (
-        m.admitted_life != 0 and m.admitted_life == r.life.id and r.log.durable < m.admitted_index
+        m.admitted_log_id != 0
+        and m.admitted_log_id == r.log_identity.id
+        and r.log.durable < m.admitted_index
     )
 
 
@@ -317,7 +329,7 @@ def follow_without_admission(r: Raft, m: Heartbeat) -> bool:
     if m.commit > r.log.last_index:
         # The leader assumes that this member still has the lost entries, and would never resend them. Force an election
         # to reset the leader's view of this member's log.
-        r.say("ends a term whose leader counts on the log that was lost")
+        r.trace_event("ends a term whose leader counts on the log that was lost")
         r.become_follower(r.term + 1, 0)
         return False
     acknowledged = AppendResp(r.node_id, m.sender, r.term, r.log.committed)
@@ -342,7 +354,7 @@ def may_lead_alone(r: Raft) -> bool:
     """
     others = [each for each in r.conf.voters if each != r.node_id]
     return (
-        others == [r.answers.recovering_voter]
+        others == [r.recovery_responses.recovering_voter]
         and r.log.committed >= r.conf_index
-        and not membership.has_open_voters(r, r.answers.recovering_voter)
+        and not membership.has_pending_voter_change(r, r.recovery_responses.recovering_voter)
     )

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from zetcd.messages.raft import SnapshotMetadata
 
 
-def load_or_ask(r: Raft, snapshot: SnapshotMetadata, missing_index: Index) -> None:
+def load_or_request(r: Raft, snapshot: SnapshotMetadata, missing_index: Index) -> None:
     """Have the apply actor load the local ``snapshot``.
 
     If that snapshot is missing, request one from the leader.
@@ -55,10 +55,10 @@ def load(r: Raft, snapshot: SnapshotMetadata) -> None:
         membership.switch_to(r, snapshot.conf_state)
 
 
-def has_no_source(r: Raft) -> bool:
+def has_no_snapshot_source(r: Raft) -> bool:
     """Return whether the apply actor needs a snapshot, but there is no other voter to send one."""
     is_current = r.log.applying >= r.log.committed and not membership.uncommitted_changes(r)
-    return r.applying.wanted_snapshot != 0 and r.is_alone and is_current
+    return r.applying.wanted_snapshot != 0 and r.is_sole_voter and is_current
 
 
 def offer(r: Raft) -> None:
@@ -68,8 +68,8 @@ def offer(r: Raft) -> None:
         return
     for peer, progress in r.progress.items():
         if progress.recent_active and 0 < progress.wanted_snapshot <= snapshot.index:
-            known = old_logs.known(r)
-            r.messages.append(InstallSnapshot(r.node_id, peer, r.term, snapshot, known=known))
+            known = old_logs.known_logs(r)
+            r.messages.append(InstallSnapshot(r.node_id, peer, r.term, snapshot, known_logs=known))
 
 
 def checkpoint_due(r: Raft) -> Index:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from zetcd.core.raft import old_logs, priority, quorum, read_only, recovery
 from zetcd.core.raft.log_tail import entries_bytes, limit_bytes
 from zetcd.core.raft.progress import ProgressState
-from zetcd.core.raft.status import AwaitedAppend
+from zetcd.core.raft.status import UnackedAppend
 from zetcd.messages.raft import Append, InstallSnapshot, TimeoutNow
 from zetcd.messages.storage import LogRead
 
@@ -64,30 +64,30 @@ def _wants_append(r: Raft, progress: Progress) -> bool:
         window = progress.inflights
         if progress.next_index <= log.last_index and not window.is_full:
             # If the peer has many unacknowledged messages, limit it to one larger message per tick.
-            return progress.is_turn_due or len(window) < r.options.paced_messages_min
+            return progress.is_paced_send_due or len(window) < r.options.paced_messages_min
         # Send a commit index update, unless the newly committed entries are all still unsent. In that case, the message
         # that carries them will also carry the commit index.
         sent = progress.sent_commit
         return (
             log.committed > sent
             and sent < progress.next_index - 1
-            and (not r.options.defers_news or _is_news_urgent(progress))
+            and (not r.options.defers_commit_updates or _is_commit_update_urgent(progress))
         )
     return state is ProgressState.PROBE and not progress.is_probe_sent
 
 
-def _is_news_urgent(progress: Progress) -> bool:
+def _is_commit_update_urgent(progress: Progress) -> bool:
     """Return whether a commit index update must be sent immediately instead of with the next entries."""
-    is_awaited = progress.is_awaited or progress.sent_commit < progress.awaited_index
-    return is_awaited or progress.is_news_due
+    is_awaited = progress.wants_commit_updates or progress.sent_commit < progress.awaited_index
+    return is_awaited or progress.is_commit_update_due
 
 
 def tick(r: Raft) -> None:
     """Mark deferred commit updates as due, and allow one more message to be sent to each slow peer."""
     committed = r.log.committed
     for progress in r.progress.values():
-        progress.is_turn_due = True
-        progress.is_news_due = committed > progress.sent_commit
+        progress.is_paced_send_due = True
+        progress.is_commit_update_due = committed > progress.sent_commit
 
 
 def _send_append(r: Raft, peer: NodeID, progress: Progress) -> None:
@@ -123,19 +123,21 @@ def _emit_append(
     prev_index = progress.next_index - 1
     commit = r.log.committed
     is_replicating = progress.state is ProgressState.REPLICATE
-    is_news = is_replicating and not entries and not progress.must_send
-    append = Append(r.node_id, peer, r.term, prev_index, prev_term, commit, tuple(entries), is_news)
-    known = old_logs.known_for(r, progress)
-    r.messages.append(append if known is None else replace(append, known=known))
+    is_commit_update = is_replicating and not entries and not progress.must_send
+    append = Append(
+        r.node_id, peer, r.term, prev_index, prev_term, commit, tuple(entries), is_commit_update
+    )
+    known = old_logs.known_logs_for(r, progress)
+    r.messages.append(append if known is None else replace(append, known_logs=known))
     progress.must_send = False
-    progress.is_news_due = False
+    progress.is_commit_update_due = False
     progress.sent_commit = max(progress.sent_commit, commit)
     if progress.state is ProgressState.PROBE:
         progress.is_probe_sent = True
     elif entries:
         last_index = entries[-1].index
         progress.inflights.add(last_index, entries_bytes(entries))
-        progress.is_turn_due = False
+        progress.is_paced_send_due = False
         progress.next_index = last_index + 1
 
 
@@ -155,11 +157,13 @@ def _send_snapshot(r: Raft, peer: NodeID, progress: Progress) -> None:
 def _offer(r: Raft, peer: NodeID, progress: Progress, snapshot: SnapshotMetadata) -> None:
     progress.become_snapshot(snapshot.index)
     progress.hold(snapshot)
-    r.messages.append(InstallSnapshot(r.node_id, peer, r.term, snapshot, known=old_logs.known(r)))
-    r.say(f"sends snapshot at index {snapshot.index} to {peer:x}")
+    r.messages.append(
+        InstallSnapshot(r.node_id, peer, r.term, snapshot, known_logs=old_logs.known_logs(r))
+    )
+    r.trace_event(f"sends snapshot at index {snapshot.index} to {peer:x}")
 
 
-def offer_snapshots_again(r: Raft) -> None:
+def resend_snapshot_offers(r: Raft) -> None:
     """Resend the snapshot offer to every active peer that is still waiting for a snapshot.
 
     A peer may have lost the offer or the snapshot file in a crash. The leader keeps offering the same snapshot as long
@@ -169,7 +173,7 @@ def offer_snapshots_again(r: Raft) -> None:
     for peer, progress in r.progress.items():
         if progress.state is not ProgressState.SNAPSHOT or not progress.recent_active:
             continue
-        offered = progress.offered
+        offered = progress.offered_snapshot
         if offered is not None and offered.index >= r.log.snapshot_index:
             _offer(r, peer, progress, offered)
         else:
@@ -198,22 +202,22 @@ def handle_append_resp(r: Raft, m: AppendResp) -> None:
         return
     progress.recent_active = True
     if m.rejected:
-        _step_back(r, m, progress)
+        _backtrack(r, m, progress)
         return
     if m.index < progress.admission_index:
         # The peer may have lost its log since it sent this response. Use the response to resume replication, but do not
         # count it toward a quorum.
-        _note_match(r, progress, m.index)
+        _record_match(r, progress, m.index)
         return
     is_admitted = progress.recovering_log_id != 0
     progress.recovering_log_id = progress.admission_index = 0
-    if not _note_match(r, progress, m.index) and not is_admitted:
+    if not _record_match(r, progress, m.index) and not is_admitted:
         return
     if not maybe_commit(r) and m.sender == r.transferee:
         send_timeout_now_if_ready(r)
 
 
-def _note_match(r: Raft, progress: Progress, index: Index) -> bool:
+def _record_match(r: Raft, progress: Progress, index: Index) -> bool:
     """Record that a peer's persisted log matches up to ``index``, and return whether progress was made."""
     if not progress.maybe_update(index) and not (
         # In the PROBE state, even a stale response shows that the peer is reachable and where the logs match.
@@ -230,7 +234,7 @@ def _note_match(r: Raft, progress: Progress, index: Index) -> bool:
     return True
 
 
-def _step_back(r: Raft, m: AppendResp, progress: Progress) -> None:
+def _backtrack(r: Raft, m: AppendResp, progress: Progress) -> None:
     """Back up to an earlier index at which the peer's log may match, skipping entire terms (Raft §5.3).
 
     The hint in a rejection identifies the peer's last entry whose term is no higher than the term of the leader's entry
@@ -240,7 +244,7 @@ def _step_back(r: Raft, m: AppendResp, progress: Progress) -> None:
         leader, terms  1 3 3 3 5 5 5 5 5     refused: 9; hint: index 6, term 2
         peer, terms    1 1 1 1 2 2           next probe: index 1, the last of ours with term <= 2
     """
-    recovery.note_refusal(m, progress)
+    recovery.record_rejection(m, progress)
     probe_index: Index = m.hint_index
     if m.hint_term > 0:
         probe_index, _ = r.log.find_conflict_by_term(m.hint_index, m.hint_term)
@@ -255,20 +259,20 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
     progress = r.progress.get(m.sender)
     if progress is None:
         return
-    if m.life:
-        progress = recovery.note_log_id(r, m, progress)
+    if m.log_id:
+        progress = recovery.record_log_id(r, m, progress)
         # An agreed index of 0 usually means "unknown", so treat it as a match only if the peer's next index is 1.
         if (m.agreed_index or progress.next_index == 1) and m.agreed_index <= r.log.last_index:
-            _note_match(r, progress, m.agreed_index)
+            _record_match(r, progress, m.agreed_index)
         recovery.supersede_if_due(r, m.sender, progress)
     progress.recent_active = True
-    progress.is_awaited = m.is_awaited
+    progress.wants_commit_updates = m.wants_commit_updates
     progress.is_fit = m.is_fit
-    if m.probe_index >= progress.answered_probe:
-        progress.answered_probe = m.probe_index
+    if m.probe_index >= progress.echoed_probe:
+        progress.echoed_probe = m.probe_index
         progress.no_backlog_at = 0 if m.has_backlog else r.fitness.now
     progress.wanted_snapshot = m.wanted_snapshot
-    priority.note_answer(r, progress, m.priority)
+    priority.record_response(r, progress, m.priority)
     progress.is_probe_sent = False
     if progress.state is ProgressState.PROBE and progress.next_index <= m.agreed_index:
         # The peer has received the entries but has not synced them yet, so start streaming without waiting for an
@@ -280,14 +284,14 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
     # peer also needs one, because it confirms its admission by acknowledging an `Append`.
     is_behind = progress.match_index < r.log.last_index or progress.recovering_log_id != 0
     if m.has_backlog:
-        progress.inflights.note_received(m.agreed_index)
+        progress.inflights.record_received(m.agreed_index)
         # There is no need to resend to a peer that has received everything, because it will respond after its next
         # sync.
         is_behind = is_behind and m.agreed_index < progress.next_index - 1
     if progress.state is ProgressState.REPLICATE and is_behind:
         progress.must_send = True
     if m.read_context:
-        read_only.note_acknowledged(r, m.sender, m.read_context)
+        read_only.record_ack(r, m.sender, m.read_context)
 
 
 def maybe_commit(r: Raft) -> bool:
@@ -319,7 +323,7 @@ def handle_log_read(r: Raft, response: LogReadResp) -> None:
         return
     prev_term = r.log.term_at(response.low - 1)
     entries = response.entries
-    if not entries or prev_term is None or not r.log.agrees_with(entries):
+    if not entries or prev_term is None or not r.log.contains_entries(entries):
         # The entries were compacted or overwritten before they were read, so probe again.
         progress.become_probe()
         return
@@ -329,15 +333,15 @@ def handle_log_read(r: Raft, response: LogReadResp) -> None:
 # --- reports from the actor ---------------------------------------------------------------------
 
 
-def awaited_appends(r: Raft) -> list[AwaitedAppend]:
+def unacked_appends(r: Raft) -> list[UnackedAppend]:
     """Return the oldest unacknowledged message for each peer that has one."""
-    awaited: list[AwaitedAppend] = []
+    awaited: list[UnackedAppend] = []
     for peer, progress in r.progress.items():
         if progress.state is ProgressState.PROBE:
-            awaited.append(AwaitedAppend(peer, progress.match_index, progress.next_index, 0))
+            awaited.append(UnackedAppend(peer, progress.match_index, progress.next_index, 0))
         elif len(progress.inflights):
             index, bytes_count = progress.inflights.oldest()
-            awaited.append(AwaitedAppend(peer, progress.match_index, index, bytes_count))
+            awaited.append(UnackedAppend(peer, progress.match_index, index, bytes_count))
     return awaited
 
 
@@ -358,10 +362,10 @@ def report_snapshot(r: Raft, peer: NodeID, *, is_ok: bool) -> None:
     progress.become_probe()
     # Wait for the next heartbeat before probing, because the peer may still be loading the snapshot.
     progress.is_probe_sent = True
-    r.say(f"snapshot for {peer:x} " + ("arrived" if is_ok else "failed"))
+    r.trace_event(f"snapshot for {peer:x} " + ("arrived" if is_ok else "failed"))
 
 
-def note_snapshot(r: Raft, snapshot: SnapshotMetadata) -> None:
+def record_snapshot(r: Raft, snapshot: SnapshotMetadata) -> None:
     """Record ``snapshot`` as available to send, if it is the newest one so far.
 
     A snapshot contains only committed entries, but the core may not know yet that they are committed, because the store
@@ -391,4 +395,4 @@ def send_timeout_now_if_ready(r: Raft) -> None:
     if progress is not None and progress.match_index == r.log.last_index == r.log.committed:
         is_chosen = r.preference.is_transferee_chosen
         r.messages.append(TimeoutNow(r.node_id, r.transferee, r.term, is_chosen=is_chosen))
-        r.say(f"sends TimeoutNow to {r.transferee:x}")
+        r.trace_event(f"sends TimeoutNow to {r.transferee:x}")

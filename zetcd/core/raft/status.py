@@ -28,7 +28,7 @@ class PeerStatus(msgspec.Struct, frozen=True, gc=False):
     inflight_messages: int
 
 
-class AwaitedAppend(msgspec.Struct, frozen=True, gc=False):
+class UnackedAppend(msgspec.Struct, frozen=True, gc=False):
     """The oldest `Append` that a peer has not confirmed receiving."""
 
     peer: NodeID

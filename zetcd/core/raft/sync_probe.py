@@ -42,12 +42,12 @@ def start(r: Raft) -> None:
 def is_sync_pending(r: Raft, probe_index: Index) -> bool:
     """Start one write for each announced probe that this follower lacks, and return whether it is still pending."""
     # A log that release 0.1.0 created has no id, and that release could not read the record after a rollback.
-    if probe_index <= r.log.agreed or not r.life.id:
+    if probe_index <= r.log.agreed or not r.log_identity.id:
         return False
     if probe_index > r.fitness.announced_index:
         r.fitness.announced_index = probe_index
-        # Unlike an unchanged hard state, a new `Life` object is always written.
-        r.life = replace(r.life)
+        # Unlike an unchanged hard state, a new `LogIdentity` object is always written.
+        r.log_identity = replace(r.log_identity)
     return not r.persistence.is_state_durable(r)
 
 
@@ -74,7 +74,7 @@ def blocks_commits(r: Raft) -> bool:
     return is_any_late and not quorum.has_majority(r.conf.voters, current)
 
 
-def is_own_disk_silent(r: Raft) -> bool:
+def is_own_disk_stalled(r: Raft) -> bool:
     """Return whether the leader has synced nothing since two election timeouts before the probe.
 
     If all disks are equally slow, the others often sync the probe first, but an election would gain nothing.
@@ -86,7 +86,7 @@ def can_others_elect(r: Raft) -> bool:
     """Return whether the probe is overdue, although the other voters that have synced form a majority."""
     # By this time, a peer that understands the announcement has responded to it.
     due = r.fitness.probed_at + r.options.election_ticks
-    if r.fitness.now < due or r.node_id in membership.future_pair(r):
+    if r.fitness.now < due or r.node_id in membership.remaining_voter_pair(r):
         return False
     synced = [
         peer

@@ -31,10 +31,10 @@ from zetcd.messages.damage import DamageFound, LogDamage, Part, RepairCondition
 from zetcd.messages.node import ActorRole
 
 #: A read error is treated as damage once it has persisted for this long.
-LASTING_SECONDS: Final = 10.0
+PERSISTENT_ERROR_SECONDS: Final = 10.0
 #: All damage found within this period counts as a single incident, because the scrubber can take this long to read
 #: every file.
-_ACCIDENT_SECONDS: Final = 3_600.0
+_INCIDENT_SECONDS: Final = 3_600.0
 #: The member may give up on repairs if more than this number of separate damage incidents occur within
 #: `WINDOW_SECONDS`.
 REPAIRS_MAX: Final = 3
@@ -57,7 +57,7 @@ HELD: Final = {
 }
 
 
-class Found(NamedTuple):
+class DamageReport(NamedTuple):
     """A report of confirmed or suspected damage."""
 
     damage: DamageFound
@@ -74,7 +74,7 @@ class Repair(msgspec.Struct):
     counts: bool
     is_done: bool = False
     #: The damage that triggered the repair, or None if the member is just waiting for a snapshot.
-    found: Found | None = None
+    found: DamageReport | None = None
     #: Whether the damaged files still need to be moved aside.
     is_pending: bool = False
     #: Whether the log is being repaired in place rather than replaced. If so, the member keeps serving clients as long
@@ -94,7 +94,7 @@ class Ledger(msgspec.Struct):
     gave_up: str = ""
 
 
-class Seen(NamedTuple):
+class ObservedState(NamedTuple):
     """The latest state reported by the running actors. Fields keep their defaults until a report arrives."""
 
     applied: Index | None = None
@@ -104,7 +104,7 @@ class Seen(NamedTuple):
     serves_from: Index | None = None
     log_counts: bool = False
     wants_snapshot: bool = False
-    lacks_checkpoint: bool = False
+    is_checkpoint_missing: bool = False
     #: Whether the wal actor has reported ``log_damage`` and ``last_index`` yet.
     has_log: bool = False
     log_damage: LogDamage | None = None
@@ -115,10 +115,10 @@ class Seen(NamedTuple):
     has_peer_source: bool = False
     #: Whether a majority would remain available after losing both this member and any other members that are about to
     #: give up on repairs.
-    can_be_spared: bool = False
-    #: See `AdmitterHeard`.
-    hears_leader: bool = False
-    hears_candidate: bool = False
+    has_spare_quorum: bool = False
+    #: See `PeerActive`.
+    has_active_leader: bool = False
+    has_active_candidate: bool = False
 
     @property
     def serves(self) -> bool:
@@ -130,7 +130,7 @@ class Seen(NamedTuple):
 class Move(NamedTuple):
     """Describes damaged files that need to be moved aside."""
 
-    found: Found
+    found: DamageReport
     has_peer_source: bool = False
     #: Whether the damage recurred after a rebuild. If so, format 1 checkpoints may also be damaged, because they copy
     #: pages without verifying them.
@@ -148,7 +148,7 @@ class RepairPolicy:
         self._guessed_voters = guessed_voters
         #: The number of other voters as of the last time the store was caught up with the log.
         self.confirmed_voters = confirmed_voters
-        self._seen = Seen()
+        self._observed = ObservedState()
         self._failed_at = float("-inf")
         for repair in self._open(Part.LOG):
             # Do not replace the log yet, because the leader that would have admitted the new log may no longer be
@@ -157,7 +157,7 @@ class RepairPolicy:
 
     # --- events ---------------------------------------------------------------------------------
 
-    def found(self, found: Found, now: float) -> bool:
+    def record_damage(self, found: DamageReport, now: float) -> bool:
         """Record a damage report, and return whether the damage is new."""
         part, is_log = found.damage.part, found.damage.part is Part.LOG
         for each in self._open(part):
@@ -166,7 +166,7 @@ class RepairPolicy:
         repair = Repair(
             part,
             now,
-            found.is_certain and self._begins_accident(part, now),
+            found.is_certain and self._is_new_incident(part, now),
             found=found,
             is_pending=not is_log,
             keeps_log=is_log,
@@ -175,10 +175,10 @@ class RepairPolicy:
         self._add(repair)
         return True
 
-    def _begins_accident(self, part: Part, now: float) -> bool:
+    def _is_new_incident(self, part: Part, now: float) -> bool:
         for each in reversed(self.ledger.repairs):
             is_again = each.part is part is Part.STORE and each.found and each.found.is_certain
-            if is_again or each.began <= now - _ACCIDENT_SECONDS:
+            if is_again or each.began <= now - _INCIDENT_SECONDS:
                 return True
             if each.counts:
                 return False
@@ -187,10 +187,12 @@ class RepairPolicy:
     def _add(self, repair: Repair) -> None:
         repairs, now = self.ledger.repairs, repair.began
         if len(repairs) >= _REMEMBERED_MAX:
-            repairs.remove(min(repairs, key=lambda each: (each.is_pending, _weighs(each, now))))
+            repairs.remove(
+                min(repairs, key=lambda each: (each.is_pending, _counts_toward_limit(each, now)))
+            )
         repairs.append(repair)
 
-    def moved(self, move: Move) -> None:
+    def record_moved(self, move: Move) -> None:
         """Record that the damaged files have been moved aside, so the actors that use them can restart."""
         for each in self.ledger.repairs:
             if each.found == move.found:
@@ -203,7 +205,9 @@ class RepairPolicy:
         if certain:
             certain[0].counts = True
 
-    def suspicion(self, role: ActorRole, exit_code: int, now: float, *, hung: bool) -> Found | None:
+    def suspected_damage(
+        self, role: ActorRole, exit_code: int, now: float, *, hung: bool
+    ) -> DamageReport | None:
         """Return the damage that may have caused an actor to exit, or None if no damage is suspected.
 
         ``hung`` indicates that the actor was killed because it stopped responding.
@@ -215,7 +219,7 @@ class RepairPolicy:
         name = role.name.lower()
         if -exit_code in (signal.SIGBUS, signal.SIGSEGV, signal.SIGABRT):
             reason = f"{name} died of {signal.Signals(-exit_code).name}"
-            return Found(DamageFound(Part.STORE, reason), -exit_code == signal.SIGBUS)
+            return DamageReport(DamageFound(Part.STORE, reason), -exit_code == signal.SIGBUS)
         if not hung and (exit_code != ExitCode.FAILED or role in _GATEWAYS):
             return None
         before, self._failed_at = self._failed_at, now
@@ -224,11 +228,11 @@ class RepairPolicy:
         if is_rebuilt or before < now - _SECOND_FAILURE_SECONDS:
             return None
         reason = f"processes that read the store keep failing (most recent: {name})"
-        return Found(DamageFound(Part.STORE, reason), is_certain=False)
+        return DamageReport(DamageFound(Part.STORE, reason), is_certain=False)
 
-    def observe(self, seen: Seen, now: float) -> tuple[Repair, ...]:
+    def observe(self, seen: ObservedState, now: float) -> tuple[Repair, ...]:
         """Record the actors' latest state, and return the repairs that have now finished."""
-        self._seen = seen
+        self._observed = seen
         if seen.wants_snapshot and not self.is_open(Part.STORE):
             self._add(Repair(Part.STORE, now, counts=False))
         if seen.other_voters is not None:
@@ -241,15 +245,15 @@ class RepairPolicy:
         if seen.is_scrubbed and not self._is_pending(Part.STORE):
             for each in self.ledger.repairs:
                 each.is_unproven = False
-        if (lost := self._lost_log()) is not None and self._has_admitter():
+        if (lost := self._lost_log()) is not None and self._can_be_readmitted():
             for each in self._open(Part.LOG):
-                each.found = Found(DamageFound(Part.LOG, lost.reason))
+                each.found = DamageReport(DamageFound(Part.LOG, lost.reason))
                 each.is_pending, each.keeps_log = True, False
         return self._finish(seen)
 
-    def _finish(self, seen: Seen) -> tuple[Repair, ...]:
+    def _finish(self, seen: ObservedState) -> tuple[Repair, ...]:
         is_whole = {
-            Part.CHECKPOINT: not seen.lacks_checkpoint,
+            Part.CHECKPOINT: not seen.is_checkpoint_missing,
             Part.STORE: seen.serves and not seen.wants_snapshot,
             Part.LOG: seen.serves and seen.log_counts and seen.has_log and not seen.log_damage,
         }
@@ -263,17 +267,19 @@ class RepairPolicy:
 
     def _lost_log(self) -> LogDamage | None:
         """Return the damage to the log if it cannot be repaired locally, or None otherwise."""
-        damage, applied = self._seen.log_damage, self._seen.applied
+        damage, applied = self._observed.log_damage, self._observed.applied
         if damage is None or damage.is_usable or damage.may_pass or applied is None:
             return None
         return None if 0 < damage.needed_index <= applied else damage
 
-    def _has_admitter(self) -> bool:
+    def _can_be_readmitted(self) -> bool:
         # With two voters, hearing from a candidate is sufficient, because the candidate can win the election alone once
         # this member has a new log.
-        return self._seen.hears_leader or (self._seen.hears_candidate and self.other_voters == 1)
+        return self._observed.has_active_leader or (
+            self._observed.has_active_candidate and self.other_voters == 1
+        )
 
-    def held(self) -> frozenset[ActorRole]:
+    def held_actors(self) -> frozenset[ActorRole]:
         """Return the actors that must remain stopped until the damaged files have been moved aside."""
         pending = (each.part for each in self.ledger.repairs if each.is_pending)
         return frozenset[ActorRole]().union(*(HELD[each] for each in pending))
@@ -286,17 +292,17 @@ class RepairPolicy:
                     return self._move(each.found, each.began)
         return None
 
-    def _move(self, found: Found, began: float) -> Move:
-        seen = self._seen
+    def _move(self, found: DamageReport, began: float) -> Move:
+        seen = self._observed
         is_back = sum(each.is_unproven for each in self.ledger.repairs) > 1
         # If damage is only suspected, the store may be intact. Should the log also be damaged, the member may need that
         # store to keep voting. Peer reports can be several seconds out of date, so rely on them only after repeated
         # failures.
-        may_risk_vote = seen.can_be_spared and self._has_store_failed_before(began)
+        may_risk_vote = seen.has_spare_quorum and self._has_store_failed_before(began)
         has_source = seen.has_peer_source if found.is_certain else may_risk_vote
         return Move(
             found,
-            has_source or seen.hears_leader,
+            has_source or seen.has_active_leader,
             is_back and self.other_voters > 0,
             seen.last_index,
         )
@@ -311,11 +317,11 @@ class RepairPolicy:
     def stop_reason(self, now: float) -> str:
         """Return the reason why the member must shut down, or an empty string if it can keep running."""
         ledger = self.ledger
-        recent = [each for each in ledger.repairs if _weighs(each, now)]
+        recent = [each for each in ledger.repairs if _counts_toward_limit(each, now)]
         if len(recent) > REPAIRS_MAX and not recent[-1].is_done and (last := recent[-1].found):
             failed = [each for each in recent if each.is_unproven or not each.is_done]
             is_futile = sum(each.part is Part.STORE for each in failed) > REPAIRS_MAX
-            if is_futile or self._seen.can_be_spared:
+            if is_futile or self._observed.has_spare_quorum:
                 ledger.gave_up = f"{last.damage.part}: {last.damage.reason}"
         # Do not shut down until the damaged store has been moved aside. Otherwise, deleting the ledger would put that
         # store back into use.
@@ -350,7 +356,7 @@ class RepairPolicy:
     @property
     def part(self) -> Part | None:
         """The part (log or store) whose repair prevents this member from serving clients, or None."""
-        damage = self._seen.log_damage
+        damage = self._observed.log_damage
         is_replaced = any(not each.keeps_log for each in self._open(Part.LOG))
         if is_replaced or (damage is not None and not damage.is_usable):
             return Part.LOG
@@ -362,7 +368,7 @@ class RepairPolicy:
 
         The files may be needed even if the ledger has no record of the corresponding repair.
         """
-        seen = self._seen
+        seen = self._observed
         if seen.wants_snapshot:
             # Allow the damaged files to be deleted if a peer has the data, because their disk space may be needed for
             # the snapshot.
@@ -374,16 +380,16 @@ class RepairPolicy:
         recent = [each for each in self.ledger.repairs if each.began > now - WINDOW_SECONDS]
         return RepairCondition(
             self.part.value if self.part else "",
-            self._seen.wants_snapshot,
+            self._observed.wants_snapshot,
             tuple(each.part.value for each in recent if each.is_done),
             sum(each.counts for each in recent) >= REPAIRS_MAX,
         )
 
 
-def _weighs(repair: Repair, now: float) -> bool:
+def _counts_toward_limit(repair: Repair, now: float) -> bool:
     return repair.counts and repair.began > now - WINDOW_SECONDS
 
 
-def _covers(known: Found, found: Found) -> bool:
+def _covers(known: DamageReport, found: DamageReport) -> bool:
     """Return whether moving aside the files for the ``known`` damage also takes care of the ``found`` damage."""
     return known.damage.file == found.damage.file and known.is_certain >= found.is_certain

@@ -239,8 +239,8 @@ def continuation_error(header: BatchHeader, cursor: Cursor, segment: SegmentHead
         return f"batch {cursor.sequence} is missing; found batch {header.sequence} instead"
     if header.previous_chain != cursor.chain:
         return f"batch {header.sequence} does not continue the log's checksum chain"
-    room = segment.segment_bytes - header.offset
-    is_length_sane = BATCH_ALIGNMENT_BYTES < header.length <= min(room, BATCH_BYTES_MAX)
+    capacity = segment.segment_bytes - header.offset
+    is_length_sane = BATCH_ALIGNMENT_BYTES < header.length <= min(capacity, BATCH_BYTES_MAX)
     if not is_length_sane or header.length % BATCH_ALIGNMENT_BYTES:
         return f"batch {header.sequence} has an invalid length of {header.length} bytes"
     return ""

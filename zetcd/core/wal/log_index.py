@@ -26,7 +26,7 @@ from zetcd.core.wal.record import (
     Record,
 )
 from zetcd.errors import InvariantViolation, WalCorruption
-from zetcd.messages.raft import FOUNDING_TERM, ConfState, HardState, Life, SnapshotMetadata
+from zetcd.messages.raft import BOOTSTRAP_TERM, ConfState, HardState, LogIdentity, SnapshotMetadata
 from zetcd.messages.storage import TermRun
 
 #: Distance in bytes between two indexed positions in the log. A read scans at most this far to find its entry.
@@ -59,7 +59,7 @@ class LogIndex:
         "first_index",
         "hard_state",
         "last_index",
-        "life",
+        "log_identity",
         "previous_term",
         "snapshot",
     )
@@ -73,7 +73,7 @@ class LogIndex:
         #: The term of the entry before ``first_index``, or 0 if the term is unknown or there is no such entry.
         self.previous_term = previous_term
         self.hard_state = HardState()
-        self.life = Life()
+        self.log_identity = LogIdentity()
         #: The latest checkpoint recorded in the log (the checkpoint *mark*). Its index is 0 if there is no checkpoint.
         self.snapshot = EMPTY_SNAPSHOT
         self._run_indexes: array[int] = array("Q")
@@ -105,11 +105,11 @@ class LogIndex:
             elif type(record) is HardStateRecord:
                 self._set_hard_state(record.hard_state)
             elif type(record) is LogIdRecord:
-                self.life = record.life
+                self.log_identity = record.log_identity
             elif type(record) is CheckpointRecord:
                 mark = record.snapshot
                 self._mark(mark)
-                if ends_at is not None and self._is_founding_mark(mark):
+                if ends_at is not None and self._is_bootstrap_mark(mark):
                     self._replace(mark)
         if ends_at is not None and ends_at != self.last_index:
             if mark is None or mark.index != ends_at or mark.index >= self.first_index:
@@ -190,14 +190,14 @@ class LogIndex:
         elif snapshot.index == self.first_index - 1:
             self.previous_term = snapshot.term
 
-    def _is_founding_mark(self, snapshot: SnapshotMetadata) -> bool:
+    def _is_bootstrap_mark(self, snapshot: SnapshotMetadata) -> bool:
         """Return whether a checkpoint was recorded before the first election, at the end of the bootstrap entries.
 
         When version 0.1.0 restores a snapshot file, it records a checkpoint at the end of the bootstrap entries.
         Replaying those entries does not reproduce the checkpoint's data, so a member that received the entries instead
         of the checkpoint would be missing that data.
         """
-        return snapshot.index == self.last_index and self.hard_state.term == FOUNDING_TERM
+        return snapshot.index == self.last_index and self.hard_state.term == BOOTSTRAP_TERM
 
     def _replace(self, snapshot: SnapshotMetadata) -> None:
         """Reset to an empty log that starts after ``snapshot``."""

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple, TypeAlias
 from zetcd.common.scalars import Index, Term
 from zetcd.errors import InvariantViolation, WalCorruption
 from zetcd.messages.codec import INVALID_INPUT, decode_stored, decoder_of, encode
-from zetcd.messages.raft import ConfState, HardState, Life, LogEntry, SnapshotMetadata
+from zetcd.messages.raft import ConfState, HardState, LogEntry, LogIdentity, SnapshotMetadata
 from zetcd.messages.storage import StorageAppend
 
 #: Records are aligned to this many bytes.
@@ -30,7 +30,7 @@ _PADDING: Final = tuple(bytes(count) for count in range(RECORD_ALIGNMENT_BYTES))
 
 _decode_entries: Final = decoder_of(tuple[LogEntry, ...]).decode
 _decode_conf_state: Final = decoder_of(ConfState).decode
-_decode_log_id: Final = decoder_of(Life).decode
+_decode_log_id: Final = decoder_of(LogIdentity).decode
 
 
 class RecordType(IntEnum):
@@ -100,13 +100,13 @@ class TrailerRecord(NamedTuple):
 class LogIdRecord(NamedTuple):
     """Stores the log id and whether the log counts toward the quorum. The latest such record takes precedence."""
 
-    life: Life
+    log_identity: LogIdentity
 
 
 Record: TypeAlias = EntriesRecord | HardStateRecord | CheckpointRecord | TrailerRecord | LogIdRecord
 
 
-def _framed(kind: RecordType, body: bytes) -> bytes:
+def _frame(kind: RecordType, body: bytes) -> bytes:
     padding = _PADDING[-len(body) % RECORD_ALIGNMENT_BYTES]
     return b"".join((_HEAD.pack(kind, len(body)), body, padding))
 
@@ -115,19 +115,19 @@ def encode_record(record: Record) -> bytes:
     """Serialize a record and pad it to a multiple of `RECORD_ALIGNMENT_BYTES`."""
     if type(record) is EntriesRecord:
         first_index, term, count, payload = record
-        return _framed(RecordType.ENTRIES, _ENTRIES.pack(first_index, term, count, 0) + payload)
+        return _frame(RecordType.ENTRIES, _ENTRIES.pack(first_index, term, count, 0) + payload)
     if type(record) is HardStateRecord:
         state = record.hard_state
         body = _HARD_STATE.pack(state.term, state.vote, state.commit)
-        return _framed(RecordType.HARD_STATE, body)
+        return _frame(RecordType.HARD_STATE, body)
     if type(record) is CheckpointRecord:
         snapshot = record.snapshot
         body = _CHECKPOINT.pack(snapshot.index, snapshot.term) + encode(snapshot.conf_state)
-        return _framed(RecordType.CHECKPOINT, body)
+        return _frame(RecordType.CHECKPOINT, body)
     if type(record) is TrailerRecord:
-        return _framed(RecordType.TRAILER, _TRAILER.pack(record.next_number, record.next_index))
+        return _frame(RecordType.TRAILER, _TRAILER.pack(record.next_number, record.next_index))
     if type(record) is LogIdRecord:
-        return _framed(RecordType.LOG_ID, encode(record.life))
+        return _frame(RecordType.LOG_ID, encode(record.log_identity))
     raise InvariantViolation(f"{type(record).__name__} is not a record")
 
 
@@ -192,8 +192,8 @@ def append_records(appends: Sequence[StorageAppend], hard_state: HardState | Non
             records.append(CheckpointRecord(append.snapshot))
         if append.entries:
             records.extend(entries_records(append.entries))
-        if append.life is not None:
-            records.append(LogIdRecord(append.life))
+        if append.log_identity is not None:
+            records.append(LogIdRecord(append.log_identity))
     if hard_state is not None:
         records.append(HardStateRecord(hard_state))
     return records

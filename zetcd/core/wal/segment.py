@@ -127,7 +127,7 @@ def decode_segment_header(sector: bytes, name: str) -> SegmentHeader:
     return header
 
 
-def is_of_later_release(sector: bytes) -> bool:
+def is_from_newer_release(sector: bytes) -> bool:
     """Return whether this header was written by a newer release. Return False for a damaged version field."""
     sector = sector.ljust(SEGMENT_HEADER_BYTES, b"\0")
     magic, version, *fields = _FIELDS.unpack_from(sector)

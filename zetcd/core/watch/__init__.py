@@ -60,7 +60,7 @@ Worked example
     >>> hub.step(WatchForward(7, WatchCreateRequest(1, b"a", b"b")))
     >>> put = Event(EventType.PUT, KeyValue(b"ab", 5, 5, 1, b"x"))
     >>> hub.step(EventBatch((RevisionEvents(5, (put,)),), 5, 0, raft_term=2))
-    >>> hub.set_room(0, 1 << 20)
+    >>> hub.set_capacity(0, 1 << 20)
     >>> (delivery,) = hub.ready(now=0.0)
     >>> decode = decoder_of(WatchResponse).decode
     >>> [(r.sequence, r.created, r.header.revision, len(r.events))

@@ -41,7 +41,7 @@ def catch_up(hub: Hub, now: float) -> None:
     for watcher in chosen:
         # The watcher may have been removed, because canceling another watcher can close the entire stream.
         if watcher.is_in_stream:
-            hub.settle(watcher)
+            hub.assign_group(watcher)
     for stream in streams:
         if stream.unsynced and stream.can_send_events():
             hub.runnable[stream] = None
@@ -58,13 +58,13 @@ def _choose(hub: Hub) -> tuple[list[Watcher], list[Stream]]:
         if len(window.chosen) >= watchers_max:
             break
         del hub.runnable[stream]
-        taken = _choose_of_stream(stream, window, quantum) if stream.can_send_events() else 0
+        taken = _choose_from_stream(stream, window, quantum) if stream.can_send_events() else 0
         (served if taken else passed_over).append(stream)
     # Queue the skipped streams ahead of the ones just served, so that a skipped stream determines the next window.
     return window.chosen, passed_over + served
 
 
-def _choose_of_stream(stream: Stream, window: _Window, quantum: int) -> int:
+def _choose_from_stream(stream: Stream, window: _Window, quantum: int) -> int:
     """Select up to ``quantum`` of a stream's watchers for this round, and return how many were selected."""
     taken = 0
     for watcher in list(islice(stream.unsynced, SCAN_FACTOR * quantum)):
@@ -127,7 +127,7 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
         complete_revision=reached,
         chunk_bytes_max=hub.options.sync_bytes_max,
         fragment_bytes=hub.options.fragment_bytes,
-        room_bytes=hub.options.response_bytes_max,
+        free_bytes=hub.options.response_bytes_max,
     )
     #: The revision at which to resume each watcher that did not receive all of its events.
     stopped: dict[Watcher, Revision] = {}

@@ -83,9 +83,9 @@ def retire_victims(hub: Hub, now: float) -> None:
             hub.make_unsynced(watcher)
 
 
-def hand_out(hub: Hub, now: float) -> None:
+def dispatch_queued(hub: Hub, now: float) -> None:
     """Send the oldest queued revisions to the synced watchers as one batch of bounded size."""
-    taken = _take(hub)
+    taken = _dequeue_batch(hub)
     if not taken:
         return
     hits, count = matches(hub.synced, taken, 2 * MATCHES_MAX)
@@ -105,10 +105,10 @@ def hand_out(hub: Hub, now: float) -> None:
         complete_revision=hub.revision,
         chunk_bytes_max=hub.options.sync_bytes_max,
         fragment_bytes=hub.options.fragment_bytes,
-        room_bytes=hub.options.response_bytes_max,
+        free_bytes=hub.options.response_bytes_max,
     )
     for span, events in hits.items():
-        _hand_out_span(hub, SpanComposer(composer, events), span, before=before, now=now)
+        _dispatch_span(hub, SpanComposer(composer, events), span, before=before, now=now)
 
 
 def matches(
@@ -168,7 +168,7 @@ class SpanComposer:
         return known[0]
 
 
-def _hand_out_span(
+def _dispatch_span(
     hub: Hub, composer: SpanComposer, span: Span, *, before: Revision, now: float
 ) -> None:
     withheld: list[tuple[Watcher, tuple[Chunk, ...], int, Revision]] = []
@@ -186,10 +186,10 @@ def _hand_out_span(
             hub.make_unsynced(watcher)
             continue
         watcher.next_revision = hub.revision + 1
-        hub.withhold(watcher, chunks[sent:], now)
+        hub.make_victim(watcher, chunks[sent:], now)
 
 
-def _take(hub: Hub) -> list[RevisionEvents]:
+def _dequeue_batch(hub: Hub) -> list[RevisionEvents]:
     taken: list[RevisionEvents] = []
     size = 0
     options = hub.options

@@ -18,7 +18,7 @@ from zetcd.core.watch import catch_up, dispatch, progress, request
 from zetcd.core.watch.large_revision import LargeRevisions
 from zetcd.core.watch.past_revisions import PastRevisions
 from zetcd.core.watch.response import Chunk
-from zetcd.core.watch.stream import Delivery, Gateway, Stream
+from zetcd.core.watch.stream import Delivery, GatewayState, Stream
 from zetcd.core.watch.watcher import Watcher, WatcherState
 from zetcd.core.watch.watcher_group import WatcherGroup
 from zetcd.messages.client import WATCH_CREDIT_INITIAL
@@ -78,7 +78,7 @@ class WatchOptions:
     credit_bytes_max: int = 64 * _MIB
     #: Maximum number of responses that can be queued while a stream waits for credit. If a client keeps sending
     #: requests without reading the responses, its stream is closed.
-    answers_waiting_max: int = 16_384
+    responses_waiting_max: int = 16_384
     #: If no batch arrives for this long, the hub checks the store for revisions that it has missed.
     stale_interval: float = 0.5
 
@@ -104,7 +104,7 @@ class Hub:
         - Every watcher on a stream belongs to exactly one group, as indicated by its state (see `Watcher`).
         - ``queue`` contains exactly the revisions in the range (``revision``, ``queue_revision``].
         - A stream with unsynced watchers is in ``runnable`` or ``woken`` unless it is blocked. A blocked stream is
-          woken when it receives credit (`WatchCredit`) or when its gateway has room again (`Gateway.waiting`).
+          woken when it receives credit (`WatchCredit`) or when its gateway has room again (`GatewayState.waiting`).
     """
 
     def __init__(self, history: PastRevisions, rng: RandomSource, options: WatchOptions) -> None:
@@ -121,7 +121,7 @@ class Hub:
         self.queue: deque[RevisionEvents] = deque()
         self.queue_revision: Revision = 0
         self.queue_bytes = 0
-        self.gateways: dict[int, Gateway] = {}
+        self.gateways: dict[int, GatewayState] = {}
         #: Closed streams whose watchers have not been removed yet. These streams have no credit, so nothing is sent on
         #: them.
         self.closed: list[Stream] = []
@@ -177,9 +177,9 @@ class Hub:
         """Resync from the store, since batches may have been missed at startup or when the apply actor restarted."""
         dispatch.resynchronise(self, self.store_revision)
 
-    def set_room(self, gateway: int, room_bytes: int) -> None:
+    def set_capacity(self, gateway: int, free_bytes: int) -> None:
         """Set a gateway's output budget for this event loop iteration, in bytes. Pass 0 if the gateway is blocked."""
-        self.gateway(gateway).room_bytes = room_bytes
+        self.gateway(gateway).free_bytes = free_bytes
 
     # --- output --------------------------------------------------------------------------------
 
@@ -189,7 +189,7 @@ class Hub:
         dispatch.check_stale(self, now)
         dispatch.retire_victims(self, now)
         self._wake_streams()
-        dispatch.hand_out(self, now)
+        dispatch.dispatch_queued(self, now)
         catch_up.catch_up(self, now)
         if self.large.transfers:
             self.large.advance(self)
@@ -247,14 +247,14 @@ class Hub:
     def header(self, revision: Revision) -> ResponseHeader:
         return ResponseHeader(revision, self.raft_term)
 
-    def gateway(self, number: int) -> Gateway:
+    def gateway(self, number: int) -> GatewayState:
         """Return the gateway with the given number, creating it if necessary."""
         gateway = self.gateways.get(number)
         if gateway is None:
-            gateway = self.gateways[number] = Gateway(number)
+            gateway = self.gateways[number] = GatewayState(number)
         return gateway
 
-    def settle(self, watcher: Watcher) -> None:
+    def assign_group(self, watcher: Watcher) -> None:
         """Add an ungrouped watcher to the synced or unsynced group, depending on whether it is up to date."""
         if watcher.next_revision > self.revision:
             watcher.state = WatcherState.SYNCED
@@ -269,7 +269,7 @@ class Hub:
         if watcher.stream.can_send_events():
             self.runnable[watcher.stream] = None
 
-    def withhold(self, watcher: Watcher, chunks: tuple[Chunk, ...], now: float) -> None:
+    def make_victim(self, watcher: Watcher, chunks: tuple[Chunk, ...], now: float) -> None:
         """Buffer ``chunks`` for a blocked watcher, and add the watcher to the victim group.
 
         The watcher must not already belong to a group. If buffering the chunks would exceed `victim_bytes_max`, they
@@ -323,12 +323,12 @@ class Hub:
 
     def _wake_streams(self) -> None:
         for gateway in self.gateways.values():
-            if gateway.room_bytes > 0 and gateway.waiting:
+            if gateway.free_bytes > 0 and gateway.waiting:
                 waiting, gateway.waiting = gateway.waiting, {}
                 self.woken.update(waiting)
         woken, self.woken = self.woken, {}
         for stream in woken:
-            stream.flush_answers(self.options.delivery_bytes_max)
+            stream.flush_responses(self.options.delivery_bytes_max)
             self._retry_victims(stream)
             if stream.unsynced and stream.can_send_events():
                 self.runnable[stream] = None
@@ -348,7 +348,7 @@ class Hub:
                     watcher.pending_revision = chunks[sent - 1].revision + 1
                 return
             self.release(watcher)
-            self.settle(watcher)
+            self.assign_group(watcher)
 
     def streams(self) -> list[Stream]:
         return [
@@ -384,7 +384,7 @@ class Hub:
         assert set(victims) == set(stream.victims)
         assert all(watcher.next_revision <= self.revision for watcher in unsynced)
         assert all(bool(watcher.pending) == (watcher in stream.victims) for watcher in watchers)
-        if not (stream.answers or unsynced or victims):
+        if not (stream.responses or unsynced or victims):
             return
         can_continue = (
             stream in self.runnable or stream in self.woken or stream.transfer is not None

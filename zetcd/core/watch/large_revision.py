@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from zetcd.core.watch.hub import Hub
 
 #: Number of events to read or encode per event loop iteration.
-_TURN_EVENTS: Final = 8_192
-#: Encoding this many bytes counts as one extra event toward `_TURN_EVENTS`.
+_EVENTS_PER_ITERATION: Final = 8_192
+#: Encoding this many bytes counts as one extra event toward `_EVENTS_PER_ITERATION`.
 _BYTES_PER_EVENT: Final = 1_024
 #: Maximum number of transfers that may be building an unfragmented response at the same time.
 _COLLECTING_MAX: Final = 2
@@ -128,7 +128,7 @@ class LargeRevisions:
         """Advance the transfers in round-robin order, up to the work limit for one event loop iteration."""
         work = 0
         for transfer in list(self.transfers):
-            if work >= _TURN_EVENTS:
+            if work >= _EVENTS_PER_ITERATION:
                 return
             if transfer in self.transfers and self._can_step(transfer):
                 self.transfers[transfer] = self.transfers.pop(transfer)
@@ -139,10 +139,10 @@ class LargeRevisions:
         if not transfer.is_fragmented:
             has_place = len(self._collecting) < _COLLECTING_MAX
             if transfer in self._collecting:
-                return stream.has_room()
+                return stream.has_capacity()
             return has_place and stream.has_credit()
         if stream.is_mid_revision and not stream.session.gateway.paces_fragments:
-            return stream.has_room()
+            return stream.has_capacity()
         return stream.has_credit()
 
     def _step(self, hub: Hub, transfer: Transfer) -> int:
@@ -239,7 +239,7 @@ class LargeRevisions:
         self.end(hub, transfer)
         del watcher.stream.unsynced[watcher]
         watcher.next_revision = transfer.outline.revision + 1
-        hub.settle(watcher)
+        hub.assign_group(watcher)
 
 
 def _send(hub: Hub, transfer: Transfer, *, is_last: bool) -> None:

@@ -50,6 +50,6 @@ class PositionReports:
 
 def _is_synced(stream: Stream) -> bool:
     """Return whether a stream is still open and has nothing left to send."""
-    if stream.unsynced or stream.victims or stream.answers or stream.transfer is not None:
+    if stream.unsynced or stream.victims or stream.responses or stream.transfer is not None:
         return False
     return not stream.is_closed and stream.session.streams.get(stream.stream_id) is stream

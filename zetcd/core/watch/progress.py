@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from zetcd.core.watch.hub import Hub
 
 #: Maximum number of timers processed per event loop iteration.
-TIMERS_PER_TURN_MAX: Final = 1000
+TIMERS_PER_ITERATION_MAX: Final = 1000
 #: Maximum jitter, as a fraction of the interval. It prevents watchers that were created together from all being
 #: notified at once.
 JITTER: Final = 0.1
@@ -36,14 +36,14 @@ def set_timer(hub: Hub, watcher: Watcher, now: float) -> None:
     heappush(hub.progress_timers, (due, hub.timer_serial, watcher))
     # Purge the timers of removed watchers. Otherwise they would pile up when watchers are repeatedly created and
     # canceled.
-    if len(hub.progress_timers) > 2 * hub.progress_watchers_count + TIMERS_PER_TURN_MAX:
+    if len(hub.progress_timers) > 2 * hub.progress_watchers_count + TIMERS_PER_ITERATION_MAX:
         hub.progress_timers = [timer for timer in hub.progress_timers if timer[2].is_in_stream]
         heapify(hub.progress_timers)
 
 
 def notify(hub: Hub, now: float) -> None:
     """Send the progress notifications that are due or have been requested."""
-    for _ in range(TIMERS_PER_TURN_MAX):
+    for _ in range(TIMERS_PER_ITERATION_MAX):
         if not hub.progress_timers or hub.progress_timers[0][0] > now:
             break
         watcher = heappop(hub.progress_timers)[2]
@@ -58,7 +58,7 @@ def notify(hub: Hub, now: float) -> None:
         # Drop progress requests that cannot be served right now for any other reason. The client will retry.
         elif stream.can_send_events() and stream.is_complete_at(hub.revision):
             response = WatchResponse(hub.header(hub.revision), 0, WHOLE_STREAM)
-            stream.answer(response, hub.options.delivery_bytes_max)
+            stream.respond(response, hub.options.delivery_bytes_max)
 
 
 def _tick(hub: Hub, watcher: Watcher) -> None:
@@ -70,4 +70,4 @@ def _tick(hub: Hub, watcher: Watcher) -> None:
         return
     if watcher.stream.can_send_events() and is_complete_at(watcher, hub.revision):
         response = WatchResponse(hub.header(hub.revision), 0, watcher.watch_id)
-        watcher.stream.answer(response, hub.options.delivery_bytes_max)
+        watcher.stream.respond(response, hub.options.delivery_bytes_max)

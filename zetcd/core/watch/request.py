@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, assert_never
 
 from zetcd.common.scalars import Revision, WatchID
 from zetcd.core.watch import progress
-from zetcd.core.watch.stream import Gateway, Session, Stream
+from zetcd.core.watch.stream import GatewayState, Session, Stream
 from zetcd.core.watch.watcher import Watcher, watched_range
 from zetcd.errors import Compacted, RequestTooManyRequests, WatcherDuplicateID, WatcherRangeEmpty
 from zetcd.messages.node import WatchForward, WatchRegister
@@ -31,10 +31,10 @@ NO_WATCHER: Final = -1
 #: Watch ids above this value must have been chosen by the client rather than assigned by the server.
 _WATCH_ID_COUNTED_MAX: Final = 1 << 32
 #: Maximum number of watchers removed from closed streams per event loop iteration.
-REMOVALS_PER_TURN_MAX: Final = 1_024
+REMOVALS_PER_ITERATION_MAX: Final = 1_024
 
 
-def handle_forward(hub: Hub, gateway: Gateway, message: WatchForward, now: float) -> None:
+def handle_forward(hub: Hub, gateway: GatewayState, message: WatchForward, now: float) -> None:
     """Handle a client request.
 
     Only a create request can open a stream. Any other request for an unknown stream is ignored.
@@ -63,7 +63,7 @@ def handle_forward(hub: Hub, gateway: Gateway, message: WatchForward, now: float
         assert_never(request)
 
 
-def handle_register(hub: Hub, gateway: Gateway, message: WatchRegister, now: float) -> None:
+def handle_register(hub: Hub, gateway: GatewayState, message: WatchRegister, now: float) -> None:
     """Resume a stream after the watch actor has restarted, without sending a response to the client."""
     stream = _open(hub, gateway, message.session_id, message.stream_id)
     assert not stream.watchers, (
@@ -78,7 +78,7 @@ def handle_register(hub: Hub, gateway: Gateway, message: WatchRegister, now: flo
         _add(hub, Watcher(stream, resume.watch_id, resume.create, resume.next_revision), now)
 
 
-def close_session(hub: Hub, gateway: Gateway, session_id: int) -> None:
+def close_session(hub: Hub, gateway: GatewayState, session_id: int) -> None:
     """Remove a client's session and close all of its streams."""
     session = gateway.sessions.get(session_id)
     if session is None:
@@ -93,7 +93,7 @@ def close_stream(hub: Hub, stream: Stream) -> None:
     """Close a stream so that nothing more is sent on it. Its watchers are removed later by `remove_closed`."""
     if stream.transfer is not None:
         hub.large.end(hub, stream.transfer)
-    _silence(hub, stream)
+    _stop_sending(hub, stream)
     stream.credit_messages = 0
     if stream.watchers:
         hub.closed.append(stream)
@@ -102,8 +102,8 @@ def close_stream(hub: Hub, stream: Stream) -> None:
 
 
 def remove_closed(hub: Hub) -> None:
-    """Remove up to `REMOVALS_PER_TURN_MAX` watchers from closed streams."""
-    for _ in range(REMOVALS_PER_TURN_MAX):
+    """Remove up to `REMOVALS_PER_ITERATION_MAX` watchers from closed streams."""
+    for _ in range(REMOVALS_PER_ITERATION_MAX):
         if not hub.closed:
             return
         watchers = hub.closed[-1].watchers
@@ -124,10 +124,10 @@ def cancel_compacted(hub: Hub, watcher: Watcher, compact_revision: Revision) -> 
     response = WatchResponse(
         hub.header(0), 0, watcher.watch_id, canceled=True, compact_revision=compact_revision
     )
-    _answer(hub, watcher.stream, response)
+    _respond(hub, watcher.stream, response)
 
 
-def _open(hub: Hub, gateway: Gateway, session_id: int, stream_id: int) -> Stream:
+def _open(hub: Hub, gateway: GatewayState, session_id: int, stream_id: int) -> Stream:
     session = gateway.sessions.get(session_id)
     if session is None:
         session = gateway.sessions[session_id] = Session(gateway, session_id)
@@ -146,10 +146,10 @@ def _create(hub: Hub, stream: Stream, request: WatchCreateRequest, now: float) -
         refused = WatchResponse(
             header, 0, NO_WATCHER, created=True, canceled=True, cancel_reason=refusal
         )
-        _answer(hub, stream, refused)
+        _respond(hub, stream, refused)
         return
     watch_id = request.watch_id or stream.free_watch_id()
-    _answer(hub, stream, WatchResponse(header, 0, watch_id, created=True))
+    _respond(hub, stream, WatchResponse(header, 0, watch_id, created=True))
     if stream.is_closed:
         return
     # By default, start after the store's revision, which may be ahead of the batches received so far. A watch must not
@@ -173,7 +173,7 @@ def _refusal(stream: Stream, request: WatchCreateRequest) -> str:
 def _add(hub: Hub, watcher: Watcher, now: float) -> None:
     watcher.stream.watchers[watcher.watch_id] = watcher
     hub.watchers_total += 1
-    hub.settle(watcher)
+    hub.assign_group(watcher)
     if watcher.progress_notify:
         hub.progress_watchers_count += 1
         progress.set_timer(hub, watcher, now)
@@ -185,7 +185,7 @@ def _cancel(hub: Hub, stream: Stream, watch_id: WatchID) -> None:
         return
     hub.remove(watcher)
     header = hub.header(max(hub.revision, stream.revision))
-    _answer(hub, stream, WatchResponse(header, 0, watch_id, canceled=True))
+    _respond(hub, stream, WatchResponse(header, 0, watch_id, canceled=True))
 
 
 def _grant(hub: Hub, stream: Stream, credit: WatchCredit) -> None:
@@ -193,33 +193,33 @@ def _grant(hub: Hub, stream: Stream, credit: WatchCredit) -> None:
     stream.grant(
         credit.messages, credit.bytes, options.credit_messages_max, options.credit_bytes_max
     )
-    if stream.answers or stream.victims or stream.unsynced:
+    if stream.responses or stream.victims or stream.unsynced:
         hub.woken[stream] = None
 
 
-def _answer(hub: Hub, stream: Stream, response: WatchResponse) -> None:
-    stream.answer(response, hub.options.delivery_bytes_max)
-    if len(stream.answers) > hub.options.answers_waiting_max:
-        _give_up(hub, stream)
+def _respond(hub: Hub, stream: Stream, response: WatchResponse) -> None:
+    stream.respond(response, hub.options.delivery_bytes_max)
+    if len(stream.responses) > hub.options.responses_waiting_max:
+        _abort_stream(hub, stream)
 
 
-def _give_up(hub: Hub, stream: Stream) -> None:
+def _abort_stream(hub: Hub, stream: Stream) -> None:
     """Close a stream whose client keeps sending requests without reading the responses.
 
     A final response tells the client why the stream was closed.
     """
     for watcher in list(stream.watchers.values()):
         hub.remove(watcher)
-    _silence(hub, stream)
+    _stop_sending(hub, stream)
     stream.is_closed = True
     reason = RequestTooManyRequests.text
-    stream.answers.append(
+    stream.responses.append(
         WatchResponse(hub.header(hub.revision), 0, NO_WATCHER, canceled=True, cancel_reason=reason)
     )
 
 
-def _silence(hub: Hub, stream: Stream) -> None:
-    stream.answers.clear()
+def _stop_sending(hub: Hub, stream: Stream) -> None:
+    stream.responses.clear()
     hub.runnable.pop(stream, None)
     hub.woken.pop(stream, None)
     hub.progress_requests.pop(stream, None)

@@ -136,7 +136,7 @@ class Composer:
     """Builds the response chunks for one batch of events, once for each combination of watch options.
 
     Each composer handles a single batch. The header of the last chunk reports ``complete_revision``. The composer stops
-    after encoding ``room_bytes`` bytes, so the work per event loop iteration is bounded no matter how many ranges are
+    after encoding ``free_bytes`` bytes, so the work per event loop iteration is bounded no matter how many ranges are
     watched.
     """
 
@@ -148,14 +148,14 @@ class Composer:
         complete_revision: Revision,
         chunk_bytes_max: int,
         fragment_bytes: int,
-        room_bytes: int = sys.maxsize,
+        free_bytes: int = sys.maxsize,
     ) -> None:
         self._history = history
         self._raft_term = raft_term
         self._complete_revision = complete_revision
         self._chunk_bytes_max = chunk_bytes_max
         self._fragment_bytes = fragment_bytes
-        self._room_bytes = room_bytes
+        self._free_bytes = free_bytes
         #: True until the first event has been encoded.
         self.is_unused = True
         #: The first revision that did not fit during the latest call to `chunks`, or 0 if everything fit.
@@ -177,14 +177,14 @@ class Composer:
                     chunks.append(self._chunk(encoded, variant, revision))
                     encoded, size = [], 0
                 earlier, revision = len(encoded), event.revision
-            if self._room_bytes <= 0:
+            if self._free_bytes <= 0:
                 del encoded[earlier:]
                 self.stopped_at, complete = revision, revision - 1
                 break
             body = event.encoded(variant, self._history)
             encoded.append(body)
             size += len(body)
-            self._room_bytes -= len(body)
+            self._free_bytes -= len(body)
             self.is_unused = False
         if encoded:
             chunks.append(self._chunk(encoded, variant, complete))
@@ -199,11 +199,11 @@ class Composer:
 
     def _fragments(self, encoded: list[bytes]) -> list[list[bytes]]:
         """Split events into fragments that fit the size limit. An oversized event gets a fragment of its own."""
-        room = self._fragment_bytes - _OVERHEAD_BYTES
+        capacity = self._fragment_bytes - _OVERHEAD_BYTES
         parts: list[list[bytes]] = [[]]
         size = 0
         for body in encoded:
-            if parts[-1] and size + len(body) > room:
+            if parts[-1] and size + len(body) > capacity:
                 parts.append([])
                 size = 0
             parts[-1].append(body)

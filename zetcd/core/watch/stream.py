@@ -1,7 +1,7 @@
 """Manages a watch stream's watchers, flow-control credit and response ordering.
 
 A stream must never decide which events a watcher receives. Every response goes through `Stream.send` or
-`Stream.answer`, where it is assigned a sequence number, and is never retracted afterward.
+`Stream.respond`, where it is assigned a sequence number, and is never retracted afterward.
 """
 
 from __future__ import annotations
@@ -29,16 +29,16 @@ class Delivery(NamedTuple):
     bodies: tuple[tuple[int, bytes], ...]
 
 
-class Gateway:
+class GatewayState:
     """The hub's state for one gateway."""
 
-    __slots__ = ("dirty", "number", "paces_fragments", "room_bytes", "sessions", "waiting")
+    __slots__ = ("dirty", "free_bytes", "number", "paces_fragments", "sessions", "waiting")
 
     def __init__(self, number: int) -> None:
-        """Initialize with no sessions. The watch actor sets ``room_bytes`` in every event loop iteration."""
+        """Initialize with no sessions. The watch actor sets ``free_bytes`` in every event loop iteration."""
         self.number = number
         #: The gateway's remaining output budget for this event loop iteration, in bytes. It can be zero or negative.
-        self.room_bytes = 1
+        self.free_bytes = 1
         #: Whether the gateway grants credit after each fragment. Native clients grant credit only after a complete
         #: revision, so their credit can go negative partway through one.
         self.paces_fragments = False
@@ -54,7 +54,7 @@ class Session:
 
     __slots__ = ("_open_bytes", "_outbox", "gateway", "session_id", "streams")
 
-    def __init__(self, gateway: Gateway, session_id: int) -> None:
+    def __init__(self, gateway: GatewayState, session_id: int) -> None:
         self.gateway = gateway
         self.session_id = session_id
         self.streams: dict[int, Stream] = {}
@@ -96,13 +96,13 @@ class Stream:
     """
 
     __slots__ = (
-        "answers",
         "credit_bytes",
         "credit_messages",
         "is_closed",
         "is_mid_revision",
         "next_sequence",
         "next_watch_id",
+        "responses",
         "revision",
         "session",
         "stream_id",
@@ -131,7 +131,7 @@ class Stream:
         self.victims: dict[Watcher, None] = {}
         #: Responses to client requests. They are queued here until the stream has credit, and have not been assigned
         #: sequence numbers yet.
-        self.answers: deque[WatchResponse] = deque()
+        self.responses: deque[WatchResponse] = deque()
         #: The large revision currently being sent to a watcher, if any. Other watchers on the stream are blocked until
         #: the transfer completes.
         self.transfer: Transfer | None = None
@@ -149,34 +149,36 @@ class Stream:
 
         If the stream has credit but the gateway is full, the stream is added to the gateway's wait list.
         """
-        return self.credit_messages > 0 and self.credit_bytes > 0 and self.has_room()
+        return self.credit_messages > 0 and self.credit_bytes > 0 and self.has_capacity()
 
-    def has_room(self) -> bool:
+    def has_capacity(self) -> bool:
         """Return whether the gateway can accept more output. If not, add the stream to the gateway's wait list."""
-        if self.session.gateway.room_bytes > 0:
+        if self.session.gateway.free_bytes > 0:
             return True
         self.session.gateway.waiting[self] = None
         return False
 
     def can_send_events(self) -> bool:
         """Return whether events can be sent on this stream now."""
-        return not self.answers and self.transfer is None and self.has_credit()
+        return not self.responses and self.transfer is None and self.has_credit()
 
     def grant(self, messages: int, size: int, messages_max: int, bytes_max: int) -> None:
         """Add credit, capped at the given maximums. Negative amounts are treated as 0."""
         self.credit_messages = min(self.credit_messages + max(0, messages), messages_max)
         self.credit_bytes = min(self.credit_bytes + max(0, size), bytes_max)
 
-    def answer(self, response: WatchResponse, delivery_bytes_max: int) -> None:
+    def respond(self, response: WatchResponse, delivery_bytes_max: int) -> None:
         """Send the response to a client request, after any responses that are already queued."""
         self.revision = max(self.revision, response.header.revision)
-        self.answers.append(response)
-        self.flush_answers(delivery_bytes_max)
+        self.responses.append(response)
+        self.flush_responses(delivery_bytes_max)
 
-    def flush_answers(self, delivery_bytes_max: int) -> None:
+    def flush_responses(self, delivery_bytes_max: int) -> None:
         """Send as many queued responses as the stream's credit and the gateway's output budget allow."""
-        while self.answers and not self.is_mid_revision and self.has_credit():
-            response = msgspec.structs.replace(self.answers.popleft(), sequence=self.next_sequence)
+        while self.responses and not self.is_mid_revision and self.has_credit():
+            response = msgspec.structs.replace(
+                self.responses.popleft(), sequence=self.next_sequence
+            )
             self._put([encode(response)], delivery_bytes_max)
 
     def send(self, watch_id: WatchID, chunk: Chunk, delivery_bytes_max: int) -> None:
@@ -209,7 +211,7 @@ class Stream:
         self.next_sequence += len(bodies)
         self.credit_messages -= len(bodies)
         self.credit_bytes -= size
-        self.session.gateway.room_bytes -= size
+        self.session.gateway.free_bytes -= size
 
 
 def is_complete_at(watcher: Watcher, revision: Revision) -> bool:

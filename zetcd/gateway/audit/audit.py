@@ -13,13 +13,13 @@ from typing import Final
 
 import msgspec
 
-from zetcd.api.calls import Audited, kinds_with
+from zetcd.api.calls import AuditPolicy, kinds_with
 from zetcd.errors import CannotAudit, Code, ZetcdError
-from zetcd.gateway.audit.backlog import Backlog, LineClass
-from zetcd.gateway.audit.lines import described, has_written, is_read, is_vital, text_of
+from zetcd.gateway.audit.backlog import AuditBacklog, LineClass
+from zetcd.gateway.audit.lines import describe_request, has_written, is_read, is_vital, text_of
 from zetcd.gateway.auth.failure_log import no_origin, no_user
 from zetcd.gateway.auth.guard import CallerCallback
-from zetcd.gateway.pending import INSIDE, NOTHING, Credentials, Pending
+from zetcd.gateway.pending import INTERNAL_CREDENTIALS, NO_CREDENTIALS, Credentials, Pending
 from zetcd.messages.auth import AuthenticateRequest, Caller
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, UnaryResponse
@@ -39,7 +39,7 @@ _UNKNOWN_OUTCOMES: Final = (Code.CANCELED, Code.DEADLINE_EXCEEDED, Code.UNAVAILA
 _NEVER_REFUSED: Final = frozenset({LeaseKeepAliveRequest, StatusRequest, HealthRequest})
 _BLOCKED: Final = "audit.required is set, but writes to audit.file are failing or are too slow"
 
-_WRITES: Final = kinds_with(Audited.WRITE)
+_WRITES: Final = kinds_with(AuditPolicy.WRITE)
 _decode_response: Final = UnionDecoder(UnaryResponse | SwitchResponse).decode
 _decode_error: Final = decoder_of(ErrorBody).decode
 _encode: Final = msgspec.json.Encoder().encode
@@ -55,7 +55,7 @@ class Audit:
         read_share: float,
         random: Callable[[], float],
         wall_seconds: Callable[[], float],
-        backlog: Backlog | None = None,
+        backlog: AuditBacklog | None = None,
     ) -> None:
         """Set up auditing for a gateway.
 
@@ -75,7 +75,7 @@ class Audit:
         #: Returns the user that a token belongs to. This is used for requests that finish before they have been
         #: authorized.
         self.user_of: Callable[[str], str] = no_user
-        self.backlog = backlog or Backlog()
+        self.backlog = backlog or AuditBacklog()
         #: How many of the unlogged rejections have already been reported in a summary line.
         self._omitted_count = 0
         #: The earliest time at which the next summary of unlogged rejections may be written.
@@ -92,64 +92,67 @@ class Audit:
         if type(request) not in _NEVER_REFUSED and (self._read_share >= 1 or not is_read(request)):
             raise CannotAudit(_BLOCKED)
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def succeeded(self, pending: Pending, response: Message) -> None:
         """Record a successful request."""
-        if self._is_wanted(pending):
-            self._note(pending, response)
+        if self._should_log(pending):
+            self._record(pending, response)
 
-    def answered_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
+    def succeeded_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """Record a successful request, given its encoded response."""
-        if self._is_wanted(pending):
+        if self._should_log(pending):
             is_write = type(pending.request) in _WRITES
-            self._note(pending, _decode_response(body) if is_write else None)
+            self._record(pending, _decode_response(body) if is_write else None)
 
-    def _is_wanted(self, pending: Pending) -> bool:
+    def _should_log(self, pending: Pending) -> bool:
         return not is_read(pending.request) or self._random() < self._read_share
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
         """Record a request that was rejected or failed."""
-        self._note(pending, None, error.code, error.text)
+        self._record(pending, None, error.code, error.text)
 
     def failed_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """Record a rejected request, given its encoded `ErrorBody`."""
         error = _decode_error(body)
-        self._note(pending, None, Code(error.code), error.text)
+        self._record(pending, None, Code(error.code), error.text)
 
     def cancelled(self, pending: Pending) -> None:
         """Record a request that the client abandoned. An abandoned write may still be executed."""
-        if self._is_wanted(pending):
-            self._note(pending, None, Code.CANCELED, "the client did not wait for the result")
+        if self._should_log(pending):
+            self._record(pending, None, Code.CANCELED, "the client did not wait for the result")
 
     def call_refused(
-        self, asked: tuple[int, Credentials, Message], method: str, error: ZetcdError
+        self, requested: tuple[int, Credentials, Message], method: str, error: ZetcdError
     ) -> None:
         """Record a multi-step call that was rejected before its first step.
 
         Args:
-            asked: the call id, the caller's credentials, and the request that represents the call.
+            requested: the call id, the caller's credentials, and the request that represents the call.
             method: the call's gRPC method path.
             error: the reason why the call was rejected.
         """
-        call, credentials, request = asked
+        call, credentials, request = requested
         if self.backlog.reserve(LineClass.REFUSAL):
-            line = self._begun(call, credentials, None) | described(request, is_brief=True)
+            line = self._start_line(call, credentials, None) | describe_request(
+                request, is_brief=True
+            )
             line["request"] = method.rpartition("/")[2]
             self._add(LineClass.REFUSAL, line, error.code, error.text)
 
-    def note_verdict(
+    def record_authorization(
         self,
-        asked: tuple[int, Credentials, Message],
+        requested: tuple[int, Credentials, Message],
         then: CallerCallback,
         verdict: Caller | ZetcdError,
     ) -> None:
         """Log whether a watch was allowed or denied, and pass the result on to ``then``.
 
         Args:
-            asked: the call id, the caller's credentials, and the request.
+            requested: the call id, the caller's credentials, and the request.
             then: the callback that receives the result.
-            verdict: the result of `Guard.ask`. It is replaced with an error if the watch cannot be audited.
+            verdict: the result of `Authorizer.authorize_request`. It is replaced with an error if the watch cannot
+                be audited.
         """
-        call, credentials, request = asked
+        call, credentials, request = requested
         if type(request) is WatchCreateRequest:
             if self.backlog.is_blocked and isinstance(verdict, Caller):
                 verdict = CannotAudit(_BLOCKED)
@@ -159,26 +162,26 @@ class Audit:
             else:
                 caller = verdict
             if self.backlog.reserve(kind):
-                line = self._begun(call, credentials, caller) | described(request)
+                line = self._start_line(call, credentials, caller) | describe_request(request)
                 self._add(kind, line, code, text)
         then(verdict)
 
-    def _note(
+    def _record(
         self, pending: Pending, response: Message | None, code: Code = Code.OK, text: str = ""
     ) -> None:
-        if pending.credentials is INSIDE:
+        if pending.credentials is INTERNAL_CREDENTIALS:
             return
         request, kind = pending.request, _class_of(pending, code)
         if not self.backlog.reserve(kind):
             return
-        line = self._begun(pending.request_id, pending.credentials, pending.caller)
-        line |= described(request, response, is_brief=kind > LineClass.CHANGE)
+        line = self._start_line(pending.request_id, pending.credentials, pending.caller)
+        line |= describe_request(request, response, is_brief=kind > LineClass.CHANGE)
         revision = 0
         if response is not None and has_written(request, response):
             revision = response.header.revision  # type: ignore[attr-defined]
         self._add(kind, line, code, text, revision)
 
-    def _begun(
+    def _start_line(
         self, request_id: int, credentials: Credentials, caller: Caller | None
     ) -> dict[str, object]:
         protocol, address = self.origin_of(request_id, credentials)
@@ -216,7 +219,7 @@ class Audit:
                 now + _OMITTED_SECONDS,
             )
             if self.backlog.reserve(LineClass.ACCESS):
-                line = self._begun(0, NOTHING, None) | {
+                line = self._start_line(0, NO_CREDENTIALS, None) | {
                     "request": "OmittedRefusals",
                     "count": count,
                 }

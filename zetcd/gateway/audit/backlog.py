@@ -43,7 +43,7 @@ class LineClass(IntEnum):
 _REFUSALS: Final = (LineClass.VITAL_REFUSAL, LineClass.REFUSAL)
 
 
-class Backlog:
+class AuditBacklog:
     """The queue of audit lines that have not been written yet."""
 
     def __init__(self, *, refusal_bytes_per_second: int = 0, is_required: bool = False) -> None:
@@ -102,7 +102,7 @@ class Backlog:
 
     def take(self, now: float, *, is_last: bool = False) -> AuditLines | None:
         """Return the next batch of audit lines if one is due, or all remaining lines if ``is_last`` is set."""
-        self._pass_time(now)
+        self._advance_time(now)
         if self._sent is not None and not is_last:
             if now < self._retry_at:
                 return None
@@ -124,7 +124,7 @@ class Backlog:
         self._retry_at = float("inf")
         return self._sent
 
-    def _pass_time(self, now: float) -> None:
+    def _advance_time(self, now: float) -> None:
         for kind in _REFUSALS:
             self._credit[kind].fill(now)
         self._now = now
@@ -140,7 +140,7 @@ class Backlog:
             self._retry_at = self._now + _RETRY_SECONDS
         else:
             self._sent, self._retry_at = None, float("inf")
-        self._pass_time(self._now)
+        self._advance_time(self._now)
 
     def unwritten(self) -> AuditLines | None:
         """Return the unconfirmed batch, so that it can be resent after the audit actor restarts."""

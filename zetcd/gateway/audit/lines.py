@@ -4,7 +4,7 @@ Only the fields listed here and in `zetcd.api.calls` are logged, so values, pass
 the log.
 
     >>> from zetcd.messages.kv import PutRequest
-    >>> described(PutRequest(b"a", b"secret", lease=26))
+    >>> describe_request(PutRequest(b"a", b"secret", lease=26))
     {'request': 'Put', 'key': 'a', 'lease': '1a'}
 """
 
@@ -15,7 +15,7 @@ from enum import IntEnum
 from itertools import islice
 from typing import Final
 
-from zetcd.api.calls import CALLS, Audited, kinds_with
+from zetcd.api.calls import CALLS, AuditPolicy, kinds_with
 from zetcd.core.mvcc.validation import is_read_only
 from zetcd.messages.auth import Permission, RoleGrantPermissionRequest
 from zetcd.messages.base import Message
@@ -38,7 +38,7 @@ ITEMS_MAX: Final = 8
 
 _RANGE: Final = ("key", "range_end")
 #: The fields logged for each request type, as ``field`` or ``field:logged name``. Empty fields are omitted.
-_SHOWN: Final[Mapping[type[Message], tuple[str, ...]]] = {
+_LOGGED_FIELDS: Final[Mapping[type[Message], tuple[str, ...]]] = {
     **{kind: row.shown for kind, row in CALLS.items()},
     WatchCreateRequest: _RANGE,
     Compare: _RANGE,
@@ -59,12 +59,12 @@ _SHOWN: Final[Mapping[type[Message], tuple[str, ...]]] = {
 }
 _FIELDS: Final = {
     kind: tuple([(each.partition(":")[0], each.rpartition(":")[2]) for each in shown])
-    for kind, shown in _SHOWN.items()
+    for kind, shown in _LOGGED_FIELDS.items()
 }
 #: Numeric fields that clients display in hexadecimal.
 _HEXADECIMAL: Final = frozenset({"lease", "member_id"})
-_READS: Final = kinds_with(Audited.READ)
-_VITAL: Final = kinds_with(Audited.VITAL)
+_READS: Final = kinds_with(AuditPolicy.READ)
+_VITAL: Final = kinds_with(AuditPolicy.VITAL)
 
 
 def is_read(request: Message) -> bool:
@@ -101,7 +101,7 @@ def _escaped(character: str) -> str:
     return "".join([f"\\x{byte:02x}" for byte in character.encode()])
 
 
-def described(
+def describe_request(
     request: Message, response: Message | None = None, *, is_brief: bool = False
 ) -> dict[str, object]:
     """Return the audit log fields for a request.
@@ -118,7 +118,7 @@ def described(
             line["succeeded"] = response.succeeded
         operations = _operations(request, response)
         shown = islice(operations, ITEMS_MAX if is_brief else None)
-        line["operations"] = [described(each) for each in shown]
+        line["operations"] = [describe_request(each) for each in shown]
         if next(operations, None) is not None:
             line["has_more_operations"] = True
         return line
@@ -136,10 +136,10 @@ def _describe(message: Message, line: dict[str, object]) -> None:
         if isinstance(value, IntEnum):
             line[name] = value.name
         elif value:
-            line[name] = _shown(name, value)
+            line[name] = _format_value(name, value)
 
 
-def _shown(name: str, value: object) -> object:
+def _format_value(name: str, value: object) -> object:
     if isinstance(value, bytes):
         return text_of(value)
     if isinstance(value, str):
@@ -149,7 +149,9 @@ def _shown(name: str, value: object) -> object:
     return f"{value:x}" if name in _HEXADECIMAL else value
 
 
-def _executed(request: TxnRequest, response: TxnResponse) -> Sequence[tuple[Message, Message]]:
+def _executed_operations(
+    request: TxnRequest, response: TxnResponse
+) -> Sequence[tuple[Message, Message]]:
     operations = request.success if response.succeeded else request.failure
     return list(zip(operations, response.responses, strict=False))
 
@@ -158,7 +160,7 @@ def _operations(request: TxnRequest, response: Message | None) -> Iterator[Messa
     """Yield a transaction's comparisons and operations, flattening nested transactions."""
     yield from request.compare
     if type(response) is TxnResponse:
-        pairs: Sequence[tuple[Message, Message | None]] = _executed(request, response)
+        pairs: Sequence[tuple[Message, Message | None]] = _executed_operations(request, response)
     else:
         pairs = [(each, None) for each in (*request.success, *request.failure)]
     for operation, result in pairs:
@@ -171,7 +173,7 @@ def _operations(request: TxnRequest, response: Message | None) -> Iterator[Messa
 def has_written(request: Message, response: Message) -> bool:
     """Return whether a request modified any keys, and therefore created the revision in its response."""
     if type(request) is TxnRequest and type(response) is TxnResponse:
-        return any(has_written(*each) for each in _executed(request, response))
+        return any(has_written(*each) for each in _executed_operations(request, response))
     if type(response) is DeleteRangeResponse:
         return response.deleted > 0
     return type(request) in (PutRequest, PutTTLRequest)

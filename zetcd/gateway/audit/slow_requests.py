@@ -19,7 +19,7 @@ from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, TxnR
 from zetcd.messages.request_text import request_text
 
 #: The maximum number of slow requests recorded per second.
-_KEPT_MAX: Final = 20
+_RECORDED_MAX: Final = 20
 _SERVICES: Final[Mapping[str, tuple[str, ...]]] = {
     "KV": ("Range", "Put", "DeleteRange", "Txn", "Compact"),
     "Lease": ("LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases"),
@@ -63,30 +63,30 @@ class SlowRequests:
     def __init__(self, seconds_max: float = float("inf")) -> None:
         """Create a collector for requests that take longer than ``seconds_max``."""
         self.seconds_max: Final = seconds_max
-        self.kept: list[SlowRequest] = []
+        self.recorded: list[SlowRequest] = []
         #: The number of slow requests that went unrecorded since the last call to `take`.
         self.omitted = 0
-        self._room = _KEPT_MAX
-        self._room_again_at = float("-inf")
+        self._capacity = _RECORDED_MAX
+        self._refill_at = float("-inf")
 
-    def note(self, pending: Pending, now: float, response: Message | None = None) -> None:
+    def record(self, pending: Pending, now: float, response: Message | None = None) -> None:
         """Record a slow request that has just completed. ``response`` is None if the request failed."""
-        if now >= self._room_again_at:
-            self._room, self._room_again_at = _KEPT_MAX, now + 1.0
-        if not self._room:
+        if now >= self._refill_at:
+            self._capacity, self._refill_at = _RECORDED_MAX, now + 1.0
+        if not self._capacity:
             self.omitted += 1
             return
-        self._room -= 1
-        self.kept.append(_described(pending, now - pending.started, response))
+        self._capacity -= 1
+        self.recorded.append(_describe_request(pending, now - pending.started, response))
 
     def take(self) -> tuple[list[SlowRequest], int]:
         """Return the slow requests recorded since the last call, and the number that went unrecorded."""
-        taken, self.kept = self.kept, []
+        taken, self.recorded = self.recorded, []
         omitted, self.omitted = self.omitted, 0
         return taken, omitted
 
 
-def _described(pending: Pending, seconds: float, response: Message | None) -> SlowRequest:
+def _describe_request(pending: Pending, seconds: float, response: Message | None) -> SlowRequest:
     request = pending.request
     name = type(request).__name__
     method = _METHODS.get(name, f"/etcdserverpb.Maintenance/{name.removesuffix('Request')}")

@@ -1,11 +1,12 @@
 """Identifies and authorizes the caller of each request when authentication is enabled.
 
-    request ──► `Guard` ──► it may proceed  → the way that its kind takes (`Service`)
+    request ──► `Authorizer` ──► it may proceed  → the way that its kind takes (`Service`)
                         └─► it is refused   → everything that is committed now gets applied first: this
-                                              member may be behind. Then `Guard` authorizes it again (`Gate`)
+                                              member may be behind. Then `Authorizer` authorizes it again
+                                              (`ReadinessGate`)
 
 A gateway may not know yet that authentication has been enabled. In that case, it proposes writes without a user, and
-the apply actor rejects them. `ask_again` resubmits these requests.
+the apply actor rejects them. `resubmit` resubmits these requests.
 """
 
 from __future__ import annotations
@@ -16,26 +17,26 @@ from functools import partial
 from zetcd.errors import LimitReached, UserEmpty, ZetcdError
 from zetcd.gateway import checks
 from zetcd.gateway.auth.budgets import Budgets
-from zetcd.gateway.auth.guard import CallerCallback, Guard
+from zetcd.gateway.auth.guard import Authorizer, CallerCallback
 from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.limits import IsConnected, Limits, OpenWatches
-from zetcd.gateway.gate import Gate, unconfirmed
+from zetcd.gateway.gate import ReadinessGate, unconfirmed_error
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import Credentials, Pending, Replies, begun_nothing
+from zetcd.gateway.pending import Credentials, Pending, Replies, as_safe_to_retry
 from zetcd.messages.auth import Caller, UserAddRequest
 from zetcd.messages.base import Message
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, TxnRequest
 from zetcd.messages.watch import WatchCreateRequest
 
 
-class Admission:
+class AuthInterceptor:
     """Admits or rejects a gateway's requests, as described in the module docstring."""
 
     def __init__(  # noqa: PLR0913 - its collaborators
         self,
         options: GatewayOptions,
         replies: Replies,
-        gate: Gate,
+        gate: ReadinessGate,
         submit: Callable[[Pending], None],
         proceed: Callable[[Pending], None],
         *,
@@ -59,10 +60,10 @@ class Admission:
         self._submit = submit
         self._proceed = proceed
         self.identity = Authenticator(options.tokens, options.wall_seconds)
-        self.guard = Guard(self.identity, gate)
+        self.authorizer = Authorizer(self.identity, gate)
         self.limits = Limits(
             self.identity,
-            self.guard,
+            self.authorizer,
             replies,
             Budgets(options.limits),
             watches=watches,
@@ -74,8 +75,10 @@ class Admission:
 
     def admit(self, pending: Pending) -> None:
         """Admit or reject a request. A rejection may be delayed until this member has caught up."""
-        then = partial(self._decided, pending)
-        self.guard.ask(pending.credentials, pending.request, pending.started, then)
+        then = partial(self._on_authorization, pending)
+        self.authorizer.authorize_request(
+            pending.credentials, pending.request, pending.started, then
+        )
 
     def authorize(
         self,
@@ -90,12 +93,12 @@ class Admission:
         """Authorize a watch, record the result in the audit log, and pass the caller or the error to ``then``."""
         audit = self._options.audit
         if audit is not None:
-            then = partial(audit.note_verdict, (call, credentials, request), then)
+            then = partial(audit.record_authorization, (call, credentials, request), then)
         if self.limits.is_active and type(request) is WatchCreateRequest:
             then = partial(self._limit_watch, (request, connection), now, then)
         if self.identity.is_enabled:
             then = partial(self._log_refusal, call, credentials, now, then)
-        self.guard.ask(credentials, request, now, then)
+        self.authorizer.authorize_request(credentials, request, now, then)
 
     def _log_refusal(
         self,
@@ -111,7 +114,7 @@ class Admission:
 
     def _limit_watch(
         self,
-        asked: tuple[WatchCreateRequest, int],
+        requested: tuple[WatchCreateRequest, int],
         now: float,
         then: CallerCallback,
         verdict: Caller | ZetcdError,
@@ -119,28 +122,28 @@ class Admission:
         """Reject an authorized watch if it would exceed a watch limit or connection limit."""
         refusal = None
         if isinstance(verdict, Caller):
-            refusal = self.limits.refusal_of_watch(verdict.user, asked[0], now, asked[1])
+            refusal = self.limits.refusal_of_watch(verdict.user, requested[0], now, requested[1])
         if isinstance(refusal, LimitReached):
-            again = partial(self._limit_watch_again, (asked, now, verdict), refusal, then)
+            again = partial(self._recheck_watch_limits, (requested, now, verdict), refusal, then)
             self._gate.confirm_refusal(now, again)
         else:
             then(verdict if refusal is None else refusal)
 
-    def _limit_watch_again(
+    def _recheck_watch_limits(
         self,
-        asked: tuple[tuple[WatchCreateRequest, int], float, Caller | ZetcdError],
+        requested: tuple[tuple[WatchCreateRequest, int], float, Caller | ZetcdError],
         refusal: ZetcdError,
         then: CallerCallback,
         is_confirmed: bool,
     ) -> None:
         """Recheck the watch limits after this member has caught up, in case they have been raised."""
-        (request, connection), now, caller = asked
+        (request, connection), now, caller = requested
         if is_confirmed and isinstance(caller, Caller):
             then(self.limits.refusal_of_watch(caller.user, request, now, connection) or caller)
         else:
-            then(unconfirmed(refusal))
+            then(unconfirmed_error(refusal))
 
-    def ask_again(self, pending: Pending) -> None:
+    def resubmit(self, pending: Pending) -> None:
         """Resubmit a request that had no user and was therefore rejected by the apply actor.
 
         Authentication may have been enabled just before the request was applied.
@@ -149,7 +152,7 @@ class Admission:
         self._gate.run(self._submit_again, pending)
 
     def _submit_again(self, pending: Pending) -> None:
-        self.guard.reload()
+        self.authorizer.reload()
         # A new user's password is cleared from the request after hashing, so resubmitting the request would hash an
         # empty password.
         request = pending.request
@@ -158,7 +161,7 @@ class Admission:
             raise UserEmpty
         self._submit(pending)
 
-    def _decided(self, pending: Pending, verdict: Caller | ZetcdError) -> None:
+    def _on_authorization(self, pending: Pending, verdict: Caller | ZetcdError) -> None:
         """Continue processing a request or reject it, depending on the authorization result."""
         if not pending.is_open:
             return
@@ -167,12 +170,12 @@ class Admission:
             self._gate.run(self._proceed, pending)
             return
         try:
-            self._check_alone(pending.request)
+            self._validate_arguments(pending.request)
         except ZetcdError as error:
             verdict = error
-        self._replies.fail(pending, begun_nothing(verdict))
+        self._replies.fail(pending, as_safe_to_retry(verdict))
 
-    def _check_alone(self, request: Message) -> None:
+    def _validate_arguments(self, request: Message) -> None:
         """Validate a request's arguments. etcd does this before it checks permissions."""
         if type(request) is PutRequest:
             checks.check_put(request)

@@ -27,19 +27,23 @@ class Budgets:
             else self._read.response_bytes,
         )
         #: Per-user budgets, keyed by user name. Users without their own budget are not listed.
-        self.of_users: dict[str, Budget] = {}
+        self.user_budgets: dict[str, Budget] = {}
 
-    def of_read(self, pending: Pending) -> Budget:
+    def for_read(self, pending: Pending) -> Budget:
         """Return the cost limit for a read request."""
         budget = self._range if type(pending.request) is RangeRequest else self._read
-        return budget if pending.caller is None else self._lowered(budget, pending.caller.user)
+        return (
+            budget
+            if pending.caller is None
+            else self._apply_user_limit(budget, pending.caller.user)
+        )
 
-    def of_write(self, user: str) -> Budget:
+    def for_write(self, user: str) -> Budget:
         """Return the cost limit for a write request from ``user``."""
-        return self._lowered(self._write, user)
+        return self._apply_user_limit(self._write, user)
 
-    def _lowered(self, budget: Budget, user: str) -> Budget:
-        own = self.of_users.get(user)
+    def _apply_user_limit(self, budget: Budget, user: str) -> Budget:
+        own = self.user_budgets.get(user)
         if own is None:
             return budget
         return Budget(

@@ -24,7 +24,7 @@ def no_user(_token: str) -> str:
     return ""
 
 
-def _nobody(_pending: Pending, _error: ZetcdError, _now: float) -> None:
+def _ignore_error(_pending: Pending, _error: ZetcdError, _now: float) -> None:
     """Ignore the error. This is the default listener."""
 
 
@@ -37,7 +37,7 @@ class FailureLog:
         #: Returns the user that a token belongs to, provided that this gateway has accepted the token before.
         self.user_of: Callable[[str], str] = no_user
         #: A callback that is invoked with the error whenever a request fails.
-        self.listener: Callable[[Pending, ZetcdError, float], None] = _nobody
+        self.listener: Callable[[Pending, ZetcdError, float], None] = _ignore_error
         # Use separate rate limits, so that a burst of expired tokens does not suppress warnings about incorrect
         # passwords.
         self._passwords = RateLimitedLog()

@@ -16,33 +16,33 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final
 
-from zetcd.api.calls import Authorized, is_status, kinds_with
+from zetcd.api.calls import AuthStage, is_status, kinds_with
 from zetcd.common.scalars import LeaseID
 from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.auth import Permissions
 from zetcd.core.mvcc.backend import Backend, ReadTransaction
 from zetcd.errors import InvalidAuthToken, Timeout, UserEmpty, ZetcdError
 from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator
-from zetcd.gateway.gate import Gate, unconfirmed
-from zetcd.gateway.pending import Credentials, begun_nothing
+from zetcd.gateway.gate import ReadinessGate, unconfirmed_error
+from zetcd.gateway.pending import Credentials, as_safe_to_retry
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 
 #: A callback that receives the authorized caller, or the error if the request is rejected.
 CallerCallback = Callable[[Caller | ZetcdError], None]
 
-_AUTHORIZED_WHEN_READ: Final = kinds_with(Authorized.WHEN_READ)
-_AUTHORIZED_LATER: Final = kinds_with(Authorized.LATER)
+_AUTHORIZED_WHEN_READ: Final = kinds_with(AuthStage.WHEN_READ)
+_AUTHORIZED_LATER: Final = kinds_with(AuthStage.LATER)
 
 
 def _no_keys(_lease: LeaseID) -> Iterable[bytes]:
     return ()
 
 
-class Guard:
+class Authorizer:
     """Authorizes a gateway's requests."""
 
-    def __init__(self, identity: Authenticator, gate: Gate) -> None:
+    def __init__(self, identity: Authenticator, gate: ReadinessGate) -> None:
         self._identity = identity
         self._gate = gate
         self._backend: Backend | None = None
@@ -88,15 +88,15 @@ class Guard:
             with self._backend.read() as transaction:
                 self.refresh(transaction)
 
-    def follow_keys(self) -> None:
+    def check_revoked_keys(self) -> None:
         """Flag long-running calls for reauthorization if a signing key has been withdrawn."""
-        if self._identity.follow_keys():
+        if self._identity.check_revoked_keys():
             self.has_changed = True
 
     # --- requests ---------------------------------------------------------------------------------
 
-    def must_ask(self, request: Message) -> bool:
-        """Return whether a request must be authorized with `ask` before it is processed."""
+    def needs_authorization(self, request: Message) -> bool:
+        """Return whether a request must be authorized with `authorize_request` before it is processed."""
         kind = type(request)
         if kind in _AUTHORIZED_WHEN_READ:
             return False
@@ -104,7 +104,7 @@ class Guard:
         # it.
         return self._backend is not None or kind not in _AUTHORIZED_LATER
 
-    def ask(
+    def authorize_request(
         self, credentials: Credentials, request: Message, now: float, then: CallerCallback
     ) -> None:
         """Authorize a request, and pass either the caller or an error to ``then``.
@@ -117,20 +117,20 @@ class Guard:
         try:
             caller = self._admit(credentials, request, now)
         except ZetcdError as refusal:
-            decide = partial(self._decide, (credentials, request, now), refusal, then)
+            decide = partial(self._recheck, (credentials, request, now), refusal, then)
             self._gate.confirm_refusal(now, decide, may_wait=not is_status(request))
         else:
             then(caller)
 
-    def _decide(
+    def _recheck(
         self,
-        asked: tuple[Credentials, Message, float],
+        requested: tuple[Credentials, Message, float],
         refusal: ZetcdError,
         then: CallerCallback,
         is_confirmed: bool,
     ) -> None:
         """Recheck a rejected request after applying every entry committed before the request arrived."""
-        credentials, request, now = asked
+        credentials, request, now = requested
         verdict: Caller | ZetcdError
         if is_confirmed:
             try:
@@ -140,7 +140,7 @@ class Guard:
                 verdict = error
         else:
             # Status requests do not require a quorum, so a rejection is final even if it could not be confirmed.
-            verdict = refusal if is_status(request) else unconfirmed(refusal)
+            verdict = refusal if is_status(request) else unconfirmed_error(refusal)
         then(verdict)
 
     def caller_of(self, credentials: Credentials, now: float) -> Caller:
@@ -151,7 +151,7 @@ class Guard:
             Timeout: the store is not open.
         """
         if self._backend is None:
-            raise begun_nothing(Timeout("the store is not open"))
+            raise as_safe_to_retry(Timeout("the store is not open"))
         caller = self._identity.caller(credentials.token, credentials.common_name, now)
         if caller is None:
             raise InvalidAuthToken
@@ -168,7 +168,7 @@ class Guard:
             raise UserEmpty
         return caller
 
-    def seems_allowed(self, caller: Caller, request: Message) -> bool:
+    def is_allowed_locally(self, caller: Caller, request: Message) -> bool:
         """Return whether the local (possibly stale) state permits a request. The final decision is made later."""
         try:
             self._authorize_from_cache(caller, request)
@@ -179,7 +179,7 @@ class Guard:
     def _authorize_from_cache(self, caller: Caller, request: Message) -> None:
         """Authorize a request like `_authorize`, but avoid opening a transaction if the user is cached."""
         permissions = self._permissions
-        if permissions is not None and permissions.knows(caller.user):
+        if permissions is not None and permissions.is_cached(caller.user):
             permissions.authorize(caller, request, _no_keys)
         else:
             self._authorize(caller, request)
@@ -187,13 +187,13 @@ class Guard:
     def _authorize(self, caller: Caller, request: Message) -> None:
         """Check the caller's permissions against the local state, propagating errors from `Permissions.authorize`."""
         if self._backend is None:
-            raise begun_nothing(Timeout("the store is not open"))
+            raise as_safe_to_retry(Timeout("the store is not open"))
         with self._backend.read() as transaction:
             self.refresh(transaction)
             assert self._permissions is not None
             self._permissions.authorize(caller, request, _no_keys)
 
-    def refusal_of(
+    def reauthorize(
         self, caller: Caller, credentials: Credentials, request: Message, now: float
     ) -> ZetcdError | None:
         """Reauthorize a running watch, lock or election call against the local state.
@@ -205,7 +205,7 @@ class Guard:
         try:
             if caller is ANONYMOUS:
                 caller = self.caller_of(credentials, now)
-            elif self._identity.is_enabled and self._identity.is_withdrawn(
+            elif self._identity.is_enabled and self._identity.is_revoked(
                 credentials.token, caller.user
             ):
                 return InvalidAuthToken("the token's signing key was withdrawn")

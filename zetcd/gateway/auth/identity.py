@@ -25,8 +25,8 @@ from collections.abc import Callable
 from typing import Final
 
 from zetcd.core.apply.auth_tables import AuthTables
-from zetcd.core.auth import Records
-from zetcd.core.auth.tokens import Proof, Tokens
+from zetcd.core.auth import AuthRecords
+from zetcd.core.auth.tokens import Tokens, VerifiedToken
 from zetcd.core.mvcc.backend import Backend
 from zetcd.errors import AuthFailed, InvalidAuthToken
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
@@ -35,15 +35,15 @@ from zetcd.messages.auth import AuthState, Caller, User
 #: The caller used for requests that have no user.
 ANONYMOUS: Final = Caller()
 #: The maximum number of tokens in each of the cache's two generations.
-_KNOWN_MAX: Final = 10_000
+_CACHED_TOKENS_MAX: Final = 10_000
 
 
-class _Known:
+class _CachedToken:
     """A cache entry for a verified token."""
 
     __slots__ = ("caller", "renewal_seconds", "revision", "valid_until")
 
-    def __init__(self, proof: Proof, revision: int, valid_until: float) -> None:
+    def __init__(self, proof: VerifiedToken, revision: int, valid_until: float) -> None:
         self.caller = proof.caller
         self.renewal_seconds = proof.renewal_seconds
         #: The auth revision at which the token was verified.
@@ -70,9 +70,9 @@ class Authenticator:
         self._revision = 0
         #: The token cache has two generations. When the current generation is full, it replaces the previous one. A
         #: token in the previous generation is promoted to the current one when it is used.
-        self._known: dict[str, _Known] = {}
-        self._known_before: dict[str, _Known] = {}
-        self._withdrawals = 0
+        self._cache: dict[str, _CachedToken] = {}
+        self._previous_cache: dict[str, _CachedToken] = {}
+        self._revocations = 0
         #: Caches the result of `Tokens.signed_user` for each token. The cache is valid until a signing key is
         #: withdrawn.
         self._signed_users: dict[str, str] = {}
@@ -92,7 +92,7 @@ class Authenticator:
         if isinstance(self._tokens, SimpleTokens):
             self._tokens.clock_offset = seconds
 
-    def refresh(self, records: Records) -> AuthState:
+    def refresh(self, records: AuthRecords) -> AuthState:
         """Reload the auth state and revision.
 
         This is called once per event loop iteration, when the store is already being read.
@@ -120,7 +120,7 @@ class Authenticator:
         if not self.is_enabled:
             return ANONYMOUS
         if token:
-            known = self._known.get(token)
+            known = self._cache.get(token)
             if known is None or known.revision != self._revision or known.valid_until <= now:
                 return self._verify(token, now)
             if known.renewal_seconds:
@@ -130,28 +130,28 @@ class Authenticator:
             return None
         return Caller(common_name, self._revision) if common_name else ANONYMOUS
 
-    def follow_keys(self) -> bool:
+    def check_revoked_keys(self) -> bool:
         """Return whether a signing key has been withdrawn since the last call, and if so, invalidate cached tokens."""
-        withdrawals = 0 if self._tokens is None else self._tokens.withdrawals()
-        if withdrawals == self._withdrawals:
+        withdrawals = 0 if self._tokens is None else self._tokens.revocations()
+        if withdrawals == self._revocations:
             return False
-        self._withdrawals = withdrawals
-        self._known_before, self._known, self._signed_users = self._known, {}, {}
+        self._revocations = withdrawals
+        self._previous_cache, self._cache, self._signed_users = self._cache, {}, {}
         return True
 
-    def is_withdrawn(self, token: str, user: str) -> bool:
+    def is_revoked(self, token: str, user: str) -> bool:
         """Return whether a running call's token has become invalid because its signing key was withdrawn."""
-        if not token or not self._withdrawals or self._tokens is None:
+        if not token or not self._revocations or self._tokens is None:
             return False
         if token not in self._signed_users:
-            if len(self._signed_users) >= _KNOWN_MAX:
+            if len(self._signed_users) >= _CACHED_TOKENS_MAX:
                 self._signed_users = {}
             self._signed_users[token] = self._tokens.signed_user(token)
         return self._signed_users[token] != user
 
     def user_of(self, token: str) -> str:
         """Return the user name cached for a token, or "" if there is none. This does not authenticate the token."""
-        known = self._known.get(token) or self._known_before.get(token)
+        known = self._cache.get(token) or self._previous_cache.get(token)
         return "" if known is None else known.caller.user
 
     def _verify(self, token: str, now: float) -> Caller | None:
@@ -168,21 +168,21 @@ class Authenticator:
             proof = self._tokens.read(token, records)
         if proof is None:
             return None
-        self._remember(token, proof, now)
+        self._cache_token(token, proof, now)
         return proof.caller
 
-    def _remember(self, token: str, proof: Proof, now: float) -> None:
+    def _cache_token(self, token: str, proof: VerifiedToken, now: float) -> None:
         """Cache a verified token, or raise InvalidAuthToken if it has expired."""
         seconds = proof.expires_at - self._wall_seconds()
         if proof.renewal_seconds:
-            known = self._known.get(token) or self._known_before.get(token)
+            known = self._cache.get(token) or self._previous_cache.get(token)
             if seconds > 0 or (known is not None and known.valid_until > now):
                 seconds = proof.renewal_seconds
         if seconds <= 0:
             raise InvalidAuthToken("the token has expired")
-        if len(self._known) >= _KNOWN_MAX:
-            self._known_before, self._known = self._known, {}
-        self._known[token] = _Known(proof, self._revision, now + seconds)
+        if len(self._cache) >= _CACHED_TOKENS_MAX:
+            self._previous_cache, self._cache = self._cache, {}
+        self._cache[token] = _CachedToken(proof, self._revision, now + seconds)
 
     def look_up(self, name: str) -> tuple[AuthState, User | None] | None:
         """Return the current auth state and the named user (if any), or None if the store is not open."""

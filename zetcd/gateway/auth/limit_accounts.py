@@ -29,7 +29,7 @@ RENEWAL_SECONDS: Final = 0.25
 _GOLDEN_RATIO: Final = 1.618033988749895
 
 
-class Rate:
+class RateLimiter:
     """A rate limiter that allows a fixed amount per second, plus a short burst.
 
     A request may overdraw the balance, so no request is ever too large to be allowed. Later requests must wait until
@@ -82,29 +82,33 @@ class Account:
         "_renewed",
         "_renewed_until",
         "limit",
+        "owner",
         "requests",
         "resumed_watches",
         "watches_count",
-        "whose",
         "writes",
     )
 
     def __init__(self, limit: Limit) -> None:
         self.limit = limit
         #: The display name of the user or prefix.
-        self.whose = holder_text((limit.user, limit.prefix))
+        self.owner = holder_text((limit.user, limit.prefix))
         #: The account's rate limiters. A limiter is None if the corresponding rate is unlimited.
-        self.requests: Rate | None = None
-        self.resumed_watches: Rate | None = None
-        self.writes: Rate | None = None
+        self.requests: RateLimiter | None = None
+        self.resumed_watches: RateLimiter | None = None
+        self.writes: RateLimiter | None = None
         if limit.requests:
             burst = min(limit.requests, max(BURST_REQUESTS, limit.requests // 10))
-            self.requests = Rate(limit.requests, burst - 1, f"requests a second {self.whose}")
-            what = f"watches per second {self.whose}"
-            self.resumed_watches = Rate(limit.requests, BURST_RESUMED_WATCHES - 1, what)
+            self.requests = RateLimiter(
+                limit.requests, burst - 1, f"requests a second {self.owner}"
+            )
+            what = f"watches per second {self.owner}"
+            self.resumed_watches = RateLimiter(limit.requests, BURST_RESUMED_WATCHES - 1, what)
         if limit.write_rate:
-            what = f"bytes written per second {self.whose}"
-            self.writes = Rate(limit.write_rate, limit.write_rate * BURST_WRITE_SECONDS, what)
+            what = f"bytes written per second {self.owner}"
+            self.writes = RateLimiter(
+                limit.write_rate, limit.write_rate * BURST_WRITE_SECONDS, what
+            )
         #: An upper bound on the number of open watches.
         self.watches_count = 0
         #: The connections on which the user has sent a request. Some of them may have been closed since.
@@ -123,7 +127,7 @@ class Account:
             self._connections = {each for each in self._connections if is_open(each)}
         if len(self._connections) >= allowed:
             return LimitReached(
-                f"{len(self._connections)} of {allowed} connections {self.whose} are already open on this "
+                f"{len(self._connections)} of {allowed} connections {self.owner} are already open on this "
                 "gateway; close some before opening more"
             )
         self._connections.add(number)

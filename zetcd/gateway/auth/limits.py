@@ -30,17 +30,17 @@ from collections.abc import Callable, Iterable, Iterator
 from heapq import heappop, heappush
 from typing import Final
 
-from zetcd.api.calls import CALLS, Counted, kinds_with
+from zetcd.api.calls import CALLS, RateLimitScope, kinds_with
 from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.apply.tables import load_lease
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.mvcc.prefix_map import PrefixMap
 from zetcd.errors import LimitReached, ZetcdError
 from zetcd.gateway.auth.budgets import Budgets
-from zetcd.gateway.auth.guard import Guard
+from zetcd.gateway.auth.guard import Authorizer
 from zetcd.gateway.auth.identity import Authenticator
-from zetcd.gateway.auth.limit_accounts import Account, Rate
-from zetcd.gateway.auth.written_bytes import Payment, WrittenBytes, has_copy
+from zetcd.gateway.auth.limit_accounts import Account, RateLimiter
+from zetcd.gateway.auth.written_bytes import WriteCharge, WrittenBytes, has_copy
 from zetcd.gateway.checks import check_request
 from zetcd.gateway.pending import Credentials, Pending, Replies
 from zetcd.messages.base import Message
@@ -62,17 +62,17 @@ COUNT_SECONDS: Final = 0.02
 _COUNT_SECONDS_PER_WATCH: Final = 0.000_02
 #: Fence requests are rate-limited as if they were renewals of a lease with this id, which no real lease uses.
 _FENCES: Final = 0
-_KEY_OF: Final = {kind: CALLS[kind].key_of for kind in kinds_with(Counted.KEYS)}
-_COUNTED_FOR_USER: Final = kinds_with(Counted.USER)
-_NEVER_COUNTED: Final = kinds_with(Counted.LOGIN)
-_RENEWALS: Final = kinds_with(Counted.RENEWAL)
+_KEY_OF: Final = {kind: CALLS[kind].key_of for kind in kinds_with(RateLimitScope.KEYS)}
+_COUNTED_FOR_USER: Final = kinds_with(RateLimitScope.USER)
+_NEVER_COUNTED: Final = kinds_with(RateLimitScope.LOGIN)
+_RENEWALS: Final = kinds_with(RateLimitScope.RENEWAL)
 
 #: Yields the user and start key of each open watch.
 OpenWatches = Callable[[], Iterable[tuple[str, bytes]]]
 #: Returns whether the connection with a given number is still open.
 IsConnected = Callable[[int], bool]
 #: A rate limiter, and the amount that a request counts against it.
-_Charge = tuple[Rate, int]
+_Charge = tuple[RateLimiter, int]
 
 
 def is_never_open(_connection: int) -> bool:
@@ -86,7 +86,7 @@ class Limits:
     def __init__(
         self,
         identity: Authenticator,
-        guard: Guard,
+        authorizer: Authorizer,
         replies: Replies,
         budgets: Budgets,
         *,
@@ -94,7 +94,7 @@ class Limits:
         is_connected: IsConnected,
     ) -> None:
         self._identity = identity
-        self._guard = guard
+        self._authorizer = authorizer
         self._replies = replies
         self._backend: Backend | None = None
         #: Whether any limits are in effect. If not, the limit checks are skipped entirely.
@@ -106,7 +106,7 @@ class Limits:
         self._users: dict[str, Account] = {}
         self._prefixes: PrefixMap[Account] = PrefixMap({})
         #: A heap of delayed rejections, stored as (send time, sequence number, request, exhausted rate limiter).
-        self._refusals: list[tuple[float, int, Pending, Rate]] = []
+        self._refusals: list[tuple[float, int, Pending, RateLimiter]] = []
         self._refused_bytes = 0
         self._watches = watches
         self._is_connected = is_connected
@@ -126,7 +126,7 @@ class Limits:
             return
         with self._backend.read() as transaction:
             self.stored = stored = list(AuthTables(transaction).limits())
-        self.budgets.of_users = {
+        self.budgets.user_budgets = {
             each.user: Budget(each.request_keys, each.response_bytes)
             for each in stored
             if each.request_keys or each.response_bytes
@@ -166,9 +166,9 @@ class Limits:
                 return True
         else:
             self._admit_connection(accounts, connection)
-        if accounts and self._is_free_for(accounts[0], request, now):
+        if accounts and self._is_exempt(accounts[0], request, now):
             return True
-        refused = self._take(_one_request(accounts), now)
+        refused = self._take(_request_charges(accounts), now)
         if refused is not None:
             self._refuse_later(pending, refused[0], refused[1])
         return refused is None
@@ -188,7 +188,9 @@ class Limits:
         request, now = pending.request, pending.started
         self.written.forget_ended(now)
         user = "" if pending.caller is None else pending.caller.user
-        payments = self._payments(self._concerned(user, _keys_of(request) or ()), request)
+        payments = self._write_charges(
+            self._matching_accounts(user, _keys_of(request) or ()), request
+        )
         # Every step of a multi-step call is charged, but the call can only be rejected up front, by `admit_call`.
         if pending.request_id >= 0:
             for rate, prefix, size in payments:
@@ -197,10 +199,10 @@ class Limits:
                     self._refuse_later(pending, rate, size)
                     return False
         if payments:
-            self.written.pay(pending, payments)
+            self.written.charge(pending, payments)
         return True
 
-    def _refuse_later(self, pending: Pending, empty: Rate, amount: int) -> None:
+    def _refuse_later(self, pending: Pending, empty: RateLimiter, amount: int) -> None:
         """Schedule a delayed rejection, or raise the error immediately if the queue is full."""
         now = pending.started
         size = max(pending.body_bytes, REFUSED_BYTES_MIN)
@@ -224,12 +226,12 @@ class Limits:
         accounts = self._accounts_of(credentials, request, now)
         self._admit_connection(accounts, connection)
         # Written bytes are charged later, as each step of the call runs.
-        writes = [(rate, 0) for rate, _prefix, _size in self._payments(accounts, request)]
-        refused = self._take(_one_request(accounts) + writes, now)
+        writes = [(rate, 0) for rate, _prefix, _size in self._write_charges(accounts, request)]
+        refused = self._take(_request_charges(accounts) + writes, now)
         if refused is not None:
             raise refused[0].refusal(now)
 
-    def answer(self, now: float) -> None:
+    def send_rejections(self, now: float) -> None:
         """Send any delayed rejections that are now due."""
         self.written.forget_ended(now)
         refusals = self._refusals
@@ -240,7 +242,7 @@ class Limits:
             self._replies.fail(pending, rate.refusal(now))
 
     def wake_at(self) -> float:
-        """Return the time at which `answer` should next be called, or infinity if no rejections are pending."""
+        """Return when `send_rejections` should next be called, or infinity if no rejections are pending."""
         return self._refusals[0][0] if self._refusals else float("inf")
 
     def _accounts_of(self, credentials: Credentials, request: Message, now: float) -> list[Account]:
@@ -249,21 +251,23 @@ class Limits:
             return []
         keys = _keys_of(request)
         if not self._identity.is_enabled:
-            return self._concerned("", keys or ())
+            return self._matching_accounts("", keys or ())
         try:
-            caller = self._guard.caller_of(credentials, now)
+            caller = self._authorizer.caller_of(credentials, now)
         except ZetcdError:
             return []
         if keys is None:
             own = self._users.get(caller.user)
-            is_for_admins = CALLS[type(request)].counted is Counted.UNLESS_ADMIN
-            if own is None or (is_for_admins and self._guard.seems_allowed(caller, request)):
+            is_for_admins = CALLS[type(request)].counted is RateLimitScope.UNLESS_ADMIN
+            if own is None or (
+                is_for_admins and self._authorizer.is_allowed_locally(caller, request)
+            ):
                 return []
             return [own]
-        is_allowed = self._guard.seems_allowed(caller, request)
-        return self._concerned(caller.user, keys if is_allowed else ())
+        is_allowed = self._authorizer.is_allowed_locally(caller, request)
+        return self._matching_accounts(caller.user, keys if is_allowed else ())
 
-    def _is_free_for(self, own: Account, request: Message, now: float) -> bool:
+    def _is_exempt(self, own: Account, request: Message, now: float) -> bool:
         """Return whether a lease request is exempt from the user's request rate limit.
 
         Raises:
@@ -281,14 +285,14 @@ class Limits:
         # Charge for requests on unknown leases. Otherwise a client could guess lease ids at an unlimited rate.
         if lease is None:
             return False
-        if CALLS[type(request)].counted is Counted.RENEWAL:
+        if CALLS[type(request)].counted is RateLimitScope.RENEWAL:
             return own.is_first_renewal(request.id, now)
         # Revoking is free for the lease's owner, who was already charged for the grant.
         return lease.owner == own.limit.user
 
-    def _payments(self, accounts: list[Account], request: Message) -> list[Payment]:
+    def _write_charges(self, accounts: list[Account], request: Message) -> list[WriteCharge]:
         """Return how much a request counts against each account's write rate limit."""
-        payments: list[Payment] = []
+        payments: list[WriteCharge] = []
         for account in accounts:
             if account.writes is not None:
                 size = self.written.size(request, account.limit.prefix)
@@ -296,9 +300,9 @@ class Limits:
                     payments.append((account.writes, account.limit.prefix, size))
         return payments
 
-    def _concerned(self, user: str, keys: Iterable[bytes]) -> list[Account]:
+    def _matching_accounts(self, user: str, keys: Iterable[bytes]) -> list[Account]:
         """Return the distinct accounts that apply to ``user`` and ``keys``."""
-        found = {id(each): each for key in keys for each in self._prefixes.over(key)}
+        found = {id(each): each for key in keys for each in self._prefixes.matching(key)}
         own = self._users.get(user)
         return [*found.values()] if own is None else [own, *found.values()]
 
@@ -319,20 +323,24 @@ class Limits:
     ) -> ZetcdError | None:
         """Count a new watch against the limits. Return an error if a limit would be exceeded, or None otherwise."""
         try:
-            self._admit_connection(self._concerned(user, ()), connection)
+            self._admit_connection(self._matching_accounts(user, ()), connection)
         except LimitReached as refusal:
             return refusal
-        accounts = [each for each in self._concerned(user, (request.key,)) if each.limit.watches]
+        accounts = [
+            each for each in self._matching_accounts(user, (request.key,)) if each.limit.watches
+        ]
         if any(each.watches_count >= each.limit.watches for each in accounts):
             self._count_watches(now)
         for account in accounts:
             if account.watches_count >= account.limit.watches:
                 self.refused_count += 1
                 return LimitReached(
-                    f"{account.watches_count} of {account.limit.watches} watches {account.whose} are already "
+                    f"{account.watches_count} of {account.limit.watches} watches {account.owner} are already "
                     "open on this gateway; cancel some before creating more"
                 )
-        refused = self._take(_one_watch(self._concerned(user, (request.key,)), request), now)
+        refused = self._take(
+            _watch_charges(self._matching_accounts(user, (request.key,)), request), now
+        )
         if refused is not None:
             return refused[0].refusal(now)
         for account in accounts:
@@ -348,7 +356,7 @@ class Limits:
             account.watches_count = 0
         for user, key in self._watches():
             self._count_at += _COUNT_SECONDS_PER_WATCH
-            for account in self._concerned(user, (key,)):
+            for account in self._matching_accounts(user, (key,)):
                 account.watches_count += 1
 
 
@@ -356,18 +364,18 @@ def _has_account(limit: Limit) -> bool:
     return bool(limit.requests or limit.watches or limit.write_rate or limit.connections)
 
 
-def _one_request(accounts: list[Account]) -> list[_Charge]:
+def _request_charges(accounts: list[Account]) -> list[_Charge]:
     return [(each.requests, 1) for each in accounts if each.requests is not None]
 
 
-def _one_watch(accounts: list[Account], request: WatchCreateRequest) -> list[_Charge]:
+def _watch_charges(accounts: list[Account], request: WatchCreateRequest) -> list[_Charge]:
     """Return the rate limit charges for creating a watch.
 
     Resumed watches have a separate rate limiter, because a client resumes all of its watches at once when it fails
     over, and any watch that is rejected would be terminated.
     """
     if request.start_revision <= 0:
-        return _one_request(accounts)
+        return _request_charges(accounts)
     return [(each.resumed_watches, 1) for each in accounts if each.resumed_watches is not None]
 
 

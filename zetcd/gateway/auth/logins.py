@@ -26,7 +26,7 @@ from zetcd.errors import (
     error_of,
 )
 from zetcd.gateway.auth.identity import Authenticator
-from zetcd.gateway.pending import Pending, Replies, begun_nothing
+from zetcd.gateway.pending import Pending, Replies, as_safe_to_retry
 from zetcd.messages.auth import (
     AuthenticateRequest,
     AuthenticateResponse,
@@ -47,11 +47,11 @@ def _no_host(_pending: Pending) -> str:
     return ""
 
 
-class _Waiting(NamedTuple):
+class _PasswordRequest(NamedTuple):
     """A request that is waiting for a response from the password actor."""
 
     pending: Pending
-    question: PasswordCheck | PasswordHash
+    query: PasswordCheck | PasswordHash
     #: The callback that resumes processing the request once its password has been hashed.
     proceed: Callable[[Pending], None] | None = None
 
@@ -82,7 +82,7 @@ class Logins:
         self._identity = identity
         self._replies = replies
         self._header = header
-        self._waiting: dict[int, _Waiting] = {}
+        self._waiting: dict[int, _PasswordRequest] = {}
         self._last_id = 0
         self._to_password: list[PasswordCheck | PasswordHash] = []
         #: Counters for successful and failed logins.
@@ -98,20 +98,20 @@ class Logins:
         request = cast(AuthenticateRequest, pending.request)
         found = self._identity.look_up(request.name)
         if found is None:
-            raise begun_nothing(Timeout("the store is not open"))
+            raise as_safe_to_retry(Timeout("the store is not open"))
         state, user = found
         if not state.is_enabled:
             raise AuthNotEnabled
         stored = b"" if user is None or user.no_password else user.password_hash
-        patience = min(pending.client_deadline or float("inf"), pending.started + LOGIN_SECONDS_MAX)
-        pending.deadline = max(pending.deadline, patience)
+        timeout = min(pending.client_deadline or float("inf"), pending.started + LOGIN_SECONDS_MAX)
+        pending.deadline = max(pending.deadline, timeout)
         # Truncate the name and password. The extra bytes cannot affect the result, but could fill the queue with
         # megabytes of data.
         name, password = request.name[: NAME_BYTES_MAX + 1], request.password[:PASSWORD_BYTES_MAX]
-        question = PasswordCheck(
+        query = PasswordCheck(
             self._next_id(), name, password, stored, pending.deadline, self._host_of(pending)
         )
-        self._ask(_Waiting(pending, question))
+        self._send_query(_PasswordRequest(pending, query))
 
     def hash(self, pending: Pending, proceed: Callable[[Pending], None]) -> None:
         """Replace the password of a `UserAddRequest` or `UserChangePasswordRequest` with its hash.
@@ -129,57 +129,57 @@ class Logins:
             raise PasswordTooLong
         if len(request.password) < self._password_length_min:
             raise PasswordTooShort(f"at least {self._password_length_min} characters are required")
-        question = PasswordHash(self._next_id(), request.password, pending.deadline)
-        self._ask(_Waiting(pending, question, proceed))
+        query = PasswordHash(self._next_id(), request.password, pending.deadline)
+        self._send_query(_PasswordRequest(pending, query, proceed))
 
     def _next_id(self) -> int:
         self._last_id += 1
         return self._last_id
 
-    def _ask(self, waiting: _Waiting) -> None:
-        self._waiting[waiting.question.request_id] = waiting
-        self._to_password.append(waiting.question)
+    def _send_query(self, waiting: _PasswordRequest) -> None:
+        self._waiting[waiting.query.request_id] = waiting
+        self._to_password.append(waiting.query)
 
     def take(self) -> list[PasswordCheck | PasswordHash]:
         """Remove and return the messages for the password actor.
 
         Each request gets a response even if its message cannot be sent.
         """
-        questions, self._to_password = self._to_password, []
-        return questions
+        queries, self._to_password = self._to_password, []
+        return queries
 
     # --- responses from the password actor --------------------------------------------------------
 
-    def checked(self, message: PasswordChecked) -> None:
+    def on_password_checked(self, message: PasswordChecked) -> None:
         """Complete a login once the password actor has checked its password."""
         waiting = self._waiting.pop(message.request_id, None)
         if waiting is None or not waiting.pending.is_open:
             return
-        question = cast(PasswordCheck, waiting.question)
+        query = cast(PasswordCheck, waiting.query)
         try:
             if message.error:
                 raise error_of(message.error)
-            if not message.is_right:
+            if not message.is_match:
                 self.failure_count += 1
                 raise AuthFailed
-            self._let_in(waiting.pending, question)
+            self._complete_login(waiting.pending, query)
         except ZetcdError as error:
             self._replies.fail(waiting.pending, error)
 
-    def _let_in(self, pending: Pending, question: PasswordCheck) -> None:
-        found = self._identity.look_up(question.user)
+    def _complete_login(self, pending: Pending, query: PasswordCheck) -> None:
+        found = self._identity.look_up(query.user)
         if found is None:
-            raise begun_nothing(Timeout("the store is not open"))
+            raise as_safe_to_retry(Timeout("the store is not open"))
         state, user = found
-        if user is None or user.password_hash != question.password_hash:
+        if user is None or user.password_hash != query.password_hash:
             # The user was modified during the password check, so restart the login, as etcd does.
             self.authenticate(pending)
             return
-        token = self._identity.issue(question.user, state)
+        token = self._identity.issue(query.user, state)
         self.success_count += 1
-        self._replies.answer(pending, AuthenticateResponse(self._header(), token))
+        self._replies.respond(pending, AuthenticateResponse(self._header(), token))
 
-    def hashed(self, message: PasswordHashed) -> None:
+    def on_password_hashed(self, message: PasswordHashed) -> None:
         """Resume a request once its new password has been hashed."""
         waiting = self._waiting.pop(message.request_id, None)
         if waiting is None or not waiting.pending.is_open:
@@ -204,4 +204,4 @@ class Logins:
             for request_id, waiting in self._waiting.items()
             if waiting.pending.is_open
         }
-        self._to_password = [waiting.question for waiting in self._waiting.values()]
+        self._to_password = [waiting.query for waiting in self._waiting.values()]

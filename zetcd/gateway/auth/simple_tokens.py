@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from zetcd.core.auth import Records
-from zetcd.core.auth.tokens import Proof, is_genuine, make_token, read_token
+from zetcd.core.auth import AuthRecords
+from zetcd.core.auth.tokens import VerifiedToken, has_valid_signature, make_token, read_token
 from zetcd.errors import InvalidAuthToken, Unhealthy
 from zetcd.messages.auth import AuthState, Caller
 
@@ -45,7 +45,7 @@ class SimpleTokens:
             nonce=self._nonce(),
         )
 
-    def read(self, text: str, records: Records) -> Proof | None:
+    def read(self, text: str, records: AuthRecords) -> VerifiedToken | None:
         """Implement `Tokens.read`. A token becomes invalid when its user is deleted or the password is changed."""
         token = read_token(text)
         if token is None:
@@ -53,7 +53,7 @@ class SimpleTokens:
         state = records.state()
         if token.auth_revision > state.revision or not state.token_key:
             return None
-        if not is_genuine(token, state.token_key):
+        if not has_valid_signature(token, state.token_key):
             raise InvalidAuthToken
         user = records.user(token.user)
         if user is None or user.since > token.auth_revision:
@@ -62,9 +62,9 @@ class SimpleTokens:
         # An incorrect clock can produce an issue time far in the future. Do not let that extend the token's validity.
         is_from_future = issued_at > self._wall_seconds() + max(self._ttl_seconds, _AHEAD_SECONDS)
         expires_at = 0.0 if is_from_future else issued_at + self._ttl_seconds
-        return Proof(Caller(token.user, token.auth_revision), expires_at, self._ttl_seconds)
+        return VerifiedToken(Caller(token.user, token.auth_revision), expires_at, self._ttl_seconds)
 
-    def withdrawals(self) -> int:
+    def revocations(self) -> int:
         """Return 0, because the signing key can change only while authentication is disabled."""
         return 0
 

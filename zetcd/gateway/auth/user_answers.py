@@ -6,7 +6,7 @@ from collections import Counter
 from typing import Final
 
 from zetcd.core.apply.auth_tables import AuthTables
-from zetcd.core.auth import ROOT, Records, holder_of
+from zetcd.core.auth import ROOT, AuthRecords, holder_of
 from zetcd.core.mvcc.backend import ReadTransaction
 from zetcd.errors import RoleNotFound, UserNotFound
 from zetcd.messages.auth import (
@@ -23,17 +23,17 @@ from zetcd.messages.auth import (
 )
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
-from zetcd.messages.limits import LimitUse, StoredUse
+from zetcd.messages.limits import LimitUse, StoredUsage
 
-Question = AuthStatusRequest | UserGetRequest | UserListRequest | RoleGetRequest | RoleListRequest
+AuthQuery = AuthStatusRequest | UserGetRequest | UserListRequest | RoleGetRequest | RoleListRequest
 
 #: etcd reports full access for the ``root`` role, regardless of the permissions granted to it.
 _EVERYTHING: Final = Permission(PermissionType.READWRITE, b"", b"\0")
 
 
-def answer(
-    records: Records,
-    question: AuthStatusRequest | UserGetRequest | RoleGetRequest,
+def build_response(
+    records: AuthRecords,
+    query: AuthStatusRequest | UserGetRequest | RoleGetRequest,
     header: ResponseHeader,
 ) -> Message:
     """Build the response to a query about a user, a role or the auth status.
@@ -41,15 +41,15 @@ def answer(
     Raises:
         UserNotFound, RoleNotFound: the user or role does not exist.
     """
-    if isinstance(question, AuthStatusRequest):
+    if isinstance(query, AuthStatusRequest):
         state = records.state()
         return AuthStatusResponse(header, state.is_enabled, state.revision)
-    if isinstance(question, UserGetRequest):
-        user = records.user(question.name)
+    if isinstance(query, UserGetRequest):
+        user = records.user(query.name)
         if user is None:
             raise UserNotFound
         return UserGetResponse(header, user.roles)
-    role = records.role(question.role)
+    role = records.role(query.role)
     if role is None:
         raise RoleNotFound
     permissions = (_EVERYTHING,) if role.name == ROOT else role.permissions
@@ -59,11 +59,11 @@ def answer(
 def limits_in_use(transaction: ReadTransaction, owned: Counter[str]) -> tuple[LimitUse, ...]:
     """Return all limits along with their current usage. ``owned`` contains the lease count for each user."""
     tables = AuthTables(transaction)
-    stored, nothing = tables.uses(), StoredUse()
+    stored, nothing = tables.usages(), StoredUsage()
     limits = list(tables.limits())
     found = []
     for limit in limits:
         use = stored.get(holder_of(limit), nothing)
         leases = owned[limit.user] if limit.leases else 0
-        found.append(LimitUse(limit, leases, use.keys, use.stored_bytes, use.place is None))
+        found.append(LimitUse(limit, leases, use.keys, use.stored_bytes, use.resume_key is None))
     return tuple(found)

@@ -16,7 +16,7 @@ from typing import Final
 from zetcd.common.scalars import Revision
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.mvcc.view import View
-from zetcd.gateway.auth.limit_accounts import Rate
+from zetcd.gateway.auth.limit_accounts import RateLimiter
 from zetcd.gateway.checks import PUT_COST_BYTES
 from zetcd.gateway.pending import Pending
 from zetcd.messages.base import Message
@@ -39,7 +39,7 @@ RESULT_SECONDS: Final = 5.0
 _RESPONSE_DECODER: Final = UnionDecoder(UnaryResponse | SwitchResponse)
 
 #: A rate limit charge for a write, as a (rate limiter, key prefix, bytes charged) tuple.
-Payment = tuple[Rate, bytes, int]
+WriteCharge = tuple[RateLimiter, bytes, int]
 
 
 def has_copy(request: Message, prefix: bytes) -> bool:
@@ -58,7 +58,7 @@ class WrittenBytes:
         self.backend: Backend | None = None
         #: The writes that have been charged, oldest first. Their number is bounded by the proposal queue and
         #: `RESULT_SECONDS`.
-        self._paid: OrderedDict[Pending, list[Payment]] = OrderedDict()
+        self._charged: OrderedDict[Pending, list[WriteCharge]] = OrderedDict()
 
     def size(self, request: Message, prefix: bytes, revision: Revision = 0) -> int:
         """Return how many bytes a request writes under ``prefix``, using the larger branch of a transaction."""
@@ -85,9 +85,9 @@ class WrittenBytes:
             )
             return 0 if entry is None else view.stored_bytes(entry)
 
-    def pay(self, pending: Pending, payments: list[Payment]) -> None:
+    def charge(self, pending: Pending, payments: list[WriteCharge]) -> None:
         """Charge a write against its rate limits just before it is proposed."""
-        self._paid[pending] = payments
+        self._charged[pending] = payments
         for rate, prefix, size in payments:
             rate.take(size, pending.started)
             rate.copies_count += has_copy(pending.request, prefix)
@@ -107,16 +107,16 @@ class WrittenBytes:
 
     def forget_ended(self, now: float) -> None:
         """Stop tracking writes that ended without a result, oldest first. Refund any that were never proposed."""
-        while self._paid:
-            pending = next(iter(self._paid))
+        while self._charged:
+            pending = next(iter(self._charged))
             if pending.is_open or (pending.is_proposed and now < pending.started + RESULT_SECONDS):
                 return
             for rate, _prefix, size in self._end(pending):
                 if not pending.is_proposed:
                     rate.take(-size, now)
 
-    def _end(self, pending: Pending) -> list[Payment]:
-        payments = self._paid.pop(pending, [])
+    def _end(self, pending: Pending) -> list[WriteCharge]:
+        payments = self._charged.pop(pending, [])
         for rate, prefix, _size in payments:
             rate.copies_count -= has_copy(pending.request, prefix)
         return payments

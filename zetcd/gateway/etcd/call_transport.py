@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from zetcd.gateway.transport.grpc import OK, GrpcStatus, Sent
+from zetcd.gateway.transport.grpc import OK, GrpcStatus, SendResult
 from zetcd.gateway.transport.http import HTTP_TOKENS
 
 
 class CallTransport(Protocol):
     """The interface for responding to calls. Responding to a call that has already finished is a no-op."""
 
-    def answer(self, token: int, message: bytes) -> None:
+    def respond_unary(self, token: int, message: bytes) -> None:
         """Send a single response message and finish the call with status OK."""
         ...
 
@@ -19,15 +19,15 @@ class CallTransport(Protocol):
         """Finish a call with ``status`` once its queued output has been sent."""
         ...
 
-    def send(self, token: int, message: bytes) -> Sent:
+    def send(self, token: int, message: bytes) -> SendResult:
         """Send one message of a streaming response."""
         ...
 
-    def begin_message(self, token: int, length: int) -> Sent:
+    def begin_message(self, token: int, length: int) -> SendResult:
         """Start a message of ``length`` bytes. Use `send_part` to send its contents."""
         ...
 
-    def send_part(self, token: int, part: bytes) -> Sent:
+    def send_part(self, token: int, part: bytes) -> SendResult:
         """Send the next chunk of the current message."""
         ...
 
@@ -47,11 +47,11 @@ class CallTransport(Protocol):
         """Return the number of bytes queued for the client."""
         ...
 
-    def takes_answer(self, token: int, now: float, *, is_small: bool = False) -> bool:
+    def can_accept_response(self, token: int, now: float, *, is_small: bool = False) -> bool:
         """Return whether the client can accept a response of any size. If not, the caller should retry shortly."""
         ...
 
-    def taken_bytes(self, token: int) -> int:
+    def consumed_bytes(self, token: int) -> int:
         """Return a counter that increases whenever the client reads response data."""
         ...
 
@@ -63,39 +63,39 @@ class SplitTransport:
         self._grpc = grpc
         self._http = http
 
-    def _of(self, token: int) -> CallTransport:
+    def _transport_for(self, token: int) -> CallTransport:
         return self._grpc if token < HTTP_TOKENS else self._http
 
-    def answer(self, token: int, message: bytes) -> None:
-        # `_of` is inlined here for speed, because every put takes this path.
-        (self._grpc if token < HTTP_TOKENS else self._http).answer(token, message)
+    def respond_unary(self, token: int, message: bytes) -> None:
+        # `_transport_for` is inlined here for speed, because every put takes this path.
+        (self._grpc if token < HTTP_TOKENS else self._http).respond_unary(token, message)
 
     def finish(self, token: int, status: GrpcStatus = OK) -> None:
-        self._of(token).finish(token, status)
+        self._transport_for(token).finish(token, status)
 
-    def send(self, token: int, message: bytes) -> Sent:
+    def send(self, token: int, message: bytes) -> SendResult:
         return (self._grpc if token < HTTP_TOKENS else self._http).send(token, message)
 
-    def begin_message(self, token: int, length: int) -> Sent:
-        return self._of(token).begin_message(token, length)
+    def begin_message(self, token: int, length: int) -> SendResult:
+        return self._transport_for(token).begin_message(token, length)
 
-    def send_part(self, token: int, part: bytes) -> Sent:
-        return self._of(token).send_part(token, part)
+    def send_part(self, token: int, part: bytes) -> SendResult:
+        return self._transport_for(token).send_part(token, part)
 
     def send_headers(self, token: int) -> None:
-        self._of(token).send_headers(token)
+        self._transport_for(token).send_headers(token)
 
     def hold(self, token: int) -> None:
-        self._of(token).hold(token)
+        self._transport_for(token).hold(token)
 
     def release(self, token: int) -> None:
-        self._of(token).release(token)
+        self._transport_for(token).release(token)
 
     def queued_bytes(self, token: int) -> int:
-        return self._of(token).queued_bytes(token)
+        return self._transport_for(token).queued_bytes(token)
 
-    def takes_answer(self, token: int, now: float, *, is_small: bool = False) -> bool:
-        return self._of(token).takes_answer(token, now, is_small=is_small)
+    def can_accept_response(self, token: int, now: float, *, is_small: bool = False) -> bool:
+        return self._transport_for(token).can_accept_response(token, now, is_small=is_small)
 
-    def taken_bytes(self, token: int) -> int:
-        return self._of(token).taken_bytes(token)
+    def consumed_bytes(self, token: int) -> int:
+        return self._transport_for(token).consumed_bytes(token)

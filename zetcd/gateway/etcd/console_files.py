@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from zetcd.gateway.transport.http import HttpAnswer, Request
+from zetcd.gateway.transport.http import HttpResponse, Request
 from zetcd.gateway.transport.http.access import CONSOLE_PATH
 from zetcd.gateway.transport.http.writing import JSON, redirect, text_error
 
@@ -57,7 +57,7 @@ class Console:
         self._mode = mode
         self._files: dict[str, _File] = {}
 
-    def answer(self, request: Request) -> HttpAnswer:
+    def respond(self, request: Request) -> HttpResponse:
         """Handle a request for ``/console`` or any path under it."""
         if request.method not in ("GET", "HEAD"):
             return text_error(405, "Method Not Allowed\n", (("Allow", "GET, HEAD"),))
@@ -70,10 +70,12 @@ class Console:
         headers = (*_HEADERS, ("ETag", file.tag))
         kind = _TYPES[Path(name).suffix]
         if file.tag in request.header("if-none-match"):
-            return HttpAnswer(304, "", b"", headers)
+            return HttpResponse(304, "", b"", headers)
         if "gzip" in request.header("accept-encoding"):
-            return HttpAnswer(200, kind, file.compressed, (*headers, ("Content-Encoding", "gzip")))
-        return HttpAnswer(200, kind, zlib.decompress(file.compressed, _GZIP), headers)
+            return HttpResponse(
+                200, kind, file.compressed, (*headers, ("Content-Encoding", "gzip"))
+            )
+        return HttpResponse(200, kind, zlib.decompress(file.compressed, _GZIP), headers)
 
     def _read(self, name: str) -> _File | None:
         if name == _SETTINGS:

@@ -14,9 +14,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from zetcd.gateway.transport.http import HttpAnswer
+from zetcd.gateway.transport.http import HttpResponse
 from zetcd.gateway.transport.http.writing import NO_SNIFF, TEXT, text_error
-from zetcd.messages.node import Figure, LeaderInfo, Role
+from zetcd.messages.node import LeaderInfo, MetricSample, Role
 
 VARS: Final = "/debug/vars"
 _PPROF: Final = "/debug/pprof"
@@ -40,25 +40,25 @@ _STATES: Final[Mapping[Role, str]] = {
 }
 
 
-class Process(NamedTuple):
+class ProcessInfo(NamedTuple):
     """Information about the current process."""
 
     pid: int
     command_line: tuple[str, ...]
 
 
-def this_process() -> Process:
+def this_process() -> ProcessInfo:
     """Describe the current process."""
-    return Process(os.getpid(), tuple(sys.orig_argv))
+    return ProcessInfo(os.getpid(), tuple(sys.orig_argv))
 
 
-def _sum(samples: Iterable[Figure], name: str) -> int:
+def _sum(samples: Iterable[MetricSample], name: str) -> int:
     return int(sum(each.value for each in samples if each.name == name))
 
 
-def vars_answer(
-    process: Process, member_id: int, info: LeaderInfo, samples: Sequence[Figure]
-) -> HttpAnswer:
+def vars_response(
+    process: ProcessInfo, member_id: int, info: LeaderInfo, samples: Sequence[MetricSample]
+) -> HttpResponse:
     """Build the ``/debug/vars`` response. ``samples`` contains the metrics from all of the member's processes."""
     memory = {
         each.labels[0]: int(each.value)
@@ -88,18 +88,18 @@ def vars_answer(
         for name, value in variables.items()
     )
     body = "{\n" + ",\n".join(lines) + "\n}\n"
-    return HttpAnswer(200, _JSON, body.encode())
+    return HttpResponse(200, _JSON, body.encode())
 
 
-def pprof_answer(path: str, process: Process) -> HttpAnswer:
+def pprof_response(path: str, process: ProcessInfo) -> HttpResponse:
     """Handle a pprof request."""
     if path == _CMDLINE:
-        return HttpAnswer(200, TEXT, "\0".join(process.command_line).encode(), NO_SNIFF)
+        return HttpResponse(200, TEXT, "\0".join(process.command_line).encode(), NO_SNIFF)
     text = (
         "zetcd is not a Go program, so Go profiles are not available. Run `zetcd status` to list a "
         "member's processes.\n"
         f"To profile this gateway, try: py-spy record --pid {process.pid} --output profile.svg\n"
     )
     if path.rstrip("/") == _PPROF:
-        return HttpAnswer(200, TEXT, f"{_CMDLINE}\n{VARS}\n\n{text}".encode(), NO_SNIFF)
+        return HttpResponse(200, TEXT, f"{_CMDLINE}\n{VARS}\n\n{text}".encode(), NO_SNIFF)
     return text_error(501, text)

@@ -18,7 +18,7 @@ from zetcd.gateway.etcd.lock import (
 )
 from zetcd.gateway.etcd.proto import v3election_pb2 as pb
 from zetcd.gateway.etcd.recipes import Await, Emit, Outcome, RecipeContext, Step, Steps
-from zetcd.gateway.etcd.responses import Responses, key_value
+from zetcd.gateway.etcd.responses import ResponseEncoder, key_value
 from zetcd.gateway.etcd.watch_calls import STREAM
 from zetcd.messages.kv import (
     DeleteRangeRequest,
@@ -33,15 +33,19 @@ from zetcd.messages.kv import (
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 
 
-def campaign(request: pb.CampaignRequest, responses: Responses, context: RecipeContext) -> Steps:
+def campaign(
+    request: pb.CampaignRequest, responses: ResponseEncoder, context: RecipeContext
+) -> Steps:
     """Campaign in an election with the given value, and wait until elected."""
     place = yield from acquire(request.name, request.value, request.lease, context)
     leader = pb.LeaderKey(name=request.name, key=place.key, rev=place.revision, lease=place.lease)
-    answer = pb.CampaignResponse(header=responses.header_message(place.header), leader=leader)
-    return answer.SerializeToString()
+    response = pb.CampaignResponse(header=responses.header_message(place.header), leader=leader)
+    return response.SerializeToString()
 
 
-def proclaim(request: pb.ProclaimRequest, responses: Responses, _context: RecipeContext) -> Steps:
+def proclaim(
+    request: pb.ProclaimRequest, responses: ResponseEncoder, _context: RecipeContext
+) -> Steps:
     """Change the leader's value."""
     if not request.HasField("leader"):
         raise LeaderFieldMissing
@@ -53,7 +57,7 @@ def proclaim(request: pb.ProclaimRequest, responses: Responses, _context: Recipe
     return answer.SerializeToString()
 
 
-def resign(request: pb.ResignRequest, responses: Responses, _context: RecipeContext) -> Steps:
+def resign(request: pb.ResignRequest, responses: ResponseEncoder, _context: RecipeContext) -> Steps:
     """Resign as the leader of an election."""
     if not request.HasField("leader"):
         raise LeaderFieldMissing
@@ -64,12 +68,12 @@ def resign(request: pb.ResignRequest, responses: Responses, _context: RecipeCont
     return answer.SerializeToString()
 
 
-def _leader_response(responses: Responses, header: ResponseHeader, kv: KeyValue) -> bytes:
-    answer = pb.LeaderResponse(header=responses.header_message(header), kv=key_value(kv))
-    return answer.SerializeToString()
+def _leader_response(responses: ResponseEncoder, header: ResponseHeader, kv: KeyValue) -> bytes:
+    response = pb.LeaderResponse(header=responses.header_message(header), kv=key_value(kv))
+    return response.SerializeToString()
 
 
-def leader(request: pb.LeaderRequest, responses: Responses, _context: RecipeContext) -> Steps:
+def leader(request: pb.LeaderRequest, responses: ResponseEncoder, _context: RecipeContext) -> Steps:
     """Return the current leader."""
     response = cast(RangeResponse, (yield oldest_request(request.name + b"/")))
     if not response.kvs:
@@ -77,7 +81,9 @@ def leader(request: pb.LeaderRequest, responses: Responses, _context: RecipeCont
     return _leader_response(responses, response.header, response.kvs[0])
 
 
-def observe(request: pb.LeaderRequest, responses: Responses, _context: RecipeContext) -> Steps:
+def observe(
+    request: pb.LeaderRequest, responses: ResponseEncoder, _context: RecipeContext
+) -> Steps:
     """Stream the current leader and every later change of leader or value, until the call is closed."""
     prefix = request.name + b"/"
     while True:
@@ -111,7 +117,7 @@ def _first_put(prefix: bytes, revision: int) -> Generator[Step, Outcome, tuple[K
 
 
 def _observe_one(
-    responses: Responses, header: ResponseHeader, kv: KeyValue
+    responses: ResponseEncoder, header: ResponseHeader, kv: KeyValue
 ) -> Generator[Step, Outcome, None]:
     """Stream a leader's value updates until its key is deleted."""
     revision = max(header.revision, kv.mod_revision) + 1

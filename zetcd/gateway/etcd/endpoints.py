@@ -14,20 +14,26 @@ import msgspec
 from zetcd.common.version import CLUSTER_VERSION
 from zetcd.errors import NoLeader, ZetcdError
 from zetcd.gateway.etcd.console_files import Console
-from zetcd.gateway.etcd.debug import PPROF_PATHS, VARS, pprof_answer, this_process
+from zetcd.gateway.etcd.debug import PPROF_PATHS, VARS, pprof_response, this_process
 from zetcd.gateway.etcd.metrics import HealthMetrics
-from zetcd.gateway.etcd.probed import Probed
+from zetcd.gateway.etcd.probed import ProbeTarget
 from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.transport.http import HttpAnswer, HttpRequest, HttpTransport, Request, Surface
+from zetcd.gateway.transport.http import (
+    HttpRequest,
+    HttpResponse,
+    HttpTransport,
+    ListenerKind,
+    Request,
+)
 from zetcd.gateway.transport.http.access import is_console_file
 from zetcd.gateway.transport.http.writing import JSON, NO_SNIFF, TEXT, text_error
 from zetcd.health import Verdict, Writes
-from zetcd.health.serving import Need, Obstacle
+from zetcd.health.serving import Obstacle, Requirement
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest, RangeResponse
-from zetcd.messages.node import NodeFigures
+from zetcd.messages.node import MetricsResponse
 from zetcd.telemetry.metrics import CONTENT_TYPE, exposition
 
 #: The key that health probes read. It need not exist.
@@ -37,53 +43,57 @@ _VERDICT: Final = "/health/cluster"
 #: The only /readyz check that does not exist in etcd. It appears in the output only when it fails.
 _STANDBY: Final = "standby"
 
-Probe = Generator[RangeRequest, ZetcdError | None, HttpAnswer]
+Probe = Generator[RangeRequest, ZetcdError | None, HttpResponse]
 _Reading = Generator[RangeRequest, ZetcdError | None, str]
 
 
 # --- livez and readyz checks; each returns a failure reason, or "" on success -----------------------
 
 
-def _obstacle(member: Probed, need: Need) -> _Reading:
+def _obstacle(member: ProbeTarget, need: Requirement) -> _Reading:
     yield from ()
-    obstacle = member.standing.obstacle(need)
-    return "" if obstacle is None else member.standing.explain(obstacle)
+    obstacle = member.serving_state.obstacle(need)
+    return "" if obstacle is None else member.serving_state.explain(obstacle)
 
 
-def _read(member: Probed, need: Need) -> _Reading:
+def _read(member: ProbeTarget, need: Requirement) -> _Reading:
     """Check that a key can be read. Fail immediately if the member is currently unable to serve requests."""
     if reason := (yield from _obstacle(member, need)):
         return reason
-    if need is Need.STATUS and not member.standing.has_store:
+    if need is Requirement.STATUS and not member.serving_state.has_store:
         # Loading a checkpoint can take minutes. The supervisor stops the member if the load makes no progress.
         return ""
     # A slow log entry stalls all members at once. If health probes waited for that entry, every member would be
     # restarted.
-    serializable = need is not Need.QUORUM_NOW or member.is_apply_busy
+    serializable = need is not Requirement.QUORUM_NOW or member.is_apply_busy
     error = yield RangeRequest(_PROBE_KEY, limit=1, keys_only=True, serializable=serializable)
     return "" if error is None else error.text
 
 
-def _is_uncorrupted(member: Probed) -> _Reading:
+def _is_uncorrupted(member: ProbeTarget) -> _Reading:
     yield from ()
     return "alarm activated: CORRUPT" if AlarmType.CORRUPT in member.alarms() else ""
 
 
-def _is_no_standby(member: Probed) -> _Reading:
+def _is_primary(member: ProbeTarget) -> _Reading:
     yield from ()
-    return member.standing.explain(Obstacle.STANDBY) if member.standing.record.is_standby else ""
+    return (
+        member.serving_state.explain(Obstacle.STANDBY)
+        if member.serving_state.record.is_standby
+        else ""
+    )
 
 
-_Check = Callable[[Probed], _Reading]
+_Check = Callable[[ProbeTarget], _Reading]
 _CHECKS: Final[Mapping[str, Mapping[str, _Check]]] = {
     # A member that is catching up is considered alive, because restarting it would only lose its progress.
-    "livez": {"serializable_read": lambda member: _read(member, Need.STATUS)},
+    "livez": {"serializable_read": lambda member: _read(member, Requirement.STATUS)},
     "readyz": {
         "data_corruption": _is_uncorrupted,
-        "serializable_read": lambda member: _read(member, Need.LOCAL),
-        "linearizable_read": lambda member: _read(member, Need.QUORUM_NOW),
-        "non_learner": lambda member: _obstacle(member, Need.VOTE),
-        _STANDBY: _is_no_standby,
+        "serializable_read": lambda member: _read(member, Requirement.LOCAL),
+        "linearizable_read": lambda member: _read(member, Requirement.QUORUM_NOW),
+        "non_learner": lambda member: _obstacle(member, Requirement.VOTE),
+        _STANDBY: _is_primary,
     },
 }
 
@@ -100,38 +110,38 @@ _MONITORING: Final = frozenset(
 _ANY_METHOD: Final = PPROF_PATHS | {_METRICS}
 
 
-def endpoints(*, has_debug: bool = False) -> dict[Surface, frozenset[str]]:
+def endpoints(*, has_debug: bool = False) -> dict[ListenerKind, frozenset[str]]:
     """Return the paths that each kind of listener serves."""
     debug = PPROF_PATHS if has_debug else frozenset()
     return {
-        Surface.CLIENT: _MONITORING | {"/version", VARS} | debug,
-        Surface.METRICS: _MONITORING,
+        ListenerKind.CLIENT: _MONITORING | {"/version", VARS} | debug,
+        ListenerKind.METRICS: _MONITORING,
     }
 
 
-def _wrong_method() -> HttpAnswer:
+def _wrong_method() -> HttpResponse:
     return text_error(405, "Method Not Allowed\n", (("Allow", "GET"),))
 
 
-def check_answer(
-    request: Request, kind: str, names: tuple[str, ...], member: Probed, metrics: HealthMetrics
+def check_response(
+    request: Request, kind: str, names: tuple[str, ...], member: ProbeTarget, metrics: HealthMetrics
 ) -> Probe:
     """Run the checks in order, and report their results."""
     lines: list[str] = []
     is_good = True
     for name in names:
         reason = yield from _CHECKS[kind][name](member)
-        metrics.note(kind, name, is_good=not reason)
+        metrics.record(kind, name, is_good=not reason)
         lines.append(f"[-]{name} failed: {reason}\n" if reason else f"[+]{name} ok\n")
         is_good = is_good and not reason
     text = "".join(lines)
     if not is_good:
         return text_error(503, text + "\n")
     told = text if request.has_query("verbose") else ""
-    return HttpAnswer(200, TEXT, f"{told}ok\n".encode(), NO_SNIFF)
+    return HttpResponse(200, TEXT, f"{told}ok\n".encode(), NO_SNIFF)
 
 
-def health_answer(request: Request, member: Probed, metrics: HealthMetrics) -> Probe:
+def health_response(request: Request, member: ProbeTarget, metrics: HealthMetrics) -> Probe:
     """Report whether this member has no alarms, has a leader, can sync its log and can serve a read."""
     reason = yield from _health_problem(request, member)
     body = msgspec.json.encode({"health": "false" if reason else "true", "reason": reason})
@@ -139,31 +149,31 @@ def health_answer(request: Request, member: Probed, metrics: HealthMetrics) -> P
         metrics.failures += 1
         return text_error(503, body.decode() + "\n")
     metrics.success += 1
-    return HttpAnswer(200, TEXT, body)
+    return HttpResponse(200, TEXT, body)
 
 
-def _health_problem(request: Request, member: Probed) -> _Reading:
+def _health_problem(request: Request, member: ProbeTarget) -> _Reading:
     excluded = request.query_values("exclude")
     for alarm in member.alarms():
         if alarm.name not in excluded:
             return f"ALARM {alarm.name}"
     # Older kubeadm manifests use this parameter in their liveness probe.
     is_liveness = request.query_values("serializable")[:1] == ("true",)
-    need = Need.STATUS if is_liveness else Need.QUORUM_NOW
-    if member.standing.obstacle(need) is Obstacle.NO_LEADER:
+    need = Requirement.STATUS if is_liveness else Requirement.QUORUM_NOW
+    if member.serving_state.obstacle(need) is Obstacle.NO_LEADER:
         return "RAFT NO LEADER"
-    if not is_liveness and member.standing.obstacle(Need.VOTE) is Obstacle.NO_VOTE:
+    if not is_liveness and member.serving_state.obstacle(Requirement.VOTE) is Obstacle.NO_VOTE:
         return "RAFT NO VOTE"
-    if not is_liveness and member.standing.sync_stall:
-        return f"SYNC STALLED:{member.standing.sync_stall}"
+    if not is_liveness and member.serving_state.sync_stall:
+        return f"SYNC STALLED:{member.serving_state.sync_stall}"
     reason = yield from _read(member, need)
     return f"RANGE ERROR:{reason}" if reason else ""
 
 
-def _verdict_answer(node: NodeFigures) -> HttpAnswer:
+def _verdict_response(node: MetricsResponse) -> HttpResponse:
     """Return the health verdict, with HTTP status 200 if the cluster can accept writes and 503 otherwise."""
     writes = msgspec.json.decode(node.verdict, type=Verdict).writes
-    return HttpAnswer(200 if writes is Writes.WORK else 503, JSON, node.verdict + b"\n", NO_SNIFF)
+    return HttpResponse(200 if writes is Writes.WORK else 503, JSON, node.verdict + b"\n", NO_SNIFF)
 
 
 class Endpoints:
@@ -173,7 +183,7 @@ class Endpoints:
         self,
         http: HttpTransport,
         replies: EtcdReplies,
-        member: Probed,
+        member: ProbeTarget,
         *,
         server_version: str,
         storage_version: str,
@@ -188,48 +198,48 @@ class Endpoints:
         self._waiting: dict[int, tuple[int, Probe]] = {}
         self._request_ids: dict[int, int] = {}
         #: The deadline and response builder for each request that is waiting for metrics from the supervisor.
-        self._scrapes: dict[int, tuple[float, Callable[[NodeFigures], HttpAnswer]]] = {}
+        self._scrapes: dict[int, tuple[float, Callable[[MetricsResponse], HttpResponse]]] = {}
         self.metrics = HealthMetrics()
 
-    def handle(self, asked: HttpRequest) -> None:
-        request = asked.request
+    def handle(self, requested: HttpRequest) -> None:
+        request = requested.request
         if is_console_file(request.path):
-            self._http.respond(asked.token, self._console.answer(request))
+            self._http.respond(requested.token, self._console.respond(request))
         elif request.method != "GET" and request.path not in _ANY_METHOD:
-            self._http.respond(asked.token, _wrong_method())
+            self._http.respond(requested.token, _wrong_method())
         elif request.path == _METRICS:
-            self._scrape(asked.token, self._exposition)
+            self._scrape(requested.token, self._exposition)
         elif request.path == VARS:
-            self._scrape(asked.token, lambda node: self._member.variables(node.figures))
+            self._scrape(requested.token, lambda node: self._member.variables(node.samples))
         elif request.path == _VERDICT:
-            self._scrape(asked.token, _verdict_answer)
+            self._scrape(requested.token, _verdict_response)
         elif request.path in PPROF_PATHS:
-            self._http.respond(asked.token, pprof_answer(request.path, this_process()))
+            self._http.respond(requested.token, pprof_response(request.path, this_process()))
         elif request.path == "/version":
-            self._http.respond(asked.token, self._version())
+            self._http.respond(requested.token, self._version())
         else:
-            self._resume_probe(asked.token, self._probe(request), None)
+            self._resume_probe(requested.token, self._probe(request), None)
 
-    def _version(self) -> HttpAnswer:
+    def _version(self) -> HttpResponse:
         cluster = CLUSTER_VERSION if self._member.has_cluster_version else "not_decided"
         versions = {
             "etcdserver": self._server_version,
             "etcdcluster": cluster,
             "storage": self._storage_version,
         }
-        return HttpAnswer(200, JSON, msgspec.json.encode(versions))
+        return HttpResponse(200, JSON, msgspec.json.encode(versions))
 
     def _probe(self, request: Request) -> Probe:
         kind, _, name = request.path.removeprefix("/").partition("/")
         if kind == "health":
-            return health_answer(request, self._member, self.metrics)
+            return health_response(request, self._member, self.metrics)
         names = (name,) if name else tuple(_CHECKS[kind])
         if not name:
             excluded = list(request.query_values("exclude"))
-            if not self._member.standing.record.is_standby:
+            if not self._member.serving_state.record.is_standby:
                 excluded.append(_STANDBY)
             names = tuple(each for each in names if each not in excluded)
-        return check_answer(request, kind, names, self._member, self.metrics)
+        return check_response(request, kind, names, self._member, self.metrics)
 
     def _resume_probe(self, token: int, probe: Probe, error: ZetcdError | None) -> None:
         """Run a health probe until it issues a read or finishes."""
@@ -237,9 +247,9 @@ class Endpoints:
             request = next(probe) if error is None else probe.send(error)
         except StopIteration as end:
             self._request_ids.pop(token, None)
-            answer = end.value
-            assert isinstance(answer, HttpAnswer)
-            self._http.respond(token, answer)
+            response = end.value
+            assert isinstance(response, HttpResponse)
+            self._http.respond(token, response)
             return
         request_id = self._replies.inner_id()
         self._waiting[request_id] = (token, probe)
@@ -273,14 +283,14 @@ class Endpoints:
 
     # --- metrics ------------------------------------------------------------------------------------
 
-    def _scrape(self, token: int, become: Callable[[NodeFigures], HttpAnswer]) -> None:
-        self._scrapes[token] = (self._member.ask_metrics(token), become)
+    def _scrape(self, token: int, become: Callable[[MetricsResponse], HttpResponse]) -> None:
+        self._scrapes[token] = (self._member.request_metrics(token), become)
 
-    def _exposition(self, node: NodeFigures) -> HttpAnswer:
-        text = exposition((*node.figures, *self._member.own_metrics()))
-        return HttpAnswer(200, CONTENT_TYPE, text)
+    def _exposition(self, node: MetricsResponse) -> HttpResponse:
+        text = exposition((*node.samples, *self._member.own_metrics()))
+        return HttpResponse(200, CONTENT_TYPE, text)
 
-    def node_metrics(self, message: NodeFigures) -> None:
+    def node_metrics(self, message: MetricsResponse) -> None:
         """Respond to a pending request for metrics or variables using the supervisor's reply."""
         waiting = self._scrapes.pop(message.request_id, None)
         if waiting is not None:
@@ -302,7 +312,7 @@ class Endpoints:
 
     # --- read results ---------------------------------------------------------------------------------
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def on_response(self, pending: Pending, response: Message) -> None:
         self._resume(pending, None)
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:

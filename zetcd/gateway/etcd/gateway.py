@@ -30,31 +30,31 @@ from zetcd.gateway.etcd.endpoints import Endpoints, endpoints
 from zetcd.gateway.etcd.keep_alives import KeepAlives
 from zetcd.gateway.etcd.key_messages import encoded_kv
 from zetcd.gateway.etcd.large_responses import LargeResponses
-from zetcd.gateway.etcd.local_answers import LOCAL_ANSWERS, LocalCall
+from zetcd.gateway.etcd.local_answers import LOCAL_HANDLERS, LocalCall
 from zetcd.gateway.etcd.methods import bindings, etcd_methods
 from zetcd.gateway.etcd.metrics import ClientVersions, call_metrics, health_metrics
 from zetcd.gateway.etcd.outbox import Outbox
-from zetcd.gateway.etcd.probed import Probed
-from zetcd.gateway.etcd.ranges import RangeAsker, RangeStreamAsker
+from zetcd.gateway.etcd.probed import ProbeTarget
+from zetcd.gateway.etcd.ranges import RangeResponder, RangeStreamResponder
 from zetcd.gateway.etcd.recipes import Recipes
 from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.etcd.requests import read_large_txn
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import malformed, status_of
 from zetcd.gateway.etcd.turning_away import (
     HANDSHAKE_DELAY_SECONDS,
-    TurningAway,
+    ClientRedirector,
     is_own_client,
     keeps_retrying,
 )
-from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, Unary, unary_methods
-from zetcd.gateway.etcd.waiting_calls import BULKY, LARGE, SMALL, WaitingCalls
+from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, UnaryMethod, unary_methods
+from zetcd.gateway.etcd.waiting_calls import HUGE, LARGE, SMALL, WaitingCalls
 from zetcd.gateway.etcd.watch_calls import WatchCalls
-from zetcd.gateway.gate import can_move, passes_writes
-from zetcd.gateway.gateway import Gateway
+from zetcd.gateway.gate import can_bypass_writes, can_redirect
+from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import Credentials, Pending, begun_nothing
-from zetcd.gateway.traffic import Traffic
+from zetcd.gateway.pending import Credentials, Pending, as_safe_to_retry
+from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
@@ -82,10 +82,10 @@ from zetcd.messages.codec import encode
 from zetcd.messages.node import (
     ActorRole,
     ApplyBusy,
-    Figure,
-    FiguresRequest,
     LeaderInfo,
-    NodeFigures,
+    MetricSample,
+    MetricsRequest,
+    MetricsResponse,
     Role,
     WatchDelivery,
 )
@@ -99,7 +99,7 @@ _SNAPSHOT_PATH: Final = "/etcdserverpb.Maintenance/Snapshot"
 #: Size threshold for large calls. A smaller call cannot contain enough operations to be slow.
 _LARGE_CALL_BYTES: Final = 16 * 1024
 #: Maximum number of queued calls to start per event loop iteration.
-_WAITING_CALLS_PER_TURN: Final = 512
+_WAITING_CALLS_PER_ITERATION: Final = 512
 #: Number of bytes by which a gRPC message may exceed the request size limit. Same as in etcd.
 _MESSAGE_OVERHEAD_BYTES: Final = 512 * 1024
 
@@ -110,7 +110,7 @@ class EtcdReady(NamedTuple):
     to_raft: list[ToRaft]
     to_apply: list[ToApply]
     to_watch: list[ToWatch]
-    to_supervisor: list[FiguresRequest]
+    to_supervisor: list[MetricsRequest]
 
 
 def transport_options(options: GatewayOptions) -> TransportOptions:
@@ -134,7 +134,7 @@ def message_bytes_max(options: GatewayOptions) -> int:
     return options.request_bytes_max + _MESSAGE_OVERHEAD_BYTES
 
 
-class EtcdGateway(Gateway):
+class EtcdGateway(ProtocolGateway):
     """The core of a gateway that serves the etcd API."""
 
     def __init__(
@@ -155,9 +155,9 @@ class EtcdGateway(Gateway):
         )
         self._calls = SplitTransport(self.transport, self.http)
         self._waiting = WaitingCalls(self.transport, self.http)
-        self._away = TurningAway(self.transport, self.http)
+        self._redirector = ClientRedirector(self.transport, self.http)
         self._pending_max = options.limits.pending_requests_max
-        self._responses = Responses(options.cluster_id, options.node_id)
+        self._responses = ResponseEncoder(options.cluster_id, options.node_id)
         slow_requests = SlowRequests(options.slow_request_seconds)
         self._outbox = Outbox(
             self._calls, on_defect=self._fail_call, on_overflow=self._end_slow_call
@@ -170,9 +170,9 @@ class EtcdGateway(Gateway):
             call_of=self.call_of,
             connection_of=self._connection_of,
         )
-        traffic = Traffic(options.failures)
+        traffic = TrafficSampler(options.failures)
         super().__init__(options, self._replies, slow_requests, traffic, awaits_leader=True)
-        self.standing = self.service.standing
+        self.serving_state = self.service.serving_state
         self.service.gate.send_to_primary = self._send_to_primary
         self._endpoints = self._http_endpoints(methods)
         transport, outbox = self._calls, self._outbox
@@ -181,15 +181,15 @@ class EtcdGateway(Gateway):
             transport, outbox, self._replies, self._responses, self._submit
         )
         self._recipes = Recipes(transport, outbox, self._replies, self.watches, self._submit_step)
-        self._ranges = RangeAsker(transport, outbox, self._responses, self._submit, traffic)
+        self._ranges = RangeResponder(transport, outbox, self._responses, self._submit, traffic)
         self._unary = self._unary_by_method(methods)
         self._recipe_starters = {methods[path]: starter for path, starter in RECIPES.items()}
         self._counted_as = {methods[path]: COUNTED_AS[path] for path in RECIPES}
-        self._local = {methods[path]: answer for path, answer in LOCAL_ANSWERS.items()}
+        self._local = {methods[path]: response for path, response in LOCAL_HANDLERS.items()}
         self._watch_method = methods["/etcdserverpb.Watch/Watch"]
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
         self._now = 0.0
-        self._to_supervisor: list[FiguresRequest] = []
+        self._to_supervisor: list[MetricsRequest] = []
         #: These counters are reported in the gateway's status.
         self.calls_count = 0
         self._client_versions = ClientVersions()
@@ -197,13 +197,13 @@ class EtcdGateway(Gateway):
 
     def _http_endpoints(self, methods: Mapping[str, Method]) -> Endpoints:
         options, replies = self._options, self._replies
-        member = Probed(
+        member = ProbeTarget(
             options,
             self.service,
             replies,
             methods.values(),
             clock=lambda: self._now,
-            ask=self._ask_supervisor,
+            send_query=self._query_supervisor,
         )
         return Endpoints(
             self.http,
@@ -213,12 +213,12 @@ class EtcdGateway(Gateway):
             storage_version=STORAGE_VERSION,
         )
 
-    def _ask_supervisor(self, request: FiguresRequest) -> None:
+    def _query_supervisor(self, request: MetricsRequest) -> None:
         self._to_supervisor.append(request)
 
-    def _unary_by_method(self, methods: Mapping[str, Method]) -> dict[Method, Unary]:
+    def _unary_by_method(self, methods: Mapping[str, Method]) -> dict[Method, UnaryMethod]:
         traffic = self.service.traffic
-        range_streams = RangeStreamAsker(self._outbox, self._responses, traffic)
+        range_streams = RangeStreamResponder(self._outbox, self._responses, traffic)
         large = LargeResponses(self._calls, self._outbox, self._responses)
         by_path = unary_methods(
             self._calls, self._responses, self._ranges, range_streams, large, traffic=traffic
@@ -276,9 +276,11 @@ class EtcdGateway(Gateway):
 
     def _on_call(self, call: Call, *, has_waited: bool = False) -> None:
         """Start a fully received call, or queue it until the gateway has capacity."""
-        has_room = self._replies.pending_count < self._pending_max
-        may_wait = not has_room or self._waiting.count or len(call.message) > SMALL_REQUEST_BYTES
-        if may_wait and not has_waited and self._hold_back(call, has_room=has_room):
+        has_capacity = self._replies.pending_count < self._pending_max
+        may_wait = (
+            not has_capacity or self._waiting.count or len(call.message) > SMALL_REQUEST_BYTES
+        )
+        if may_wait and not has_waited and self._defer_call(call, has_room=has_capacity):
             return
         self.calls_count += 1
         self._client_versions.count(call.head)
@@ -289,7 +291,7 @@ class EtcdGateway(Gateway):
                 self._begin_unary(call, unary)
             elif method in self._recipe_starters:
                 can_move_away = self.is_aside and method.path != _SNAPSHOT_PATH
-                if can_move_away and self._turn_away(call.token, call.head):
+                if can_move_away and self._redirect_client(call.token, call.head):
                     return
                 self._refuse_without_leader(call.head)
                 if self.service.limits.is_active:
@@ -306,7 +308,7 @@ class EtcdGateway(Gateway):
         except DecodeError as error:
             self._calls.finish(call.token, malformed(error))
         except ZetcdError as error:
-            self._calls.finish(call.token, status_of(begun_nothing(error)))
+            self._calls.finish(call.token, status_of(as_safe_to_retry(error)))
 
     def _admit_recipe(self, call: Call) -> None:
         """Count a multi-step call against the limits, and raise an error if any limit is exceeded."""
@@ -317,37 +319,39 @@ class EtcdGateway(Gateway):
             )
         except ZetcdError as error:
             if self.service.audit is not None:
-                asked = (call.token, call.head, counted)
-                self.service.audit.call_refused(asked, call.head.method.path, error)
+                requested = (call.token, call.head, counted)
+                self.service.audit.call_refused(requested, call.head.method.path, error)
             raise
 
-    def _begin_unary(self, call: Call, unary: Unary) -> None:
+    def _begin_unary(self, call: Call, unary: UnaryMethod) -> None:
         if len(call.message) > _LARGE_CALL_BYTES and call.head.method.path == _TXN_PATH:
             request = self._read_large_txn(call.message)
         else:
             request = unary.read(call.message)
-        should_move = self.is_aside and self._is_better_elsewhere(request)
-        if should_move and self._turn_away(call.token, call.head):
+        should_move = self.is_aside and self._should_redirect(request)
+        if should_move and self._redirect_client(call.token, call.head):
             return
         if not self._info.leader:
             self._refuse_without_leader(call.head)
-        self._submit(call.token, request, unary.asker, call.head, len(call.message), call.deadline)
+        self._submit(
+            call.token, request, unary.responder, call.head, len(call.message), call.deadline
+        )
 
-    def _hold_back(self, call: Call, *, has_room: bool) -> bool:
+    def _defer_call(self, call: Call, *, has_room: bool) -> bool:
         """Queue a call if it cannot start yet. Return False if it can start immediately."""
         if not self._waiting.must_wait(call, has_room=has_room, class_max=self._class_max()):
             return False
-        if self._lacks_leader() and call.head.get(_HAS_LEADER) == "true":
+        if self._is_leaderless() and call.head.get(_HAS_LEADER) == "true":
             return False
         is_rejected = self.is_damaged or (self.is_aside and keeps_retrying(call.token, call.head))
-        if (is_rejected and has_room) or self._passes_writes(call):
+        if (is_rejected and has_room) or self._can_bypass_writes(call):
             return False
         if not self._waiting.add(call):
             self.transport.refusals["request-memory"] += 1
             self._calls.finish(call.token, status_of(RequestTooManyRequests()))
         return True
 
-    def _passes_writes(self, call: Call) -> bool:
+    def _can_bypass_writes(self, call: Call) -> bool:
         """Return whether a call may bypass the queue. Reads may do so when the gateway is saturated with writes."""
         method = call.head.method
         if method.path == _PUT_PATH or len(call.message) > _LARGE_CALL_BYTES:
@@ -360,7 +364,9 @@ class EtcdGateway(Gateway):
         unary = self._unary.get(method)
         try:
             return (
-                method in self._local if unary is None else passes_writes(unary.read(call.message))
+                method in self._local
+                if unary is None
+                else can_bypass_writes(unary.read(call.message))
             )
         except (DecodeError, ZetcdError):
             return True
@@ -368,17 +374,17 @@ class EtcdGateway(Gateway):
     def _class_max(self) -> int:
         """Return the largest size class of calls that can currently be started."""
         if self.is_damaged:
-            return BULKY
+            return HUGE
         if self.service.is_backed_up:
             return SMALL
-        return LARGE if self._now < self.service.bulky_waits_until() else BULKY
+        return LARGE if self._now < self.service.huge_waits_until() else HUGE
 
     def _can_begin_waiting(self) -> bool:
-        has_room = self._replies.pending_count < self._pending_max
-        return has_room and self._waiting.has_next(self._class_max())
+        has_capacity = self._replies.pending_count < self._pending_max
+        return has_capacity and self._waiting.has_next(self._class_max())
 
     def _begin_waiting(self) -> None:
-        for _ in range(_WAITING_CALLS_PER_TURN):
+        for _ in range(_WAITING_CALLS_PER_ITERATION):
             if not self._can_begin_waiting():
                 return
             call = self._waiting.take(self._class_max())
@@ -393,24 +399,24 @@ class EtcdGateway(Gateway):
         return read_large_txn(message, self._options.txn_ops_max)
 
     def _submit_step(
-        self, request_id: int, request: Message, asker: Recipient, credentials: Credentials
+        self, request_id: int, request: Message, responder: Recipient, credentials: Credentials
     ) -> None:
         """Submit a request that the gateway generated on behalf of a call. The usual limits apply."""
-        self._submit(request_id, request, asker, credentials, len(encode(request)))
+        self._submit(request_id, request, responder, credentials, len(encode(request)))
 
-    def _lacks_leader(self) -> bool:
+    def _is_leaderless(self) -> bool:
         return not (self._info.leader or self.service.leader_absence.is_handover(self._now))
 
     def _refuse_without_leader(self, head: Head) -> None:
         """Raise `NoLeader` if the client requires a leader and there is none."""
-        if self._lacks_leader() and head.get(_HAS_LEADER) == "true":
+        if self._is_leaderless() and head.get(_HAS_LEADER) == "true":
             raise NoLeader
 
     def _submit(  # noqa: PLR0917 - called for every request
         self,
         request_id: int,
         request: Message,
-        asker: Recipient,
+        responder: Recipient,
         credentials: Credentials,
         body_bytes: int = 0,
         deadline: float | None = None,
@@ -419,7 +425,7 @@ class EtcdGateway(Gateway):
         timeout = self._options.request_timeout_seconds
         now = self._now
         pending = Pending(
-            asker,
+            responder,
             request_id,
             request,
             started=now,
@@ -432,7 +438,7 @@ class EtcdGateway(Gateway):
         try:
             self.service.submit(pending)
         except ZetcdError as error:
-            self._replies.fail(pending, begun_nothing(error))
+            self._replies.fail(pending, as_safe_to_retry(error))
 
     def call_of(self, request_id: int) -> int:
         """Return the token of the call that an open request belongs to, or 0 if it is unknown."""
@@ -445,13 +451,13 @@ class EtcdGateway(Gateway):
         self.calls_count += 1
         self._client_versions.count(event.head)
         token = event.token
-        if self.is_aside and not self._is_readable() and self._turn_away(token, event.head):
+        if self.is_aside and not self._is_readable() and self._redirect_client(token, event.head):
             return
         needs_leader = event.head.get(_HAS_LEADER) == "true"
         error: ZetcdError | None = None
         if self.service.is_draining:
             error = Stopped()
-        elif needs_leader and self._lacks_leader():
+        elif needs_leader and self._is_leaderless():
             error = NoLeader()
         if error is not None:
             self._calls.finish(token, status_of(error))
@@ -495,8 +501,8 @@ class EtcdGateway(Gateway):
         self._now = self._replies.now = now
         if type(message) is WatchDelivery:
             self.watches.deliver(message, now)
-            self.http.guard(is_guarded=self.service.identity.is_enabled)
-        elif type(message) is NodeFigures:
+            self.http.set_auth_enabled(is_guarded=self.service.identity.is_enabled)
+        elif type(message) is MetricsResponse:
             self._endpoints.node_metrics(message)
         else:
             if type(message) is LeaderInfo:
@@ -507,10 +513,10 @@ class EtcdGateway(Gateway):
 
     def _on_leader_info(self, info: LeaderInfo) -> None:
         self._info = info
-        if not info.leader and not self.service.leader_absence.has_begun:
+        if not info.leader and not self.service.leader_absence.is_leaderless:
             self._endpoints.leader_lost()
 
-    def _cut_streams(self) -> None:
+    def _close_leaderless_streams(self) -> None:
         """Close all streams that require a leader."""
         for token, credentials in self._streams().items():
             head = cast(Head, credentials)
@@ -526,10 +532,10 @@ class EtcdGateway(Gateway):
         self._keep_alives.end(token, status_of(error))
         self._recipes.end(token, error)
 
-    def neighbour_started(self, neighbour: ActorRole, now: float) -> None:
+    def on_actor_started(self, neighbour: ActorRole, now: float) -> None:
         """Handle another actor starting or restarting."""
         self._now = now
-        super().neighbour_started(neighbour, now)
+        super().on_actor_started(neighbour, now)
 
     @property
     def waiting_bytes(self) -> int:
@@ -555,22 +561,22 @@ class EtcdGateway(Gateway):
             return False
         return self.transport.is_drained and self.http.is_drained
 
-    def say_goodbye(self) -> None:
+    def close_clients(self) -> None:
         """Close all streams so that clients resume them on another member."""
         for token in self._streams():
             self._end_stream(token, Stopped())
 
-    def follow_standing(self, now: float) -> None:
+    def update_redirection(self, now: float) -> None:
         """Start or stop redirecting clients to other members.
 
         While clients are being redirected, new handshakes are delayed so that load balancers prefer other members.
         """
-        super().follow_standing(now)
+        super().update_redirection(now)
         self.transport.delay_handshakes(HANDSHAKE_DELAY_SECONDS if self.is_aside else 0.0)
 
     def _step_aside(self, now: float) -> None:
         self._now = self._replies.now = now
-        error = Unhealthy(self.standing.why_aside())
+        error = Unhealthy(self.serving_state.step_aside_reason())
         writers: set[int] = set()
         for pending in list(self._replies.waiting()):
             token, head = pending.request_id, cast(Head, pending.credentials)
@@ -579,13 +585,13 @@ class EtcdGateway(Gateway):
                 continue
             if pending.is_proposed:
                 writers.add(self._connection_of(token))
-            should_move = can_move(pending) and self._is_better_elsewhere(pending.request)
-            if should_move and self._turn_away(token, head):
+            should_move = can_redirect(pending) and self._should_redirect(pending.request)
+            if should_move and self._redirect_client(token, head):
                 self._replies.fail(pending, error)
         for session in self._watch.sessions():
             self._move_watch_call(session, has_writes=session.connection in writers)
         for token, credentials in self._streams().items() if self.is_damaged else ():
-            self._away.leave(token, cast(Head, credentials), now)
+            self._redirector.drain_connection(token, cast(Head, credentials), now)
             self._end_stream(token, Stopped())
 
     def _move_watches(self, session: WatchSession) -> None:
@@ -599,25 +605,25 @@ class EtcdGateway(Gateway):
             self.watches.send_positions(session, to_all=resumes and not is_own)
         # The zetcd client would lose the results of its writes with the connection. It moves when they time out.
         if resumes and not (is_own and has_writes):
-            self._away.leave(token, head, self._now)
+            self._redirector.drain_connection(token, head, self._now)
             self._end_stream(token, Stopped())
 
     def _send_to_primary(self, pending: Pending, refusal: ZetcdError) -> None:
         token = self.call_of(pending.request_id)
-        self._away.to_primary(
+        self._redirector.to_primary(
             token, pending, lambda: self._replies.fail(pending, refusal), self._now
         )
 
-    def note_demotion(self, now: float) -> None:
+    def record_demotion(self, now: float) -> None:
         """Record that the cluster has just become a standby."""
-        self._away.demoted_at = now
+        self._redirector.demoted_at = now
 
-    def _turn_away(self, token: int, head: Head) -> bool:
+    def _redirect_client(self, token: int, head: Head) -> bool:
         """Steer a client to another member, and return whether its call was rejected."""
-        reason = self.standing.why_aside()
+        reason = self.serving_state.step_aside_reason()
         if not self.is_damaged:
-            return self._away.divert(token, head, reason, self._now)
-        self._away.refuse(token, head, reason, self._now)
+            return self._redirector.divert(token, head, reason, self._now)
+        self._redirector.refuse(token, head, reason, self._now)
         return True
 
     # --- once per event loop iteration ------------------------------------------------------------
@@ -626,10 +632,10 @@ class EtcdGateway(Gateway):
         """Serve a bounded batch of reads and return the messages queued since the last call."""
         self._now = self._replies.now = now
         if self.service.leader_absence.is_due(now):
-            self._cut_streams()
+            self._close_leaderless_streams()
         service, watches = self.service, self.watches
-        if service.guard.has_changed:
-            self.http.guard(is_guarded=service.identity.is_enabled)
+        if service.authorizer.has_changed:
+            self.http.set_auth_enabled(is_guarded=service.identity.is_enabled)
         watches.advance(now)
         if self._waiting.count:
             self.transport.keep_windows_open(is_wanted=service.are_writes_stalled(now))
@@ -657,14 +663,14 @@ class EtcdGateway(Gateway):
             return 0.0
         is_paced = self._waiting.count and self._class_max() == LARGE
         return min(
-            self.service.bulky_waits_until() if is_paced else float("inf"),
+            self.service.huge_waits_until() if is_paced else float("inf"),
             self.service.wake_at(),
             self.service.leader_absence.due_at,
             self._recipes.wake_at(),
             self._endpoints.wake_at(),
         )
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         transport, http = self.transport, self.http
         return (
             *self.service.metrics(),

@@ -19,7 +19,7 @@ from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.replies import EtcdReplies
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import malformed, status_of
 from zetcd.gateway.pending import Credentials, Pending
 from zetcd.gateway.transport.grpc import OK, GrpcStatus
@@ -43,11 +43,11 @@ class Submit(Protocol):
         self,
         request_id: int,
         request: Message,
-        asker: KeepAlives,
+        responder: KeepAlives,
         credentials: Credentials,
         body_bytes: int,
     ) -> None:
-        """Submit a request. The response is delivered to ``asker``, and a rejection is delivered immediately."""
+        """Submit a request. The response is delivered to ``responder``, and a rejection is delivered immediately."""
         ...
 
 
@@ -74,7 +74,7 @@ class KeepAlives:
         transport: CallTransport,
         outbox: Outbox,
         replies: EtcdReplies,
-        responses: Responses,
+        responses: ResponseEncoder,
         submit: Submit,
     ) -> None:
         self._transport = transport
@@ -92,24 +92,24 @@ class KeepAlives:
         call = self._calls.get(token)
         if call is not None:
             call.unread.append(message)
-            self._read_on(call)
+            self._continue_reading(call)
 
-    def _read_on(self, call: _KeepAliveCall) -> None:
+    def _continue_reading(self, call: _KeepAliveCall) -> None:
         """Submit buffered requests while there is room for their responses. Pause the stream when room runs out."""
         if call.is_reading:
             return
         call.is_reading = True
         for _ in range(_READ_AT_ONCE_MAX):
-            if not call.unread or call.token not in self._calls or self._is_too_much(call):
+            if not call.unread or call.token not in self._calls or self._is_over_limit(call):
                 break
             self._take(call, call.unread.popleft())
         call.is_reading = False
-        must_hold = bool(call.unread) or self._is_too_much(call)
+        must_hold = bool(call.unread) or self._is_over_limit(call)
         if must_hold != call.is_held:
             call.is_held = must_hold
             (self._transport.hold if must_hold else self._transport.release)(call.token)
 
-    def _is_too_much(self, call: _KeepAliveCall) -> bool:
+    def _is_over_limit(self, call: _KeepAliveCall) -> bool:
         if self._outbox.is_full(call.token) or len(call.waiting) >= _WAITING_MAX:
             return True
         return bool(call.waiting) and len(self._by_request) >= ALL_WAITING_MAX
@@ -157,7 +157,7 @@ class KeepAlives:
         """Resume a stream whose client has started reading again."""
         call = self._calls.get(token)
         if call is not None:
-            self._read_on(call)
+            self._continue_reading(call)
 
     def _end_if_done(self, call: _KeepAliveCall) -> None:
         if call.is_half_closed and not call.waiting and not call.unread:
@@ -165,7 +165,7 @@ class KeepAlives:
 
     # --- responses ----------------------------------------------------------------------------------
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def on_response(self, pending: Pending, response: Message) -> None:
         """Send a keep-alive response. A TTL of 0 means that the lease does not exist."""
         call = self._by_request.pop(pending.request_id, None)
         if call is None:
@@ -173,7 +173,7 @@ class KeepAlives:
         del call.waiting[pending.request_id]
         encoded = self._responses.lease_keep_alive(cast(LeaseKeepAliveResponse, response))
         self._outbox.send(call.token, encoded)
-        self._read_on(call)
+        self._continue_reading(call)
         self._end_if_done(call)
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:

@@ -16,7 +16,7 @@ from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.key_messages import encoded_kvs
 from zetcd.gateway.etcd.outbox import Job, Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.etcd.responses import Responses, key_value
+from zetcd.gateway.etcd.responses import ResponseEncoder, key_value
 from zetcd.gateway.reads.long_lists import slices_of
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.messages.base import Message
@@ -52,14 +52,16 @@ def too_large(size: int) -> GrpcStatus:
 class LargeResponses:
     """Sends a gateway's large responses."""
 
-    def __init__(self, transport: CallTransport, outbox: Outbox, responses: Responses) -> None:
+    def __init__(
+        self, transport: CallTransport, outbox: Outbox, responses: ResponseEncoder
+    ) -> None:
         self._transport = transport
         self._outbox = outbox
         self._responses = responses
 
     def send(self, token: int, response: Message, size: int) -> None:
         """Queue a response for sending. ``size`` is the number of bytes it occupies."""
-        self._outbox.answer_later(token, self._job(token, response), size)
+        self._outbox.respond_later(token, self._job(token, response), size)
 
     def _job(self, token: int, response: Message) -> Job:
         header = self._responses.header(response.header)  # type: ignore[attr-defined]
@@ -94,18 +96,18 @@ def _measure(response: Message, sizes: dict[int, int]) -> Generator[int, None, i
         yield _cost_of(chunk)
     for inner in response.responses if isinstance(response, TxnResponse) else ():
         sizes[id(inner)] = inner_size = yield from _measure(inner, sizes)
-        size += len(_opening(inner, inner_size)) + inner_size
+        size += len(_operation_prefix(inner, inner_size)) + inner_size
     return size
 
 
 def _chunks(response: Message, sizes: dict[int, int]) -> Iterator[bytes]:
     yield from _own_fields(response)
     for inner in response.responses if isinstance(response, TxnResponse) else ():
-        yield _opening(inner, sizes[id(inner)])
+        yield _operation_prefix(inner, sizes[id(inner)])
         yield from _chunks(inner, sizes)
 
 
-def _opening(
+def _operation_prefix(
     response: RangeResponse | PutResponse | DeleteRangeResponse | TxnResponse, size: int
 ) -> bytes:
     """Encode the tags, lengths and header that precede the other fields of an operation's response."""
@@ -132,10 +134,10 @@ def _own_fields(response: Message) -> Iterator[bytes]:
     elif isinstance(response, TxnResponse):
         yield pb.TxnResponse(succeeded=response.succeeded).SerializeToString()
     else:
-        yield from _fields_about_leases(response)
+        yield from _lease_fields(response)
 
 
-def _fields_about_leases(response: Message) -> Iterator[bytes]:
+def _lease_fields(response: Message) -> Iterator[bytes]:
     if isinstance(response, LeaseLeasesResponse):
         for each in slices_of(response.leases):
             leases = [pb.LeaseStatus(ID=lease) for lease in _decode_ids(each)]

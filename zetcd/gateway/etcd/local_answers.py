@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from zetcd.errors import Code
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.proto import health_pb2
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.messages.kv import ResponseHeader
 
@@ -24,14 +24,14 @@ class LocalCall(NamedTuple):
     token: int
     message: bytes
     header: ResponseHeader
-    responses: Responses
+    responses: ResponseEncoder
 
-    def answer(self, rest: bytes = b"") -> None:
+    def respond(self, rest: bytes = b"") -> None:
         """Send a response that consists of the current header and the encoded fields in ``rest``."""
-        self.transport.answer(self.token, self.responses.header(self.header) + rest)
+        self.transport.respond_unary(self.token, self.responses.header(self.header) + rest)
 
 
-LocalAnswer = Callable[[LocalCall], None]
+LocalHandler = Callable[[LocalCall], None]
 
 
 def _check_health(call: LocalCall) -> None:
@@ -41,7 +41,7 @@ def _check_health(call: LocalCall) -> None:
         call.transport.finish(call.token, GrpcStatus(Code.NOT_FOUND, "unknown service"))
         return
     serving = health_pb2.HealthCheckResponse(status=health_pb2.HealthCheckResponse.SERVING)
-    call.transport.answer(call.token, serving.SerializeToString())
+    call.transport.respond_unary(call.token, serving.SerializeToString())
 
 
 def _watch_health(call: LocalCall) -> None:
@@ -61,12 +61,12 @@ def _list_health(call: LocalCall) -> None:
     """List the status of every service that `_check_health` recognizes."""
     health_pb2.HealthListRequest.FromString(call.message)
     serving = health_pb2.HealthCheckResponse(status=health_pb2.HealthCheckResponse.SERVING)
-    answer = health_pb2.HealthListResponse(statuses={"": serving})
-    call.transport.answer(call.token, answer.SerializeToString())
+    response = health_pb2.HealthListResponse(statuses={"": serving})
+    call.transport.respond_unary(call.token, response.SerializeToString())
 
 
 #: Maps each gRPC method path to its handler.
-LOCAL_ANSWERS: Final[Mapping[str, LocalAnswer]] = {
+LOCAL_HANDLERS: Final[Mapping[str, LocalHandler]] = {
     "/grpc.health.v1.Health/Check": _check_health,
     "/grpc.health.v1.Health/Watch": _watch_health,
     "/grpc.health.v1.Health/List": _list_health,

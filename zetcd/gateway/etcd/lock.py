@@ -26,7 +26,7 @@ from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import Compacted, LeaseNotFound, MutexSessionExpired
 from zetcd.gateway.etcd.proto import v3lock_pb2
 from zetcd.gateway.etcd.recipes import Await, Outcome, RecipeContext, Step, Steps
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.watch_calls import STREAM
 from zetcd.messages.kv import (
     Compare,
@@ -51,7 +51,7 @@ from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 SESSION_TTL_SECONDS: Final = 60
 
 
-class Place(NamedTuple):
+class QueueKey(NamedTuple):
     """A key in a lock or election queue."""
 
     key: bytes
@@ -104,7 +104,7 @@ def replace_value(
 
 def acquire(
     name: bytes, value: bytes | None, lease: LeaseID, context: RecipeContext
-) -> Generator[Step, Outcome, Place]:
+) -> Generator[Step, Outcome, QueueKey]:
     """Enqueue a key for ``lease`` under ``name`` and wait until it reaches the front of the queue.
 
     If ``value`` is None, an existing key keeps its value.
@@ -131,7 +131,7 @@ def acquire(
             raise MutexSessionExpired from None
 
 
-def _enqueue(prefix: bytes, value: bytes, lease: LeaseID) -> Generator[Step, Outcome, Place]:
+def _enqueue(prefix: bytes, value: bytes, lease: LeaseID) -> Generator[Step, Outcome, QueueKey]:
     """Create the queue key for ``lease`` under ``prefix``, unless it already exists."""
     key = prefix + b"%x" % lease
     txn = TxnRequest(
@@ -146,11 +146,11 @@ def _enqueue(prefix: bytes, value: bytes, lease: LeaseID) -> Generator[Step, Out
         revision, value = existing.create_revision, existing.value
     oldest = cast(RangeResponse, response.responses[1]).kvs
     is_first = not oldest or oldest[0].create_revision == revision
-    return Place(key, lease, revision, value, response.header, is_first)
+    return QueueKey(key, lease, revision, value, response.header, is_first)
 
 
 def _wait_for_turn(
-    prefix: bytes, place: Place, value: bytes | None
+    prefix: bytes, place: QueueKey, value: bytes | None
 ) -> Generator[Step, Outcome, ResponseHeader | None]:
     """Set the key to ``value`` if necessary, then wait until it reaches the front of the queue.
 
@@ -177,7 +177,7 @@ def _wait_for_turn(
     raise MutexSessionExpired
 
 
-def _has(response: RangeResponse, place: Place) -> bool:
+def _has(response: RangeResponse, place: QueueKey) -> bool:
     return bool(response.kvs) and response.kvs[0].create_revision == place.revision
 
 
@@ -210,15 +210,17 @@ def _wait_for_older(prefix: bytes, revision: Revision) -> Generator[Step, Outcom
             deleted = cast(tuple[Event, ...], (yield Await(watch)))[0].kv.mod_revision
 
 
-def lock(request: v3lock_pb2.LockRequest, responses: Responses, context: RecipeContext) -> Steps:
+def lock(
+    request: v3lock_pb2.LockRequest, responses: ResponseEncoder, context: RecipeContext
+) -> Steps:
     """Acquire the named lock, waiting for as long as necessary."""
     place = yield from acquire(request.name, None, request.lease, context)
-    answer = v3lock_pb2.LockResponse(header=responses.header_message(place.header), key=place.key)
-    return answer.SerializeToString()
+    response = v3lock_pb2.LockResponse(header=responses.header_message(place.header), key=place.key)
+    return response.SerializeToString()
 
 
 def unlock(
-    request: v3lock_pb2.UnlockRequest, responses: Responses, _context: RecipeContext
+    request: v3lock_pb2.UnlockRequest, responses: ResponseEncoder, _context: RecipeContext
 ) -> Steps:
     """Release a lock."""
     response = cast(DeleteRangeResponse, (yield DeleteRangeRequest(request.key)))

@@ -9,7 +9,7 @@ from typing import Final
 from zetcd.common.version import API_MINOR
 from zetcd.errors import Code
 from zetcd.gateway.transport.grpc import HandlingTimes, Head, Method
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.telemetry.metrics import histogram_sample, sample
 
 #: Maximum number of distinct header sets to track before their call counts are merged into the totals.
@@ -40,9 +40,9 @@ def _labels(method: Method) -> tuple[str, str, str]:
     return _TYPES[method.client_streams, method.server_streams], service, name
 
 
-def call_metrics(methods: Iterable[Method], *, has_zeros: bool = False) -> tuple[Figure, ...]:
+def call_metrics(methods: Iterable[Method], *, has_zeros: bool = False) -> tuple[MetricSample, ...]:
     """Return the per-method call metrics, optionally including series that are still zero."""
-    found: list[Figure] = []
+    found: list[MetricSample] = []
     for method in methods:
         counts, labels = method.metrics, _labels(method)
         if not (has_zeros or counts.started):
@@ -63,7 +63,7 @@ def call_metrics(methods: Iterable[Method], *, has_zeros: bool = False) -> tuple
     return tuple(found)
 
 
-def zero_call_metrics(methods: Iterable[Method]) -> tuple[Figure, ...]:
+def zero_call_metrics(methods: Iterable[Method]) -> tuple[MetricSample, ...]:
     """Return every call metric with the value 0, so that unused series are reported as zero instead of missing."""
     unused: list[Method] = []
     for each in methods:
@@ -110,7 +110,7 @@ class ClientVersions:
                 version = "other"
             self._totals[kind, version] = self._totals.get((kind, version), 0) + calls.count
 
-    def samples(self) -> tuple[Figure, ...]:
+    def samples(self) -> tuple[MetricSample, ...]:
         self._add_up()
         return tuple(
             sample("etcd_server_client_requests_total", count, *labels)
@@ -129,13 +129,13 @@ class HealthMetrics:
     #: Number of checks performed, keyed by (kind, name, outcome).
     counts: dict[tuple[str, str, str], int] = field(default_factory=dict)
 
-    def note(self, kind: str, name: str, *, is_good: bool) -> None:
+    def record(self, kind: str, name: str, *, is_good: bool) -> None:
         self.last[kind, name] = is_good
         key = (kind, name, "success" if is_good else "error")
         self.counts[key] = self.counts.get(key, 0) + 1
 
 
-def health_metrics(health: HealthMetrics) -> tuple[Figure, ...]:
+def health_metrics(health: HealthMetrics) -> tuple[MetricSample, ...]:
     """Return the health check metrics."""
     return (
         sample("etcd_server_health_success", health.success),
@@ -153,7 +153,7 @@ def health_metrics(health: HealthMetrics) -> tuple[Figure, ...]:
 
 def identity_metrics(
     server_version: str, member_id: int, *, has_cluster_version: bool
-) -> tuple[Figure, ...]:
+) -> tuple[MetricSample, ...]:
     """Return the member-wide metrics. These are reported only by the gateway that serves /metrics."""
     cluster = (sample("etcd_cluster_version", 1, API_MINOR),) if has_cluster_version else ()
     return (

@@ -16,38 +16,38 @@ from typing import Final
 
 from zetcd.errors import ClientTooSlow, ZetcdError
 from zetcd.gateway.etcd.call_transport import CallTransport
-from zetcd.gateway.transport.grpc import OK, GrpcStatus, Sent
+from zetcd.gateway.transport.grpc import OK, GrpcStatus, SendResult
 
 #: An incremental task. Each step yields either bytes to send or its approximate cost in microseconds.
 Job = Iterator[bytes | int]
 
 #: Total work budget for all jobs per event loop iteration.
-TURN_WORK_MAX: Final = 5_000
+ITERATION_WORK_MAX: Final = 5_000
 #: Maximum number of queued bytes across all streams.
 STREAM_BYTES_MAX: Final = 256 * 1024 * 1024
 #: If queued large responses exceed this total size, responses to stalled clients are dropped.
-ANSWER_BYTES_MAX: Final = 128 * 1024 * 1024
+RESPONSE_BYTES_MAX: Final = 128 * 1024 * 1024
 #: A client is considered stalled if it has not read anything for this long.
 STALL_SECONDS: Final = 3.0
 #: The memory overhead of each queued job, in bytes.
 _JOB_BYTES: Final = 512
 
 
-class _Waiting:
+class _QueuedOutput:
     """The output queued for a single call."""
 
-    def __init__(self, now: float, *, are_parts: bool, is_answer: bool) -> None:
+    def __init__(self, now: float, *, are_parts: bool, is_response: bool) -> None:
         #: Queued messages and jobs, each paired with its size in bytes.
         self.items: deque[tuple[bytes | Job, int]] = deque()
         self.size = 0
         #: Whether the items are parts of a single message whose length prefix has already been sent.
         self.are_parts = are_parts
         #: Whether the items make up one large response.
-        self.is_answer = is_answer
+        self.is_response = is_response
         #: The final status to send after the queued items, or None if the call remains open.
         self.status: GrpcStatus | None = None
         #: The last time that output was sent or a job made progress.
-        self.moved_at = now
+        self.progress_at = now
 
 
 def _raise(_token: int, error: Exception) -> None:
@@ -73,11 +73,11 @@ class Outbox:
         """Create an empty outbox. Both callbacks must terminate the given call and remove it from the outbox."""
         self.transport = transport
         self._stream_bytes_max = stream_bytes_max
-        self._waiting: dict[int, _Waiting] = {}
-        self._due: dict[int, _Waiting] = {}
+        self._waiting: dict[int, _QueuedOutput] = {}
+        self._due: dict[int, _QueuedOutput] = {}
         self._now = 0.0
         self.stream_bytes = 0
-        self.answer_bytes = 0
+        self.response_bytes = 0
         self.on_defect = on_defect
         self._on_overflow = on_overflow
 
@@ -92,42 +92,42 @@ class Outbox:
 
     def send(self, token: int, message: bytes) -> None:
         """Send a message, or queue it if the transport's buffer is full."""
-        if token in self._waiting or self.transport.send(token, message) is Sent.FULL:
-            self._keep(self._waiting_of(token, False, False), message, len(message))
+        if token in self._waiting or self.transport.send(token, message) is SendResult.FULL:
+            self._enqueue(self._waiting_of(token, False, False), message, len(message))
 
     def send_part(self, token: int, part: bytes) -> None:
         """Send the next part of the current message, or queue it if the transport's buffer is full."""
-        if token in self._waiting or self.transport.send_part(token, part) is Sent.FULL:
-            self._keep(self._waiting_of(token, True, False), part, len(part))
+        if token in self._waiting or self.transport.send_part(token, part) is SendResult.FULL:
+            self._enqueue(self._waiting_of(token, True, False), part, len(part))
 
     def send_later(self, token: int, job: Job, size: int) -> None:
         """Queue a job that produces messages. ``size`` is the job's memory usage."""
-        self._keep_job(token, self._waiting_of(token, False, False), job, size)
+        self._enqueue_job(token, self._waiting_of(token, False, False), job, size)
 
-    def answer_later(self, token: int, job: Job, size: int) -> None:
+    def respond_later(self, token: int, job: Job, size: int) -> None:
         """Queue a job that sends a unary response in parts and then finishes the call."""
-        self._keep_job(token, self._waiting_of(token, True, True), job, size)
+        self._enqueue_job(token, self._waiting_of(token, True, True), job, size)
 
-    def _waiting_of(self, token: int, are_parts: bool, is_answer: bool) -> _Waiting:
+    def _waiting_of(self, token: int, are_parts: bool, is_answer: bool) -> _QueuedOutput:
         waiting = self._waiting.get(token)
         if waiting is None:
-            waiting = _Waiting(self._now, are_parts=are_parts, is_answer=is_answer)
+            waiting = _QueuedOutput(self._now, are_parts=are_parts, is_response=is_answer)
             self._waiting[token] = waiting
         return waiting
 
-    def _keep_job(self, token: int, waiting: _Waiting, job: Job, size: int) -> None:
+    def _enqueue_job(self, token: int, waiting: _QueuedOutput, job: Job, size: int) -> None:
         if not waiting.items:
             self._due[token] = waiting
-        self._keep(waiting, job, size + _JOB_BYTES)
+        self._enqueue(waiting, job, size + _JOB_BYTES)
 
-    def _keep(self, waiting: _Waiting, item: bytes | Job, size: int) -> None:
+    def _enqueue(self, waiting: _QueuedOutput, item: bytes | Job, size: int) -> None:
         waiting.items.append((item, size))
         self._count(waiting, size)
 
-    def _count(self, waiting: _Waiting, size: int) -> None:
+    def _count(self, waiting: _QueuedOutput, size: int) -> None:
         waiting.size += size
-        if waiting.is_answer:
-            self.answer_bytes += size
+        if waiting.is_response:
+            self.response_bytes += size
         else:
             self.stream_bytes += size
 
@@ -150,9 +150,9 @@ class Outbox:
             if not isinstance(item, bytes):
                 self._due[token] = waiting
                 return False
-            if send(token, item) is Sent.FULL:
+            if send(token, item) is SendResult.FULL:
                 return False
-            waiting.moved_at = self._now
+            waiting.progress_at = self._now
             waiting.items.popleft()
             self._count(waiting, -size)
         del self._waiting[token]
@@ -174,7 +174,7 @@ class Outbox:
         self._now = now
         emptied: list[int] = []
         work = 0
-        while self._due and work < TURN_WORK_MAX:
+        while self._due and work < ITERATION_WORK_MAX:
             token = next(iter(self._due))
             try:
                 work += self._step(self._due.pop(token))
@@ -182,16 +182,16 @@ class Outbox:
                     emptied.append(token)
             except Exception as error:
                 self.on_defect(token, error)
-        if self.stream_bytes > self._stream_bytes_max or self.answer_bytes > ANSWER_BYTES_MAX:
+        if self.stream_bytes > self._stream_bytes_max or self.response_bytes > RESPONSE_BYTES_MAX:
             self._shed(now)
         return emptied
 
-    def _step(self, waiting: _Waiting) -> int:
+    def _step(self, waiting: _QueuedOutput) -> int:
         """Run one step of a call's first job, and return the cost of that step."""
         job, size = waiting.items[0]
         assert not isinstance(job, bytes)
         result = next(job, None)
-        waiting.moved_at = self._now
+        waiting.progress_at = self._now
         if result is None:
             waiting.items.popleft()
             self._count(waiting, -size)
@@ -206,13 +206,13 @@ class Outbox:
     def _shed(self, now: float) -> None:
         """Terminate calls, longest stalled first, until a quarter of the outbox's capacity is free."""
         is_over = self.stream_bytes > self._stream_bytes_max
-        for moved_at, token in sorted([(each.moved_at, t) for t, each in self._waiting.items()]):
+        for moved_at, token in sorted([(each.progress_at, t) for t, each in self._waiting.items()]):
             waiting = self._waiting.get(token)
             if waiting is None:
                 continue
-            if waiting.is_answer:
-                limit = ANSWER_BYTES_MAX
-                must_end = self.answer_bytes > limit and now - moved_at > STALL_SECONDS
+            if waiting.is_response:
+                limit = RESPONSE_BYTES_MAX
+                must_end = self.response_bytes > limit and now - moved_at > STALL_SECONDS
             else:
                 limit = self._stream_bytes_max
                 must_end = is_over and self.stream_bytes > limit * 3 // 4

@@ -21,7 +21,7 @@ from zetcd.messages.base import Message
 _PACKAGE: Final = "zetcdpb"
 _ROWS: Final = tuple([row for row in CALLS.values() if row.grpc_path.startswith(f"/{_PACKAGE}.")])
 #: etcd's message types, some of which (such as the header) are reused by zetcd's own calls.
-_OF_ETCD: Final = rpc_pb2.DESCRIPTOR.message_types_by_name
+_ETCD_TYPES: Final = rpc_pb2.DESCRIPTOR.message_types_by_name
 #: Maps Python scalar types to protobuf types. Any scalar not listed here is an integer.
 _SCALARS: Final[dict[object, int]] = {
     bool: FieldDescriptor.TYPE_BOOL,
@@ -35,7 +35,7 @@ def own_structs() -> list[type[Message]]:
     found = [kind for row in _ROWS for kind in (row.request, row.response)]
     for kind in found:  # The list grows during the loop, so nested structs are visited too.
         for hint in [each.hint for each in fields_of(kind)]:
-            if is_message(hint) and hint not in found and hint.__name__ not in _OF_ETCD:
+            if is_message(hint) and hint not in found and hint.__name__ not in _ETCD_TYPES:
                 found.append(hint)
     return found
 
@@ -45,7 +45,7 @@ def _text(number: int, text: str) -> bytes:
 
 
 def _type_name(number: int, kind: type[Message]) -> bytes:
-    package = rpc_pb2.DESCRIPTOR.package if kind.__name__ in _OF_ETCD else _PACKAGE
+    package = rpc_pb2.DESCRIPTOR.package if kind.__name__ in _ETCD_TYPES else _PACKAGE
     return _text(number, f".{package}.{kind.__name__}")
 
 

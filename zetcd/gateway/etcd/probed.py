@@ -5,42 +5,42 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from zetcd.gateway.etcd.debug import this_process, vars_answer
+from zetcd.gateway.etcd.debug import this_process, vars_response
 from zetcd.gateway.etcd.metrics import identity_metrics, zero_call_metrics
 from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.service import Service
+from zetcd.gateway.service import RequestPipeline
 from zetcd.gateway.transport.grpc import Method
-from zetcd.gateway.transport.http import HttpAnswer
+from zetcd.gateway.transport.http import HttpResponse
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest
-from zetcd.messages.node import Figure, FiguresRequest
+from zetcd.messages.node import MetricSample, MetricsRequest
 
 #: Timeout for fetching metrics from the supervisor.
 _METRICS_SECONDS: Final = 2.0
 
 
-class Probed:
+class ProbeTarget:
     """Provides `Endpoints` with information about this member."""
 
     def __init__(
         self,
         options: GatewayOptions,
-        service: Service,
+        service: RequestPipeline,
         replies: EtcdReplies,
         methods: Iterable[Method],
         *,
         clock: Callable[[], float],
-        ask: Callable[[FiguresRequest], None],
+        send_query: Callable[[MetricsRequest], None],
     ) -> None:
         self._options = options
         self._service = service
         self._replies = replies
         self._zero_samples = zero_call_metrics(methods)
-        self.standing = service.standing
+        self.serving_state = service.serving_state
         self._clock = clock
-        self._ask = ask
+        self._send_query = send_query
 
     @property
     def has_cluster_version(self) -> bool:
@@ -56,20 +56,20 @@ class Probed:
         """Return the active alarms."""
         return self._service.alarms()
 
-    def read(self, request_id: int, request: RangeRequest, asker: Recipient) -> None:
+    def read(self, request_id: int, request: RangeRequest, responder: Recipient) -> None:
         """Perform an internal read, which bypasses permission checks and is allowed even on a learner."""
         timeout = self._options.request_timeout_seconds
         now = self._clock()
-        pending = Pending(asker, request_id, request, started=now, deadline=now + timeout)
+        pending = Pending(responder, request_id, request, started=now, deadline=now + timeout)
         self._replies.open(pending)
-        self._service.submit_inside(pending)
+        self._service.submit_internal(pending)
 
-    def ask_metrics(self, request_id: int) -> float:
+    def request_metrics(self, request_id: int) -> float:
         """Request the node-wide metrics from the supervisor, and return the deadline for the response."""
-        self._ask(FiguresRequest(request_id))
+        self._send_query(MetricsRequest(request_id))
         return self._clock() + _METRICS_SECONDS
 
-    def own_metrics(self) -> tuple[Figure, ...]:
+    def own_metrics(self) -> tuple[MetricSample, ...]:
         """Return the member-wide metrics. Only one gateway per member reports them."""
         options = self._options
         identity = identity_metrics(
@@ -79,6 +79,6 @@ class Probed:
         )
         return (*identity, *self._zero_samples)
 
-    def variables(self, samples: Sequence[Figure]) -> HttpAnswer:
+    def variables(self, samples: Sequence[MetricSample]) -> HttpResponse:
         """Build the ``/debug/vars`` response."""
-        return vars_answer(this_process(), self._options.node_id, self._service.info, samples)
+        return vars_response(this_process(), self._options.node_id, self._service.info, samples)

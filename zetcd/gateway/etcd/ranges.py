@@ -1,9 +1,9 @@
 """Sends range responses, which may be too large to hold in the gateway's memory.
 
 gRPC messages are length-prefixed, so a range response cannot be sent until its size is known. Responses up to
-`KEPT_BYTES_MAX` are buffered and sent all at once. Larger ranges are read twice. The first pass only computes the size,
-and the second pass reads at the same revision and sends each part as it goes. As a result, a range of any size only
-needs enough memory for one part and one queue.
+`BUFFERED_BYTES_MAX` are buffered and sent all at once. Larger ranges are read twice. The first pass only computes the
+size, and the second pass reads at the same revision and sends each part as it goes. As a result, a range of any size
+only needs enough memory for one part and one queue.
 
 The revision may be compacted during the second pass. If that happens on a gRPC call, the message is padded to its
 declared length so that the client can read the error status that follows. HTTP sends the status before the body, so for
@@ -38,10 +38,10 @@ from zetcd.gateway.etcd.key_messages import kv_chunks, range_end
 from zetcd.gateway.etcd.large_responses import MESSAGE_BYTES_MAX, LargeResponses, too_large
 from zetcd.gateway.etcd.outbox import Job, Outbox
 from zetcd.gateway.etcd.replies import Recipient
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Credentials, Pending, TakesEncodedRanges
-from zetcd.gateway.traffic import Traffic
+from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http import HTTP_TOKENS
 from zetcd.messages.base import Message
@@ -55,9 +55,9 @@ from zetcd.messages.kv import (
 )
 
 #: Maximum size of a response that is buffered in memory. Larger ranges are read twice.
-KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
+BUFFERED_BYTES_MAX: Final = 4 * 1024 * 1024
 #: Maximum total size of all buffered responses. Once this is exceeded, smaller ranges are also read twice.
-ALL_KEPT_BYTES_MAX: Final = 16 * KEPT_BYTES_MAX
+TOTAL_BUFFERED_BYTES_MAX: Final = 16 * BUFFERED_BYTES_MAX
 #: Protobuf tag of the only field in RangeStreamResponse.
 _RANGE_RESPONSE_TAG: Final = b"\x0a"
 #: Tag and contents of the padding field. Its field number is unused in RangeResponse.
@@ -74,7 +74,7 @@ Resubmit = Callable[[int, Message, Recipient, Credentials], None]
 
 
 @dataclass(slots=True)
-class _Collected:
+class _CollectedParts:
     """The parts of a range response that have been collected so far."""
 
     size: int = 0
@@ -82,48 +82,51 @@ class _Collected:
     chunks: list[bytes] | None = field(default_factory=list)
 
 
-class RangeAsker(TakesEncodedRanges):
+class RangeResponder(TakesEncodedRanges):
     """Sends the responses to unary Range calls."""
 
     def __init__(
         self,
         transport: CallTransport,
         outbox: Outbox,
-        responses: Responses,
+        responses: ResponseEncoder,
         resubmit: Resubmit,
-        traffic: Traffic,
+        traffic: TrafficSampler,
     ) -> None:
         self._transport = transport
         self._outbox = outbox
         self._responses = responses
         self._resubmit = resubmit
         self._traffic = traffic
-        self._collected: dict[int, _Collected] = {}
-        self._kept_bytes = 0
+        self._collected: dict[int, _CollectedParts] = {}
+        self._buffered_bytes = 0
         #: Number of ranges that were read twice. Reported in the gateway's status.
         self.read_twice_count = 0
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
         """Buffer part of the response. If the response is too large to buffer, only record the part's size."""
-        collected = self._collected.setdefault(pending.request_id, _Collected())
+        collected = self._collected.setdefault(pending.request_id, _CollectedParts())
         encoded = b"".join(kv_chunks(part))
         collected.size += len(encoded)
         pending.parts_bytes = collected.size
         if collected.chunks is not None:
             collected.chunks.append(encoded)
-            self._kept_bytes += len(encoded)
-            if collected.size > KEPT_BYTES_MAX or self._kept_bytes > ALL_KEPT_BYTES_MAX:
-                self._kept_bytes -= collected.size
+            self._buffered_bytes += len(encoded)
+            if (
+                collected.size > BUFFERED_BYTES_MAX
+                or self._buffered_bytes > TOTAL_BUFFERED_BYTES_MAX
+            ):
+                self._buffered_bytes -= collected.size
                 collected.chunks = None
         return True
 
-    def _take_collected(self, token: int) -> _Collected | None:
+    def _take_collected(self, token: int) -> _CollectedParts | None:
         collected = self._collected.pop(token, None)
         if collected is not None and collected.chunks is not None:
-            self._kept_bytes -= collected.size
+            self._buffered_bytes -= collected.size
         return collected
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def on_response(self, pending: Pending, response: Message) -> None:
         """Send the buffered response. If the response was too large to buffer, start the second pass instead."""
         response = cast(RangeResponse, response)
         token = pending.request_id
@@ -131,14 +134,14 @@ class RangeAsker(TakesEncodedRanges):
         if collected is None:
             message = self._responses.range(response)
             self._traffic.sent(pending, len(message))
-            self._transport.answer(token, message)
+            self._transport.respond_unary(token, message)
             return
         header = self._responses.header(response.header)
         end = b"".join([*kv_chunks(response), range_end(response)])
         total = len(header) + collected.size + len(end)
         self._traffic.sent(pending, total)
         if collected.chunks is not None:
-            self._transport.answer(token, b"".join((header, *collected.chunks, end)))
+            self._transport.respond_unary(token, b"".join((header, *collected.chunks, end)))
             return
         if total > MESSAGE_BYTES_MAX:
             self._transport.finish(token, too_large(total))
@@ -150,8 +153,10 @@ class RangeAsker(TakesEncodedRanges):
             return
         request = cast(RangeRequest, pending.request)
         again = msgspec.structs.replace(request, revision=max(0, request.revision))
-        asker = WholeReading(self._transport, self._outbox, self._responses, send_parts)
-        self._resubmit(token, TxnRequest(success=(again,)), asker, pending.credentials)
+        responder = BufferedRangeResponder(
+            self._transport, self._outbox, self._responses, send_parts
+        )
+        self._resubmit(token, TxnRequest(success=(again,)), responder, pending.credentials)
 
     def _send_parts(self, pending: Pending, revision: Revision, header: bytes, total: int) -> None:
         """Send the response's length prefix, then read the range again at ``revision`` and send its keys."""
@@ -160,8 +165,8 @@ class RangeAsker(TakesEncodedRanges):
         self._outbox.send_part(token, header)
         revision = request.revision if request.revision > 0 else revision
         again = msgspec.structs.replace(request, revision=revision, serializable=True)
-        asker = SecondReading(self._outbox, total - len(header))
-        self._resubmit(token, again, asker, pending.credentials)
+        responder = SecondPassResponder(self._outbox, total - len(header))
+        self._resubmit(token, again, responder, pending.credentials)
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
         self._take_collected(pending.request_id)
@@ -172,7 +177,7 @@ class RangeAsker(TakesEncodedRanges):
         self._take_collected(token)
 
 
-class SecondReading(TakesEncodedRanges):
+class SecondPassResponder(TakesEncodedRanges):
     """The second pass over a large range. Sends the keys after the length prefix has gone out."""
 
     def __init__(self, outbox: Outbox, left: int) -> None:
@@ -191,7 +196,7 @@ class SecondReading(TakesEncodedRanges):
             self._outbox.send_part(token, encoded)
         return True
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def on_response(self, pending: Pending, response: Message) -> None:
         """Send the final part, or fail the call if the total size does not match the length prefix."""
         response = cast(RangeResponse, response)
         end = b"".join([*kv_chunks(response), range_end(response)])
@@ -207,7 +212,7 @@ class SecondReading(TakesEncodedRanges):
         # Do not pad the message after other errors. They mean that either the client is not reading or the member
         # cannot wait for the client.
         if token < HTTP_TOKENS and isinstance(error, (Compacted, PermissionDenied)):
-            self._outbox.answer_later(token, filler(self._left), 0)
+            self._outbox.respond_later(token, filler(self._left), 0)
         self._outbox.finish(token, status_of(error))
 
 
@@ -225,14 +230,14 @@ def filler(size: int) -> Job:
         yield _ZEROS[: left - offset]
 
 
-class WholeReading:
+class BufferedRangeResponder:
     """Reads a range as a single-operation transaction, so that nothing is sent until the response is complete."""
 
     def __init__(
         self,
         transport: CallTransport,
         outbox: Outbox,
-        responses: Responses,
+        responses: ResponseEncoder,
         send_parts: Callable[[], None],
     ) -> None:
         """Initialize the handler for one call.
@@ -247,7 +252,7 @@ class WholeReading:
         """Never called, because only range responses are split into parts."""
         raise AssertionError("unexpected partial response to a transaction")
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def on_response(self, pending: Pending, response: Message) -> None:
         """Send the range response, using the header from the enclosing transaction."""
         whole = cast(TxnResponse, response)
         only = msgspec.structs.replace(whole.responses[0], header=whole.header)
@@ -261,10 +266,10 @@ class WholeReading:
             self._transport.finish(pending.request_id, status_of(error))
 
 
-class RangeStreamAsker(TakesEncodedRanges):
+class RangeStreamResponder(TakesEncodedRanges):
     """Sends a RangeStream response in parts. Only the final part includes the header, ``more`` and ``count``."""
 
-    def __init__(self, outbox: Outbox, responses: Responses, traffic: Traffic) -> None:
+    def __init__(self, outbox: Outbox, responses: ResponseEncoder, traffic: TrafficSampler) -> None:
         self._traffic = traffic
         self._outbox = outbox
         self._responses = responses
@@ -276,7 +281,7 @@ class RangeStreamAsker(TakesEncodedRanges):
         self._send(pending, b"".join(kv_chunks(part)))
         return True
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def on_response(self, pending: Pending, response: Message) -> None:
         """Send the last part."""
         self._send(pending, self._responses.range(cast(RangeResponse, response)))
         self._outbox.finish(pending.request_id)

@@ -16,7 +16,7 @@ from google.protobuf.descriptor import Descriptor
 from google.protobuf.message import Message as ProtoMessage
 from google.protobuf.message_factory import GetMessageClass
 
-from zetcd.api.calls import CALLS, Row
+from zetcd.api.calls import CALLS, CallSpec
 from zetcd.api.fields import Field, fields_of, is_message
 from zetcd.errors import InvalidArgument, UnknownMethod
 from zetcd.gateway.etcd import requests
@@ -38,7 +38,7 @@ def reader(kind: type[P], translate: Callable[[P], Message]) -> Read:
     return lambda data: translate(parse(data))
 
 
-def _copied(kind: type[Message], message: ProtoMessage) -> Message:
+def _copy_fields(kind: type[Message], message: ProtoMessage) -> Message:
     """Copy a protobuf message into a zetcd struct. Fields with no protobuf counterpart keep their defaults."""
     values = {
         field.name: convert(getattr(message, name))
@@ -66,7 +66,7 @@ def _conversions(
 
 def _conversion(hint: object, name: str) -> Callable[..., object]:
     if is_message(hint):
-        return partial(_copied, hint)
+        return partial(_copy_fields, hint)
     if isinstance(hint, type) and issubclass(hint, IntEnum):
         return partial(requests.enum_member, {int(each): each for each in hint}, name)
     return cast(type, hint)
@@ -101,10 +101,10 @@ def _downgrade(message: pb.DowngradeRequest) -> Message:
     """Convert a Downgrade request, and raise etcd's error if the action is unknown."""
     if not 0 <= message.action < len(DowngradeAction):
         raise UnknownMethod
-    return _copied(DowngradeRequest, message)
+    return _copy_fields(DowngradeRequest, message)
 
 
-_BY_HAND: Final[Mapping[type[Message], Read]] = {
+_CUSTOM_READERS: Final[Mapping[type[Message], Read]] = {
     RangeRequest: requests.read_range,
     PutRequest: requests.read_put,
     DeleteRangeRequest: requests.read_delete_range,
@@ -117,9 +117,9 @@ _BY_HAND: Final[Mapping[type[Message], Read]] = {
 }
 
 
-def _reader_of(row: Row) -> Read:
+def _reader_of(row: CallSpec) -> Read:
     parsed = GetMessageClass(DESCRIPTORS[row.grpc_path].input_type)
-    return _BY_HAND.get(row.request) or reader(parsed, partial(_copied, row.request))
+    return _CUSTOM_READERS.get(row.request) or reader(parsed, partial(_copy_fields, row.request))
 
 
 #: Maps each gRPC method path to the parser for its request.

@@ -31,7 +31,7 @@ from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.etcd.statuses import status_of
-from zetcd.gateway.pending import Credentials, Pending, ProvenUser
+from zetcd.gateway.pending import AuthenticatedUser, Credentials, Pending
 from zetcd.gateway.watches.body import NO_EVENTS, WatchBody
 from zetcd.gateway.watches.session import Stream, WatchSession
 from zetcd.gateway.watches.watches import Watches
@@ -46,7 +46,7 @@ _decode_events: Final = decoder_of(tuple[Event, ...]).decode
 _RENEW_SHARE: Final = 1 / 3
 #: Delay before retrying a renewal that received no response.
 _RENEW_RETRY_SECONDS: Final = 1.0
-_RENEWALS_PER_TURN_MAX: Final = 1_000
+_RENEWALS_PER_ITERATION_MAX: Final = 1_000
 #: Maximum size of the TTL cache. If a lock is acquired immediately, its cache entry is never read or removed, so the
 #: cache needs a limit.
 _TTLS_MAX: Final = 50_000
@@ -104,7 +104,7 @@ class _Run:
     #: Id of the request that the recipe is waiting on.
     request_id: int = 0
     awaits: Await | None = None
-    waits: _Waits | None = None
+    waits: _RecipeWatchSession | None = None
     is_emitting: bool = False
     #: Whether the call has ended but the recipe is still waiting for the result of its last write.
     is_abandoned: bool = False
@@ -114,7 +114,7 @@ class _Run:
     renew_at: float = field(default=float("inf"))
 
 
-class _Waits(WatchSession):
+class _RecipeWatchSession(WatchSession):
     """A recipe's watch session. Each wait uses a new stream, so late responses to an earlier wait are ignored."""
 
     def __init__(self, recipes: Recipes, watches: Watches, run: _Run) -> None:
@@ -258,7 +258,7 @@ class Recipes:
             self._renew_at(run, 0.0)
         if isinstance(step, Await):
             run.awaits = step
-            run.waits = run.waits or _Waits(self, self._watches, run)
+            run.waits = run.waits or _RecipeWatchSession(self, self._watches, run)
             run.waits.begin(step.request)
         elif isinstance(step, Emit):
             self._outbox.send(run.token, step.message)
@@ -275,7 +275,7 @@ class Recipes:
         self._stop_watching(run)
         run.context.undo = None
         if message is not None and not self._outbox.is_full(run.token):
-            self._transport.answer(run.token, message)
+            self._transport.respond_unary(run.token, message)
         else:
             self._outbox.finish(run.token)
 
@@ -290,7 +290,7 @@ class Recipes:
         self._stop_watching(run)
         if run.context.undo is not None:
             # Use the already authenticated user, because the call's auth token may have expired.
-            credentials = ProvenUser(run.user) if run.user else run.credentials
+            credentials = AuthenticatedUser(run.user) if run.user else run.credentials
             self._submit(self._replies.inner_id(), run.context.undo, self, credentials)
             run.context.undo = None
 
@@ -301,7 +301,7 @@ class Recipes:
 
     # --- requests -----------------------------------------------------------------------------------
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def on_response(self, pending: Pending, response: Message) -> None:
         run = self._by_request.pop(pending.request_id, None)
         if run is not None:
             if pending.caller is not None:
@@ -332,7 +332,7 @@ class Recipes:
 
     def advance(self, now: float) -> None:
         """Renew the leases that are due."""
-        for _ in range(_RENEWALS_PER_TURN_MAX):
+        for _ in range(_RENEWALS_PER_ITERATION_MAX):
             if self.wake_at() > now:
                 return
             due_at, token = heappop(self._due)
@@ -344,7 +344,7 @@ class Recipes:
 
     def _renew_at(self, run: _Run, due_at: float) -> None:
         run.renew_at = due_at
-        if len(self._due) > 2 * len(self._runs) + _RENEWALS_PER_TURN_MAX:
+        if len(self._due) > 2 * len(self._runs) + _RENEWALS_PER_ITERATION_MAX:
             self._due = sorted([each for each in self._due if each[1] in self._runs])
         heappush(self._due, (due_at, run.token))
 
@@ -368,7 +368,7 @@ class _Renewals:
         ttl = self._ttls.pop(lease, 0)
         return now + (max(ttl * _RENEW_SHARE, 0.5) if ttl else _RENEW_RETRY_SECONDS)
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def on_response(self, pending: Pending, response: Message) -> None:
         response = cast(LeaseKeepAliveResponse, response)
         if len(self._ttls) >= _TTLS_MAX:
             self._ttls.clear()

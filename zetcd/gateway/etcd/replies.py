@@ -31,7 +31,7 @@ _decode_response: Final = UnionDecoder(UnaryResponse | SwitchResponse).decode
 class Recipient(Protocol):
     """Receives the response to a request. A request's recipient is stored in `Pending.owner`."""
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def on_response(self, pending: Pending, response: Message) -> None:
         """Handle a successful response."""
         ...
 
@@ -44,7 +44,7 @@ class Recipient(Protocol):
         ...
 
 
-def _same(request_id: int) -> int:
+def _identity(request_id: int) -> int:
     return request_id
 
 
@@ -61,8 +61,8 @@ class EtcdReplies:
         audit: Audit | None = None,
         failures: FailureLog | None = None,
         *,
-        call_of: Callable[[int], int] = _same,
-        connection_of: Callable[[int], int] = _same,
+        call_of: Callable[[int], int] = _identity,
+        connection_of: Callable[[int], int] = _identity,
     ) -> None:
         """Create an empty request table.
 
@@ -121,7 +121,7 @@ class EtcdReplies:
         """Return the open request with the given id, or None."""
         return self._open.get(request_id)
 
-    def answer(self, pending: Pending, response: Message) -> None:
+    def respond(self, pending: Pending, response: Message) -> None:
         """Complete the request with a response."""
         if not pending.is_open:
             return
@@ -130,14 +130,14 @@ class EtcdReplies:
         token = request_id if request_id >= 0 else self._call_of(request_id)
         try:
             if self._audit is not None:
-                self._audit.answered(pending, response)
-            cast(Recipient, pending.owner).answered(pending, response)
+                self._audit.succeeded(pending, response)
+            cast(Recipient, pending.owner).on_response(pending, response)
             if self.now - pending.started > self._slow.seconds_max and request_id >= 0:
-                self._slow.note(pending, self.now, response)
+                self._slow.record(pending, self.now, response)
         except Exception as error:
             self._outbox.on_defect(token, error)
 
-    def answer_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
+    def respond_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """Complete the request with a response that was encoded by another actor."""
         if not pending.is_open:
             return
@@ -147,9 +147,9 @@ class EtcdReplies:
             and type(pending.request) in (TxnRequest, DeleteRangeRequest)
         ):
             pending.parts_bytes = len(body)
-            self.answer(pending, large_response(body))
+            self.respond(pending, large_response(body))
         else:
-            self.answer(pending, _decode_response(body))
+            self.respond(pending, _decode_response(body))
 
     def connection_of(self, pending: Pending) -> int:
         """Return a number that identifies a request's connection, or 0 if it has none."""
@@ -157,23 +157,23 @@ class EtcdReplies:
 
     def unsent_bytes(self) -> int:
         """Return the total size of the large responses that have been built but not yet sent."""
-        return self._outbox.answer_bytes
+        return self._outbox.response_bytes
 
-    def can_take(self, pending: Pending, now: float) -> bool:
+    def can_accept_response(self, pending: Pending, now: float) -> bool:
         """Return whether the client can accept another, possibly large, response."""
         token, request = pending.request_id, pending.request
         is_small = type(request) is RangeRequest and not request.range_end
         if token < 0:
             return True
-        return self._transport.takes_answer(token, now, is_small=is_small) and (
+        return self._transport.can_accept_response(token, now, is_small=is_small) and (
             is_small or not self._outbox.is_full(token)
         )
 
-    def taken_bytes(self, pending: Pending) -> int:
+    def consumed_bytes(self, pending: Pending) -> int:
         """Return a counter that increases whenever the client reads response data, for this or any other request."""
-        return 0 if pending.request_id < 0 else self._transport.taken_bytes(pending.request_id)
+        return 0 if pending.request_id < 0 else self._transport.consumed_bytes(pending.request_id)
 
-    def answer_part(self, pending: Pending, part: RangeResponse) -> bool:
+    def respond_part(self, pending: Pending, part: RangeResponse) -> bool:
         """Send part of a response. Return False if the client's queue is full and the caller should retry later."""
         return not pending.is_open or cast(Recipient, pending.owner).part(pending, part)
 
@@ -190,7 +190,7 @@ class EtcdReplies:
                 self._audit.failed(pending, error)
             cast(Recipient, pending.owner).failed(pending, error)
             if self.now - pending.started > self._slow.seconds_max and pending.request_id >= 0:
-                self._slow.note(pending, self.now)
+                self._slow.record(pending, self.now)
         except Exception as defect:
             self._outbox.on_defect(token, defect)
 

@@ -64,7 +64,7 @@ def key_value(kv: KeyValue) -> kv_pb2.KeyValue:
     )
 
 
-class Responses:
+class ResponseEncoder:
     """Encodes a member's responses.
 
     Response types that are common or that differ from etcd's have dedicated methods. All others are encoded by

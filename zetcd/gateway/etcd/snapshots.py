@@ -7,7 +7,7 @@ from typing import Final, cast
 
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.recipes import Emit, RecipeContext, Steps
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 
 #: The size of one blob, as in etcd.
@@ -16,7 +16,9 @@ BLOB_BYTES: Final = 32 * 1024
 _DIGEST_BYTES: Final = 32
 
 
-def snapshot(_request: pb.SnapshotRequest, _responses: Responses, _context: RecipeContext) -> Steps:
+def snapshot(
+    _request: pb.SnapshotRequest, _responses: ResponseEncoder, _context: RecipeContext
+) -> Steps:
     """Stream the database as a series of blobs, followed by its SHA-256 digest."""
     offset, snapshot_id = 0, 0
     while True:

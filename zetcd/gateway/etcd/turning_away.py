@@ -27,7 +27,7 @@ _BALANCER_SECONDS: Final = 10.0
 _NOT_SENT: Final = GrpcStatus(Code.UNAVAILABLE, "there is no connection available")
 
 
-class TurningAway:
+class ClientRedirector:
     """Redirects gRPC and HTTP clients to other members."""
 
     def __init__(self, grpc: Transport, http: HttpTransport) -> None:
@@ -36,13 +36,13 @@ class TurningAway:
         #: The time at which the cluster last became a standby.
         self.demoted_at = float("-inf")
 
-    def leave(self, token: int, head: Head, now: float) -> None:
+    def drain_connection(self, token: int, head: Head, now: float) -> None:
         """Tell the client not to start any more calls on this call's connection."""
         if token >= HTTP_TOKENS:
-            self._http.send_away(token)
+            self._http.drain_connection(token)
         else:
             grace_seconds = _OWN_CLIENT_GRACE_SECONDS if is_own_client(head) else float("inf")
-            self._grpc.send_away(token, now, grace_seconds)
+            self._grpc.drain_connection(token, now, grace_seconds)
 
     def divert(self, token: int, head: Head, reason: str, now: float) -> bool:
         """Steer a client away from this member, which lags, and return whether its call was rejected.
@@ -56,13 +56,13 @@ class TurningAway:
         elif keeps_retrying(token, head):
             self.refuse(token, head, reason, now)
         else:
-            self.leave(token, head, now)
+            self.drain_connection(token, head, now)
             return False
         return True
 
     def refuse(self, token: int, head: Head, reason: str, now: float) -> None:
-        """Reject a call that has had no effect. `leave` is called first so that the retry goes to another member."""
-        self.leave(token, head, now)
+        """Reject a call that has had no effect. Drain the connection first, so the retry goes to another member."""
+        self.drain_connection(token, head, now)
         unhealthy = GrpcStatus(Unhealthy.code, Unhealthy.text, hint=reason)
         if token >= HTTP_TOKENS:
             self._http.refuse(token, unhealthy)
@@ -71,7 +71,7 @@ class TurningAway:
         elif _is_clientv3(head):
             self._grpc.finish(token, _NOT_SENT)
         else:
-            self._grpc.refuse_unread(token)
+            self._grpc.refuse_unprocessed(token)
 
     def to_primary(
         self, token: int, pending: Pending, fail: Callable[[], None], now: float
@@ -86,7 +86,7 @@ class TurningAway:
             return
         head = cast(Head, pending.credentials)
         if token >= HTTP_TOKENS:
-            self.leave(token, head, now)
+            self.drain_connection(token, head, now)
         elif (
             token == pending.request_id
             and _is_clientv3(head)
@@ -95,7 +95,7 @@ class TurningAway:
             self.refuse(token, head, "", now)
         fail()
         # If GOAWAY were sent first, the zetcd client would retry a read and never see the error.
-        self.leave(token, head, now)
+        self.drain_connection(token, head, now)
 
 
 def keeps_retrying(token: int, head: Head) -> bool:

@@ -22,10 +22,10 @@ from zetcd.gateway.etcd.ranges import can_stream
 from zetcd.gateway.etcd.readers import READERS, Read, reader
 from zetcd.gateway.etcd.recipes import RecipeContext, Steps
 from zetcd.gateway.etcd.replies import Recipient
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.traffic import Traffic
+from zetcd.gateway.traffic import TrafficSampler
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import HashKVRequest, StatusRequest
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse
@@ -34,14 +34,14 @@ P = TypeVar("P", bound=ProtoMessage)
 
 
 @dataclass(frozen=True, slots=True)
-class Unary:
+class UnaryMethod:
     """A gRPC method that is served by a single internal request."""
 
     read: Read
-    asker: Recipient
+    responder: Recipient
 
 
-class UnaryAsker:
+class UnaryResponder:
     """Responds to calls that have a single response message. The call token doubles as the request id."""
 
     def __init__(
@@ -49,7 +49,7 @@ class UnaryAsker:
         transport: CallTransport,
         encode: Callable[..., bytes],
         large: LargeResponses,
-        traffic: Traffic,
+        traffic: TrafficSampler,
     ) -> None:
         """Initialize the handler. ``encode`` is used for all responses except large ones."""
         self._large = large
@@ -57,14 +57,14 @@ class UnaryAsker:
         self._transport = transport
         self._encode = encode
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def on_response(self, pending: Pending, response: Message) -> None:
         if pending.parts_bytes:
             self._traffic.sent(pending, pending.parts_bytes)
             self._large.send(pending.request_id, response, pending.parts_bytes)
         else:
             message = self._encode(response)
             self._traffic.sent(pending, len(message))
-            self._transport.answer(pending.request_id, message)
+            self._transport.respond_unary(pending.request_id, message)
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
         """Never called, because only range responses are split into parts."""
@@ -94,35 +94,39 @@ def _hash_of_history(_message: pb.HashRequest) -> HashKVRequest:
 
 def unary_methods(
     transport: CallTransport,
-    responses: Responses,
+    responses: ResponseEncoder,
     ranges: Recipient,
     range_streams: Recipient,
     large: LargeResponses,
     *,
-    traffic: Traffic,
-) -> dict[str, Unary]:
+    traffic: TrafficSampler,
+) -> dict[str, UnaryMethod]:
     """Return the methods that map to a single request, keyed by path."""
-    usual = UnaryAsker(transport, responses.encode, large, traffic)
-    put = UnaryAsker(transport, responses.put, large, traffic)
-    hashes = UnaryAsker(transport, responses.hash, large, traffic)
-    return {path: Unary(read, usual) for path, read in READERS.items()} | {
-        "/etcdserverpb.KV/Range": Unary(requests.read_range, ranges),
-        "/etcdserverpb.KV/RangeStream": Unary(
+    usual = UnaryResponder(transport, responses.encode, large, traffic)
+    put = UnaryResponder(transport, responses.put, large, traffic)
+    hashes = UnaryResponder(transport, responses.hash, large, traffic)
+    return {path: UnaryMethod(read, usual) for path, read in READERS.items()} | {
+        "/etcdserverpb.KV/Range": UnaryMethod(requests.read_range, ranges),
+        "/etcdserverpb.KV/RangeStream": UnaryMethod(
             reader(pb.RangeRequest, _streamable_range), range_streams
         ),
-        "/etcdserverpb.KV/Put": Unary(requests.read_put, put),
-        "/etcdserverpb.Maintenance/Hash": Unary(reader(pb.HashRequest, _hash_of_history), hashes),
+        "/etcdserverpb.KV/Put": UnaryMethod(requests.read_put, put),
+        "/etcdserverpb.Maintenance/Hash": UnaryMethod(
+            reader(pb.HashRequest, _hash_of_history), hashes
+        ),
     }
 
 
 #: A function that parses a serialized request and returns the recipe that handles it.
-Starter = Callable[[bytes, Responses], Callable[[RecipeContext], Steps]]
+Starter = Callable[[bytes, ResponseEncoder], Callable[[RecipeContext], Steps]]
 
 
-def _starter(kind: type[P], recipe: Callable[[P, Responses, RecipeContext], Steps]) -> Starter:
+def _starter(
+    kind: type[P], recipe: Callable[[P, ResponseEncoder, RecipeContext], Steps]
+) -> Starter:
     parse = kind.FromString
 
-    def start(data: bytes, responses: Responses) -> Callable[[RecipeContext], Steps]:
+    def start(data: bytes, responses: ResponseEncoder) -> Callable[[RecipeContext], Steps]:
         request = parse(data)
         return lambda context: recipe(request, responses, context)
 
@@ -142,23 +146,23 @@ RECIPES: Final[Mapping[str, Starter]] = {
 }
 
 
-def _locking(request: v3lock_pb2.LockRequest) -> Message:
+def _lock_request(request: v3lock_pb2.LockRequest) -> Message:
     return PutRequest(request.name + b"/")
 
 
-def _unlocking(request: v3lock_pb2.UnlockRequest) -> Message:
+def _unlock_request(request: v3lock_pb2.UnlockRequest) -> Message:
     return DeleteRangeRequest(request.key)
 
 
-def _campaigning(request: v3election_pb2.CampaignRequest) -> Message:
+def _campaign_request(request: v3election_pb2.CampaignRequest) -> Message:
     return PutRequest(request.name + b"/", request.value)
 
 
-def _proclaiming(request: v3election_pb2.ProclaimRequest) -> Message:
+def _proclaim_request(request: v3election_pb2.ProclaimRequest) -> Message:
     return PutRequest(request.leader.key, request.value)
 
 
-def _resigning(request: v3election_pb2.ResignRequest) -> Message:
+def _resign_request(request: v3election_pb2.ResignRequest) -> Message:
     return DeleteRangeRequest(request.leader.key)
 
 
@@ -174,11 +178,11 @@ def _without_key(_data: bytes) -> Message:
 #: builds that request.
 COUNTED_AS: Final[Mapping[str, Callable[[bytes], Message]]] = {
     "/etcdserverpb.Maintenance/Snapshot": _without_key,
-    "/v3lockpb.Lock/Lock": reader(v3lock_pb2.LockRequest, _locking),
-    "/v3lockpb.Lock/Unlock": reader(v3lock_pb2.UnlockRequest, _unlocking),
-    "/v3electionpb.Election/Campaign": reader(v3election_pb2.CampaignRequest, _campaigning),
-    "/v3electionpb.Election/Proclaim": reader(v3election_pb2.ProclaimRequest, _proclaiming),
+    "/v3lockpb.Lock/Lock": reader(v3lock_pb2.LockRequest, _lock_request),
+    "/v3lockpb.Lock/Unlock": reader(v3lock_pb2.UnlockRequest, _unlock_request),
+    "/v3electionpb.Election/Campaign": reader(v3election_pb2.CampaignRequest, _campaign_request),
+    "/v3electionpb.Election/Proclaim": reader(v3election_pb2.ProclaimRequest, _proclaim_request),
     "/v3electionpb.Election/Leader": reader(v3election_pb2.LeaderRequest, _leader_request),
     "/v3electionpb.Election/Observe": reader(v3election_pb2.LeaderRequest, _leader_request),
-    "/v3electionpb.Election/Resign": reader(v3election_pb2.ResignRequest, _resigning),
+    "/v3electionpb.Election/Resign": reader(v3election_pb2.ResignRequest, _resign_request),
 }

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import Final
 
-from zetcd.gateway.batching import BULKY_REQUEST_BYTES, SMALL_REQUEST_BYTES
+from zetcd.gateway.batching import HUGE_REQUEST_BYTES, SMALL_REQUEST_BYTES
 from zetcd.gateway.transport.grpc import Call, Transport, connection_of
 from zetcd.gateway.transport.http import HTTP_TOKENS, HttpTransport
 
@@ -23,7 +23,7 @@ _FEW_CALLS: Final = 8
 #: Call size classes.
 SMALL: Final = 0
 LARGE: Final = 1
-BULKY: Final = 2
+HUGE: Final = 2
 
 #: One queue (a lane) of waiting calls per connection, in round-robin order. Each lane is keyed by call token.
 _Lanes = OrderedDict[int, OrderedDict[int, Call]]
@@ -39,7 +39,7 @@ class WaitingCalls:
         self._grpc = grpc
         self._http = http
         #: The per-connection queues for each size class. The size classes are stored in round-robin order.
-        self._classes: dict[int, _Lanes] = {each: OrderedDict() for each in (BULKY, LARGE, SMALL)}
+        self._classes: dict[int, _Lanes] = {each: OrderedDict() for each in (HUGE, LARGE, SMALL)}
         self.count = 0
 
     def must_wait(self, call: Call, *, has_room: bool, class_max: int) -> bool:
@@ -52,7 +52,7 @@ class WaitingCalls:
             return True
         if has_room and not self._classes[SMALL]:
             return False
-        return self._transport_of(call.token).calls_beside(call.token) > _FEW_CALLS
+        return self._transport_of(call.token).connection_call_count(call.token) > _FEW_CALLS
 
     def add(self, call: Call) -> bool:
         """Queue a call. Return False if the client has exceeded the transport's buffer limit."""
@@ -97,7 +97,7 @@ class WaitingCalls:
 def _class_of(call: Call) -> int:
     if len(call.message) <= SMALL_REQUEST_BYTES:
         return SMALL
-    return LARGE if len(call.message) <= BULKY_REQUEST_BYTES else BULKY
+    return LARGE if len(call.message) <= HUGE_REQUEST_BYTES else HUGE
 
 
 def _size_of(call: Call) -> int:

@@ -22,10 +22,10 @@ from zetcd.common.varint import varint
 from zetcd.errors import Code, NotSupportedForLearner, ZetcdError
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.key_messages import encoded_events
-from zetcd.gateway.etcd.outbox import TURN_WORK_MAX, Outbox
+from zetcd.gateway.etcd.outbox import ITERATION_WORK_MAX, Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.requests import watch_create_request
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import malformed, reason_text, status_of
 from zetcd.gateway.pending import Credentials
 from zetcd.gateway.reads.long_lists import LARGE_BYTES, slices_of
@@ -52,8 +52,8 @@ _CREDIT_BYTES: Final = WATCH_CREDIT_INITIAL[1]
 _GRANT_MESSAGES: Final = _CREDIT_MESSAGES // 4
 _GRANT_BYTES: Final = _CREDIT_BYTES // 4
 #: Maximum size of the encoded event cache. Oversized entries are not cached.
-_KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
-_KEPT_COUNT_MAX: Final = 1024
+_CACHE_BYTES_MAX: Final = 4 * 1024 * 1024
+_CACHE_ENTRIES_MAX: Final = 1024
 
 _EVENT_WORK: Final = 5
 
@@ -71,10 +71,10 @@ class WatchResponses:
     cached, keyed by their original bytes.
     """
 
-    def __init__(self, responses: Responses) -> None:
+    def __init__(self, responses: ResponseEncoder) -> None:
         self._responses = responses
-        self._kept: dict[bytes, bytes] = {}
-        self._kept_bytes = 0
+        self._cache: dict[bytes, bytes] = {}
+        self._cached_bytes = 0
         #: Approximate time spent encoding, in microseconds. The code that reads this counter is responsible for
         #: resetting it.
         self.work = 0
@@ -115,23 +115,23 @@ class WatchResponses:
         """Translate events into the protobuf ``events`` field, using the cache if possible."""
         if raw == _NO_EVENTS:
             return b""
-        encoded = self._kept.get(raw)
+        encoded = self._cache.get(raw)
         if encoded is None:
             events = _decode_events(raw)
             encoded = encoded_events(events)
             self.work += _EVENT_WORK * len(events) + len(raw) // 500
-            self._keep(raw, encoded)
+            self._add_to_cache(raw, encoded)
         return encoded
 
-    def _keep(self, raw: bytes, encoded: bytes) -> None:
+    def _add_to_cache(self, raw: bytes, encoded: bytes) -> None:
         size = len(raw) + len(encoded)
-        if size > _KEPT_BYTES_MAX // 4:
+        if size > _CACHE_BYTES_MAX // 4:
             return
-        if self._kept_bytes + size > _KEPT_BYTES_MAX or len(self._kept) >= _KEPT_COUNT_MAX:
-            self._kept.clear()
-            self._kept_bytes = 0
-        self._kept[raw] = encoded
-        self._kept_bytes += size
+        if self._cached_bytes + size > _CACHE_BYTES_MAX or len(self._cache) >= _CACHE_ENTRIES_MAX:
+            self._cache.clear()
+            self._cached_bytes = 0
+        self._cache[raw] = encoded
+        self._cached_bytes += size
 
 
 class _Call(WatchSession):
@@ -150,7 +150,7 @@ class _Call(WatchSession):
         self._used_messages = 0
         self._used_bytes = 0
 
-    def has_runs(self) -> bool:
+    def can_skip_read_index(self) -> bool:
         return True
 
     def decode(self, message: bytes) -> Request | None:
@@ -181,7 +181,7 @@ class _Call(WatchSession):
             # Do not let the header revision go backward when sending historical events. This is safe because etcd
             # clients resume from the revision of the last event.
             header = ResponseHeader(stream.revision, header.raft_term)
-        if len(encoded) < LARGE_BYTES and encoder.work < TURN_WORK_MAX:
+        if len(encoded) < LARGE_BYTES and encoder.work < ITERATION_WORK_MAX:
             outbox.send(self.call, encoder.encode(header, body))
         else:
             outbox.send_later(self.call, encoder.encode_in_steps(header, body), len(encoded))
@@ -236,7 +236,7 @@ class WatchCalls:
     """Tracks a gateway's open Watch calls by token."""
 
     def __init__(
-        self, watches: Watches, transport: CallTransport, outbox: Outbox, responses: Responses
+        self, watches: Watches, transport: CallTransport, outbox: Outbox, responses: ResponseEncoder
     ) -> None:
         self.watches = watches
         self.transport = transport

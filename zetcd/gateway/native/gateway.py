@@ -33,15 +33,15 @@ from zetcd.errors import (
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.fencing import INDEX_PING, new_secret, write_id_start
-from zetcd.gateway.gate import can_move, passes_writes
-from zetcd.gateway.gateway import Gateway
+from zetcd.gateway.gate import can_bypass_writes, can_redirect
+from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.native.lenient import LenientDecoder
 from zetcd.gateway.native.replies import NativeReplies, error_frame, goaway_frame
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.native.watch_frames import WatchFrames
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import Pending, begun_nothing
-from zetcd.gateway.traffic import Traffic
+from zetcd.gateway.pending import Pending, as_safe_to_retry
+from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import ToWatch
 from zetcd.messages.base import Message
@@ -63,7 +63,7 @@ from zetcd.messages.client import (
 )
 from zetcd.messages.codec import TAGS, decoder_of, encode
 from zetcd.messages.kv import RangeRequest
-from zetcd.messages.node import Figure, WatchDelivery
+from zetcd.messages.node import MetricSample, WatchDelivery
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 from zetcd.telemetry.metrics import sample
 
@@ -77,9 +77,9 @@ _LIVENESS_SHARE: Final = 0.25
 #: How often to retry sending frames to a client whose pipe is full.
 _OUTBOX_RETRY_SECONDS: Final = 0.005
 #: How long the server keeps trying to send GOAWAY to a client that is not reading.
-_FAREWELL_SECONDS: Final = 30.0
+_GOAWAY_SECONDS: Final = 30.0
 #: The maximum number of GOAWAY frames waiting to be sent.
-_FAREWELLS_MAX: Final = 1_024
+_GOAWAYS_MAX: Final = 1_024
 #: How long clients are told to wait before reconnecting when the member stops. Clients add their own jitter.
 RECONNECT_AFTER_STOP_MS: Final = 500
 #: How long a member that is shutting down must be idle before it sends GOAWAY. Clients older than 0.4.0 do not support
@@ -87,7 +87,7 @@ RECONNECT_AFTER_STOP_MS: Final = 500
 #: write's outcome.
 _QUIET_SECONDS: Final = 0.05
 #: How long a redirected session remains open so that its status calls can complete.
-_LEAVE_SECONDS: Final = 0.25
+_DRAIN_SECONDS: Final = 0.25
 #: Client names are truncated to this length.
 _CLIENT_CHARACTERS_MAX: Final = 100
 
@@ -120,14 +120,14 @@ class GatewayReady(NamedTuple):
     to_watch: list[ToWatch]
 
 
-class NativeGateway(Gateway):
+class NativeGateway(ProtocolGateway):
     """The core of a native gateway, which manages all of its client sessions."""
 
     def __init__(self, options: GatewayOptions, now: float) -> None:
         self._options = options
         self._sessions: dict[bytes, Session] = {}
         slow_requests = SlowRequests(options.slow_request_seconds)
-        traffic = Traffic(options.failures)
+        traffic = TrafficSampler(options.failures)
         self._replies = NativeReplies(
             self._sessions,
             self._applied_index,
@@ -138,14 +138,14 @@ class NativeGateway(Gateway):
         )
         super().__init__(options, self._replies, slow_requests, traffic)
         self.service.gate.send_to_primary = self._send_to_primary
-        self._watch = WatchFrames(self.watches, self._send_away)
+        self._watch = WatchFrames(self.watches, self._interrupt_session)
         self._session_ids: set[int] = set()
         #: Next retry time for each session whose pipe was full, keyed by routing id.
         self._blocked: dict[bytes, float] = {}
         #: GOAWAY frames that could not be sent because the pipe was full, each with its retry deadline.
-        self._farewells: dict[bytes, tuple[bytes, float]] = {}
+        self._pending_goaways: dict[bytes, tuple[bytes, float]] = {}
         #: Deadlines of the sessions that are about to be redirected to another member.
-        self._leaving: dict[bytes, float] = {}
+        self._draining_sessions: dict[bytes, float] = {}
         self._liveness_at = now
         #: The most recent time during shutdown at which a request was either rejected or still outstanding.
         self._busy_at = 0.0
@@ -178,22 +178,22 @@ class NativeGateway(Gateway):
         try:
             self._on_frame(routing_id, frame, now, owner)
         except Exception as error:
-            self._break(routing_id, self._options.defects.contain("a frame", error))
+            self._abort_session(routing_id, self._options.defects.contain("a frame", error))
 
     def _on_frame(
         self, routing_id: bytes, frame: bytes | None, now: float, owner: KeyOwner | None
     ) -> None:
         session = self._sessions.get(routing_id)
         if frame is None:
-            self._break(routing_id, BadFrame("a message must consist of exactly one frame"))
+            self._abort_session(routing_id, BadFrame("a message must consist of exactly one frame"))
             return
         try:
             header = unpack_header(frame)
         except ValueError as error:
-            self._break(routing_id, _header_error(frame, str(error)))
+            self._abort_session(routing_id, _header_error(frame, str(error)))
             return
         if session is None or header.type == FrameType.HELLO:
-            self._greet(routing_id, header, frame, now, owner)
+            self._on_first_frame(routing_id, header, frame, now, owner)
             return
         session.last_seen = now
         kind, request_id = header.type, header.request_id
@@ -213,7 +213,7 @@ class NativeGateway(Gateway):
             unknown = UnknownMessage(f"frame type {kind}")
             self._replies.send(session, error_frame(request_id, unknown))
 
-    def _greet(
+    def _on_first_frame(
         self,
         routing_id: bytes,
         header: FrameHeader,
@@ -224,16 +224,16 @@ class NativeGateway(Gateway):
         """Handle a client's first frame by opening a session or sending an error."""
         if header.type != FrameType.HELLO:
             # A client also gets this error if its session was closed while it was not reading.
-            self._break(routing_id, SessionExpired("a session must begin with HELLO"))
+            self._abort_session(routing_id, SessionExpired("a session must begin with HELLO"))
             return
         try:
             hello = _decode_hello(memoryview(frame)[HEADER_BYTES:])
             self._check_hello(routing_id, hello)
         except DECODE_FAILURES as error:
-            self._break(routing_id, BadFrame(f"HELLO: {error}"))
+            self._abort_session(routing_id, BadFrame(f"HELLO: {error}"))
             return
         except ZetcdError as error:
-            self._break(routing_id, error)
+            self._abort_session(routing_id, error)
             return
         self._drop(routing_id)
         client = hello.client[:_CLIENT_CHARACTERS_MAX]
@@ -243,7 +243,7 @@ class NativeGateway(Gateway):
             self._make_secret(session)
         self._sessions[routing_id] = session
         self._session_ids.add(session.session_id)
-        self._farewells.pop(routing_id, None)
+        self._pending_goaways.pop(routing_id, None)
         self._replies.send(
             session, pack_frame(FrameType.WELCOME, 0, encode(self._welcome(session, hello)))
         )
@@ -296,7 +296,7 @@ class NativeGateway(Gateway):
             session.highest_request_id = request_id
         if request_id == 0 or request_id in session.pending:
             # With this id, the client would not be able to tell which request the response belongs to.
-            self._break(
+            self._abort_session(
                 session.routing_id,
                 BadFrame(
                     f"request id {request_id} is invalid: it must be nonzero and not already in use"
@@ -324,14 +324,16 @@ class NativeGateway(Gateway):
         if header.deadline_ms:
             pending.client_deadline = now + header.deadline_ms / 1000
         self._replies.open(pending)
-        if self.is_aside and self._is_better_elsewhere(request):
-            self._turn_away(pending, now)
+        if self.is_aside and self._should_redirect(request):
+            self._redirect_client(pending, now)
             return
         if len(session.pending) > self._options.limits.session_requests_max or (
             self._replies.pending_count > self._options.limits.pending_requests_max
             # Sessions with a single request are exempt from this limit, because they are not the cause of the overload.
             and len(session.pending) > 1
-            and not (passes_writes(request) and self._has_reserve(self._replies.pending_count - 1))
+            and not (
+                can_bypass_writes(request) and self._has_reserve(self._replies.pending_count - 1)
+            )
         ):
             count = len(session.pending) - 1
             self._replies.fail(
@@ -342,7 +344,7 @@ class NativeGateway(Gateway):
             self.service.submit(pending)
         except ZetcdError as error:
             self._busy_at = now
-            self._replies.fail(pending, begun_nothing(error))
+            self._replies.fail(pending, as_safe_to_retry(error))
         except Exception as error:
             self._replies.fail(pending, self._options.defects.contain("a request", error))
 
@@ -356,7 +358,7 @@ class NativeGateway(Gateway):
         stream_id, body = header.request_id, memoryview(frame)[HEADER_BYTES:]
         if self.is_damaged:
             # Send GOAWAY so that the client resumes the watch. An ERR would cancel the watch permanently.
-            self._leave(session, session.last_seen)
+            self._drain_session(session, session.last_seen)
             return
         try:
             if header.type == _CREDIT:
@@ -382,7 +384,7 @@ class NativeGateway(Gateway):
 
     # --- closing sessions -------------------------------------------------------------------------
 
-    def _break(self, routing_id: bytes, error: ZetcdError) -> None:
+    def _abort_session(self, routing_id: bytes, error: ZetcdError) -> None:
         """Send an error to a client and close its session, if it has one."""
         self._drop(routing_id)
         self._replies.frames.append((routing_id, error_frame(0, error)))
@@ -398,7 +400,7 @@ class NativeGateway(Gateway):
         self._session_ids.discard(session.session_id)
         self._watch.session_closed(session)
         self._blocked.pop(routing_id, None)
-        self._leaving.pop(routing_id, None)
+        self._draining_sessions.pop(routing_id, None)
 
     def _dismiss(self, session: Session, reason: str, reconnect_after_ms: int = 0) -> None:
         """Close a session from the server side by sending GOAWAY."""
@@ -407,25 +409,25 @@ class NativeGateway(Gateway):
         frame = goaway_frame(session, reason, reconnect_after_ms)
         self._replies.frames.append((session.routing_id, frame))
 
-    def _send_away(self, session: Session, reason: str) -> None:
+    def _interrupt_session(self, session: Session, reason: str) -> None:
         """Close a session whose watches cannot continue. The client will resume them, possibly on another member."""
         self._dismiss(session, reason, RECONNECT_AFTER_STOP_MS)
 
     def send_failed(self, routing_id: bytes, frame: bytes, now: float, *, is_gone: bool) -> None:
         """Handle a frame that could not be sent because its client has disconnected or is not reading."""
         if is_gone:
-            self._farewells.pop(routing_id, None)
+            self._pending_goaways.pop(routing_id, None)
             self._drop(routing_id)
             return
         session = self._sessions.get(routing_id)
         if session is not None:
             self._blocked[routing_id] = now + _OUTBOX_RETRY_SECONDS
-            if not session.keep(frame):
+            if not session.enqueue(frame):
                 self._refusals["flood"] += 1
                 self._dismiss(session, "the client is not reading its responses")
-        elif frame[2] == _GOAWAY and len(self._farewells) < _FAREWELLS_MAX:
-            _, until = self._farewells.get(routing_id, (b"", now + _FAREWELL_SECONDS))
-            self._farewells[routing_id] = (frame, until)
+        elif frame[2] == _GOAWAY and len(self._pending_goaways) < _GOAWAYS_MAX:
+            _, until = self._pending_goaways.get(routing_id, (b"", now + _GOAWAY_SECONDS))
+            self._pending_goaways[routing_id] = (frame, until)
 
     def set_address(self, routing_id: bytes, address: str) -> None:
         """Record the client address of a new session."""
@@ -435,10 +437,10 @@ class NativeGateway(Gateway):
 
     def connection_closed(self, routing_id: bytes) -> None:
         """Drop a session when its connection closes, because a new connection could claim the same routing id."""
-        self._farewells.pop(routing_id, None)
+        self._pending_goaways.pop(routing_id, None)
         self._drop(routing_id)
 
-    def withdraw_keys(self, keys: set[bytes]) -> None:
+    def revoke_keys(self, keys: set[bytes]) -> None:
         """Close the sessions of all clients that use one of these public keys."""
         for session in list(self._sessions.values()):
             if session.owner is not None and session.owner.public in keys:
@@ -455,9 +457,9 @@ class NativeGateway(Gateway):
             had_fences = self.service.has_fences
             self.service.step(message, now)
             if had_fences and not self.service.has_fences:
-                self._withdraw_fence()
+                self._disable_fencing()
 
-    def _withdraw_fence(self) -> None:
+    def _disable_fencing(self) -> None:
         """Close the sessions that use fencing. The next WELCOME tells their clients that fencing is unavailable."""
         for session in [each for each in self._sessions.values() if each.fence_secret]:
             self._dismiss(
@@ -481,7 +483,7 @@ class NativeGateway(Gateway):
             return False
         return not self._sessions or self._replies.now >= self._busy_at + _QUIET_SECONDS
 
-    def say_goodbye(self) -> None:
+    def close_clients(self) -> None:
         """Close all sessions because the member is stopping."""
         for session in list(self._sessions.values()):
             if self.service.is_draining:
@@ -491,43 +493,47 @@ class NativeGateway(Gateway):
     def _step_aside(self, now: float) -> None:
         self._replies.now = now
         for session in self._watch.sessions():
-            self._leave(session, now)
+            self._drain_session(session, now)
         for pending in list(self._replies.waiting()):
-            if can_move(pending) and self._is_better_elsewhere(pending.request):
-                self._turn_away(pending, now)
+            if can_redirect(pending) and self._should_redirect(pending.request):
+                self._redirect_client(pending, now)
 
     def _move_watches(self, session: WatchSession) -> None:
-        self._leave(cast(Session, session.credentials), self._replies.now)
+        self._drain_session(cast(Session, session.credentials), self._replies.now)
 
-    def _turn_away(self, pending: Pending, now: float) -> None:
+    def _redirect_client(self, pending: Pending, now: float) -> None:
         """Reject a request with an error that is safe to retry. A client that has another endpoint then moves there."""
-        self._replies.fail(pending, Unhealthy(self.service.standing.why_aside()))
+        self._replies.fail(pending, Unhealthy(self.service.serving_state.step_aside_reason()))
         if self.is_damaged:
-            self._leave(cast(Session, pending.owner), now)
+            self._drain_session(cast(Session, pending.owner), now)
 
     def _send_to_primary(self, pending: Pending, refusal: ZetcdError) -> None:
         self._replies.fail(pending, refusal)
-        self._leave(cast(Session, pending.owner), self._replies.now)
+        self._drain_session(cast(Session, pending.owner), self._replies.now)
 
-    def _leave(self, session: Session, now: float) -> None:
+    def _drain_session(self, session: Session, now: float) -> None:
         # Proposed writes can still succeed at a member that only lags, so their session stays until they end.
         is_lagging = self.is_aside and not self.is_damaged
-        until = now + (self._options.request_timeout_seconds if is_lagging else _LEAVE_SECONDS)
-        self._leaving[session.routing_id] = min(until, self._leaving.get(session.routing_id, until))
+        until = now + (self._options.request_timeout_seconds if is_lagging else _DRAIN_SECONDS)
+        self._draining_sessions[session.routing_id] = min(
+            until, self._draining_sessions.get(session.routing_id, until)
+        )
 
-    def _end_leaving(self, now: float) -> None:
+    def _close_drained_sessions(self, now: float) -> None:
         if not self.is_aside and self.service.gate.is_primary:
             # The member has caught up, so the sessions that were waiting for their writes can stay.
-            self._leaving = {
-                key: at for key, at in self._leaving.items() if at <= now + _LEAVE_SECONDS
+            self._draining_sessions = {
+                key: at for key, at in self._draining_sessions.items() if at <= now + _DRAIN_SECONDS
             }
-        reason = self.service.standing.why_aside() or "this member cannot serve the session"
-        for routing_id, until in list(self._leaving.items()):
+        reason = (
+            self.service.serving_state.step_aside_reason() or "this member cannot serve the session"
+        )
+        for routing_id, until in list(self._draining_sessions.items()):
             session = self._sessions[routing_id]
             if now >= until or not session.pending:
                 if self.is_aside:
                     self._watch.send_positions(session, self._replies.frames)
-                self._send_away(session, reason)
+                self._interrupt_session(session, reason)
 
     # --- once per event loop iteration ------------------------------------------------------------
 
@@ -544,8 +550,8 @@ class NativeGateway(Gateway):
         self.watches.advance(now)
         service.advance(now)
         self._watch.take(self._replies.frames)
-        if self._leaving:
-            self._end_leaving(now)
+        if self._draining_sessions:
+            self._close_drained_sessions(now)
         frames = self._replies.take()
         if self._blocked:
             frames = self._with_outboxes(frames, now)
@@ -567,7 +573,7 @@ class NativeGateway(Gateway):
         for routing_id, frame in frames:
             if routing_id not in self._blocked:
                 merged.append((routing_id, frame))
-            elif not self._sessions[routing_id].keep(frame):
+            elif not self._sessions[routing_id].enqueue(frame):
                 overflowed[routing_id] = self._sessions[routing_id]
         for session in overflowed.values():
             self._refusals["flood"] += 1
@@ -594,7 +600,7 @@ class NativeGateway(Gateway):
                 self._replies.send(session, pack_frame(_PING, 0))
         for session in dead:
             self._dismiss(session, f"nothing was received from the client for {dead_after:g} s")
-        farewells, self._farewells = self._farewells, {}
+        farewells, self._pending_goaways = self._pending_goaways, {}
         for routing_id, (frame, until) in farewells.items():
             if now < until:
                 self._replies.frames.append((routing_id, frame))
@@ -605,11 +611,11 @@ class NativeGateway(Gateway):
         wake_at = min(self._liveness_at, due_at, self.service.wake_at())
         if self._blocked:
             wake_at = min(wake_at, *self._blocked.values())
-        if self._leaving:
-            wake_at = min(wake_at, *self._leaving.values())
+        if self._draining_sessions:
+            wake_at = min(wake_at, *self._draining_sessions.values())
         return wake_at
 
-    def metrics(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[MetricSample, ...]:
         sessions = sample("zetcd_gateway_connections", len(self._sessions), "native")
         return (*self.service.metrics(), sessions)
 

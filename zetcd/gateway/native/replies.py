@@ -19,7 +19,7 @@ from zetcd.gateway.fencing import INDEX_PING
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.reads.long_lists import LARGE_BYTES, chunks_of, large_response
-from zetcd.gateway.traffic import Traffic
+from zetcd.gateway.traffic import TrafficSampler
 from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameType, GoAway, UnaryResponse, pack_frame
@@ -45,7 +45,7 @@ _PING: Final = int(FrameType.PING)
 _GOAWAY: Final = int(FrameType.GOAWAY)
 #: Number of bytes to copy into a large frame per event loop iteration. Responses smaller than this are sent
 #: immediately.
-TURN_BYTES_MAX: Final = 4 * 1024 * 1024
+ITERATION_BYTES_MAX: Final = 4 * 1024 * 1024
 
 
 class LargeFrames:
@@ -68,14 +68,14 @@ class LargeFrames:
     def step(self) -> tuple[Session, bytes] | None:
         """Copy the next part of the oldest frame. Return the frame if it is complete and its session is still open."""
         session, chunks = self._waiting[0]
-        room = TURN_BYTES_MAX
-        while chunks and (room > 0 or not session.is_open):
+        capacity = ITERATION_BYTES_MAX
+        while chunks and (capacity > 0 or not session.is_open):
             chunk = chunks.popleft()
             if session.is_open:
-                if len(chunk) > room:
-                    chunks.appendleft(chunk[room:])
-                    chunk = chunk[:room]
-                room -= self._frame.write(chunk)
+                if len(chunk) > capacity:
+                    chunks.appendleft(chunk[capacity:])
+                    chunk = chunk[:capacity]
+                capacity -= self._frame.write(chunk)
             self.left_bytes -= len(chunk)
         if chunks:
             return None
@@ -113,7 +113,7 @@ class NativeReplies:
         audit: Audit | None = None,
         failures: FailureLog | None = None,
         *,
-        traffic: Traffic,
+        traffic: TrafficSampler,
     ) -> None:
         """Initialize with no queued frames. ``sessions`` is the gateway's session table, keyed by routing id."""
         self._sessions = sessions
@@ -152,19 +152,19 @@ class NativeReplies:
         self.pending_count -= 1
         return session.routing_id
 
-    def answer(self, pending: Pending, response: Message) -> None:
+    def respond(self, pending: Pending, response: Message) -> None:
         """Complete the request with a response. A successful login also sets the session's user."""
         if type(response) is AuthenticateResponse:
             cast(Session, pending.owner).token = response.token
         if not pending.is_open:
             return
-        if pending.parts_bytes > TURN_BYTES_MAX and type(response) is not RangeResponse:
+        if pending.parts_bytes > ITERATION_BYTES_MAX and type(response) is not RangeResponse:
             self._send_later(pending, chunks_of(response))
         else:
             self._send(pending, encode(response))
-        self._note(pending, response)
+        self._record(pending, response)
 
-    def answer_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
+    def respond_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """Complete the request with an already encoded response."""
         if not pending.is_open:
             return
@@ -174,14 +174,14 @@ class NativeReplies:
             return
         if len(body) >= LARGE_BYTES and type(pending.request) in (TxnRequest, DeleteRangeRequest):
             pending.parts_bytes = len(body)
-            self._note(pending, large_response(body))
+            self._record(pending, large_response(body))
         elif is_slow:
-            self._note(pending, _decode_response(body))
+            self._record(pending, _decode_response(body))
         elif self._audit is not None:
-            self._audit.answered_encoded(pending, body)
+            self._audit.succeeded_encoded(pending, body)
 
     def _send(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
-        if len(body) > TURN_BYTES_MAX:
+        if len(body) > ITERATION_BYTES_MAX:
             self._send_later(pending, [memoryview(body)])
             return
         routing_id = self._close(pending)
@@ -201,12 +201,12 @@ class NativeReplies:
         header = memoryview(pack_frame(_RES, pending.request_id))
         self._large.add(cast(Session, pending.owner), [header, *chunks])
 
-    def _note(self, pending: Pending, response: Message) -> None:
+    def _record(self, pending: Pending, response: Message) -> None:
         """Record a request in the audit log and, if it was slow, in the slow request log."""
         if self._audit is not None:
-            self._audit.answered(pending, response)
+            self._audit.succeeded(pending, response)
         if self.now - pending.started > self._slow.seconds_max:
-            self._slow.note(pending, self.now, response)
+            self._slow.record(pending, self.now, response)
 
     def connection_of(self, pending: Pending) -> int:
         """Return the id of the request's session."""
@@ -216,21 +216,21 @@ class NativeReplies:
         """Return the number of bytes still to be copied into large frames."""
         return self._large.left_bytes
 
-    def can_take(self, pending: Pending, now: float = 0.0) -> bool:
+    def can_accept_response(self, pending: Pending, now: float = 0.0) -> bool:
         """Return whether the client can accept another, possibly large, response."""
         session = cast(Session, pending.owner)
         unread = session.stream_bytes_sent - session.stream_bytes_confirmed
         return unread < STREAM_WINDOW_BYTES and not session.outbox
 
-    def taken_bytes(self, pending: Pending) -> int:
+    def consumed_bytes(self, pending: Pending) -> int:
         """Return a counter that increases whenever the client reads response data, for this or any other request."""
         return cast(Session, pending.owner).stream_bytes_confirmed
 
-    def answer_part(self, pending: Pending, part: RangeResponse) -> bool:
+    def respond_part(self, pending: Pending, part: RangeResponse) -> bool:
         """Send part of a response. Return False if the client's queue is full and the caller should retry later."""
         if not pending.is_open:
             return True
-        if not self.can_take(pending):
+        if not self.can_accept_response(pending):
             return False
         session = cast(Session, pending.owner)
         frame = pack_frame(_PARTIAL, pending.request_id, encode(part))
@@ -261,7 +261,7 @@ class NativeReplies:
             if self._audit is not None:
                 self._audit.failed(pending, error)
             if self.now - pending.started > self._slow.seconds_max:
-                self._slow.note(pending, self.now)
+                self._slow.record(pending, self.now)
 
     def fail_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """Fail the request with an encoded `ErrorBody`."""
@@ -277,7 +277,7 @@ class NativeReplies:
             if self._audit is not None:
                 self._audit.failed_encoded(pending, body)
             if self.now - pending.started > self._slow.seconds_max:
-                self._slow.note(pending, self.now)
+                self._slow.record(pending, self.now)
 
     def waiting(self) -> Iterator[Pending]:
         """Yield every open request."""

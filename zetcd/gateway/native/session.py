@@ -87,7 +87,7 @@ class Session:
         """The user who owns the connection's key, or "" if there is none. Equivalent to a certificate's common name."""
         return "" if self.owner is None else self.owner.name
 
-    def keep(self, frame: bytes) -> bool:
+    def enqueue(self, frame: bytes) -> bool:
         """Queue a frame until the client is ready to receive it. Return False if the queue is full."""
         if self.outbox and (
             len(self.outbox) >= OUTBOX_FRAMES_MAX or self.outbox_bytes >= OUTBOX_BYTES_MAX

@@ -25,8 +25,8 @@ from zetcd.messages.watch import WatchCloseRequest, WatchCreateRequest, WatchCre
 _WATCH: Final = int(FrameType.WATCH)
 #: Maximum number of frames and bytes sent to a client per event loop iteration. Even if the pipe is full, a batch of
 #: this size fits in the session's outbox along with other responses.
-_TURN_FRAMES_MAX: Final = OUTBOX_FRAMES_MAX // 2
-_TURN_BYTES_MAX: Final = OUTBOX_BYTES_MAX // 4
+_ITERATION_FRAMES_MAX: Final = OUTBOX_FRAMES_MAX // 2
+_ITERATION_BYTES_MAX: Final = OUTBOX_BYTES_MAX // 4
 #: Maximum total size of queued frames across all clients. When this is exceeded, the session with the largest backlog
 #: is closed.
 FRAME_BYTES_MAX: Final = 2 * WAITING_BYTES_MAX
@@ -50,7 +50,7 @@ class _Client(WatchSession):
 
     def send(self, stream: Stream, body: WatchBody, encoded: bytes) -> None:
         """Wrap the encoded response in a frame, and queue it."""
-        self._owner.keep(self, pack_frame(_WATCH, stream.stream_id, encoded))
+        self._owner.enqueue(self, pack_frame(_WATCH, stream.stream_id, encoded))
 
     def backlog_bytes(self) -> int:
         """Return the size of the responses queued for the client."""
@@ -102,7 +102,7 @@ class WatchFrames:
         if client is not None:
             self._watches.send_positions(client)
             if client.frames:
-                self._take_of(client, frames)
+                self._take_client_frames(client, frames)
 
     def session_closed(self, session: Session) -> None:
         """Remove the session's streams from both the gateway and the watch actor."""
@@ -147,7 +147,7 @@ class WatchFrames:
         stream = client.streams.get(stream_id)
         if stream is not None:
             self._watches.close_stream(stream)
-        self.keep(client, error_frame(stream_id, error))
+        self.enqueue(client, error_frame(stream_id, error))
 
     def end_leaderless(self) -> None:
         """Close all streams that require a leader."""
@@ -157,7 +157,7 @@ class WatchFrames:
 
     # --- watch → client ---------------------------------------------------------------------------
 
-    def keep(self, client: _Client, frame: bytes) -> None:
+    def enqueue(self, client: _Client, frame: bytes) -> None:
         """Queue a frame to be sent by a later call to `take`."""
         size = len(frame) + _FRAME_OVERHEAD_BYTES
         client.frames.append(frame)
@@ -171,7 +171,7 @@ class WatchFrames:
             return
         for client in list(self._sending):
             if not client.session.outbox:
-                self._take_of(client, frames)
+                self._take_client_frames(client, frames)
         while self.waiting_bytes > FRAME_BYTES_MAX:
             slowest = max(self._sending, key=lambda each: each.frame_bytes)
             error = ClientTooSlow(
@@ -180,13 +180,13 @@ class WatchFrames:
             self._watches.refusals["slow-clients"] += 1
             slowest.fail(error)
 
-    def _take_of(self, client: _Client, frames: list[tuple[bytes, bytes]]) -> None:
+    def _take_client_frames(self, client: _Client, frames: list[tuple[bytes, bytes]]) -> None:
         waiting, routing_id, size = client.frames, client.session.routing_id, 0
-        for _ in range(min(len(waiting), _TURN_FRAMES_MAX)):
+        for _ in range(min(len(waiting), _ITERATION_FRAMES_MAX)):
             frame = waiting.popleft()
             frames.append((routing_id, frame))
             size += len(frame) + _FRAME_OVERHEAD_BYTES
-            if size >= _TURN_BYTES_MAX:
+            if size >= _ITERATION_BYTES_MAX:
                 break
         client.frame_bytes -= size
         self.waiting_bytes -= size

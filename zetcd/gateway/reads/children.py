@@ -10,10 +10,10 @@ from typing import Final
 from zetcd.core.mvcc.budget import Meter
 from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX, TO_END
 from zetcd.core.mvcc.key_scan import KeyScan
-from zetcd.core.mvcc.reading import SCANNED_KEYS_PER_WORK, Reading
+from zetcd.core.mvcc.reading import SCANNED_KEYS_PER_WORK, ReadContext
 from zetcd.core.watch.interval import prefix_end
 from zetcd.gateway.reads.pages import COUNT_MAX, PAGE_WORK_MAX, STEP_WORK, Page, Readable
-from zetcd.gateway.reads.turn import Slice, Slices, Turn
+from zetcd.gateway.reads.turn import ReadIteration, Slice, Slices
 from zetcd.messages.browse import Child, ChildrenRequest, ChildrenResponse
 
 #: Number of bytes that each child adds to the page size, in addition to its key.
@@ -36,16 +36,18 @@ def prefix_of(key: bytes, parent: bytes, separator: bytes) -> bytes:
     return b"" if found < 0 else key[: found + len(separator)]
 
 
-def list_children(turn: Turn, request: ChildrenRequest, meter: Meter, readable: Readable) -> Slices:
+def list_children(
+    iteration: ReadIteration, request: ChildrenRequest, meter: Meter, readable: Readable
+) -> Slices:
     """List one page of a prefix's children. All steps read the same revision."""
-    header = turn.header()
-    reading = Reading(turn.memory_bytes_max)
+    header = iteration.header()
+    reading = ReadContext(iteration.memory_bytes_max)
     reading.revision = request.revision or header.revision
     listing = _Listing(request, Page(request.limit, meter), readable, reading)
     work = 0
     while True:
-        turn.view.resolve_revision(reading.revision)
-        reading.view, reading.work = turn.view, 0
+        iteration.view.resolve_revision(reading.revision)
+        reading.view, reading.work = iteration.view, 0
         while not listing.is_done and reading.work < STEP_WORK:
             listing.advance(may_stop=work + reading.work >= PAGE_WORK_MAX)
         if listing.is_done:
@@ -60,7 +62,7 @@ class _Listing:
     """Builds one page of a prefix's children."""
 
     def __init__(
-        self, request: ChildrenRequest, page: Page, readable: Readable, reading: Reading
+        self, request: ChildrenRequest, page: Page, readable: Readable, reading: ReadContext
     ) -> None:
         self._request = request
         self._page = page
@@ -93,7 +95,7 @@ class _Listing:
         if scan.is_done:
             self._seek(self._high, is_end=self._high == TO_END)
             return
-        if may_stop and (place := self._place(scan)) > self._first:
+        if may_stop and (place := self._position(scan)) > self._first:
             self._stop(place)
             return
         found = scan.take(COUNT_MAX + 1)
@@ -103,7 +105,7 @@ class _Listing:
             if self._scan is not scan:
                 return
 
-    def _place(self, scan: KeyScan) -> bytes:
+    def _position(self, scan: KeyScan) -> bytes:
         """Return the key from which a new scan could resume, or b"" if there is currently no such key."""
         place = scan.next_index_key
         if place is None:

@@ -61,7 +61,7 @@ class Page:
         """
         if self._items and (self._items >= self._items_max or size > self.bytes_left):
             return False
-        self._meter.answer(size)
+        self._meter.charge_response(size)
         self._items += 1
         return True
 
@@ -69,7 +69,7 @@ class Page:
         """Count one scanned key against the caller's budget. Return False if the budget is used up."""
         if 0 < self._meter.budget.keys <= self._meter.keys:
             return False
-        self._meter.visit(1)
+        self._meter.charge_keys(1)
         return True
 
 

@@ -25,16 +25,16 @@ _FILL_MAX: Final = 0.9
 _MIB: Final = 1024 * 1024
 
 
-class DowngradeRoom:
+class DowngradeSpaceCheck:
     """Scans the key history incrementally to check whether the decompressed store would fit within its quota."""
 
-    def __init__(self, quota_bytes: int, conclude: Callable[[NotCapable | None], None]) -> None:
-        """Set up the check. ``conclude`` is called with an error, or with None if the store will fit.
+    def __init__(self, quota_bytes: int, on_done: Callable[[NotCapable | None], None]) -> None:
+        """Set up the check. ``on_done`` is called with an error, or with None if the store will fit.
 
         A quota of 0 or less means no limit.
         """
         self._quota_bytes = quota_bytes
-        self._conclude = conclude
+        self._on_done = on_done
         self._next_key = b"\0"
         self._growth_bytes = 0
 
@@ -44,7 +44,7 @@ class DowngradeRoom:
             with backend.read() as transaction:
                 if has_checksums(transaction) and self._read_more(transaction):
                     return False
-        self._conclude(self._refusal(backend.size().used_bytes) if self._growth_bytes else None)
+        self._on_done(self._refusal(backend.size().used_bytes) if self._growth_bytes else None)
         return True
 
     def _read_more(self, transaction: ReadTransaction) -> bool:

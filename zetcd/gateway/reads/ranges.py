@@ -20,7 +20,7 @@ from zetcd.core.mvcc.reading import BYTES_PER_WORK
 from zetcd.errors import Compacted, FutureRev
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.reads.long_lists import LongList, ResponseSize
-from zetcd.gateway.reads.turn import Slice, Slices, Turn
+from zetcd.gateway.reads.turn import ReadIteration, Slice, Slices
 from zetcd.messages.kv import (
     Compare,
     CompareTarget,
@@ -59,15 +59,19 @@ class _Chunks:
     """Reads a range in chunks, counting each chunk against the request's budget."""
 
     def __init__(
-        self, turn: Turn, request: RangeRequest, meter: Meter, encoded: EncodedKeys | None = None
+        self,
+        context: ReadIteration,
+        request: RangeRequest,
+        meter: Meter,
+        encoded: EncodedKeys | None = None,
     ) -> None:
-        self._turn = turn
+        self._context = context
         self._meter = meter
         self.cursor = RangeCursor(
             request,
-            turn.list_counts,
-            turn.recent,
-            sort_bytes_max=turn.memory_bytes_max,
+            context.list_counts,
+            context.recent,
+            sort_bytes_max=context.memory_bytes_max,
             encoded=encoded,
         )
         self._keys_max = request.limit if 0 < request.limit <= _PAGE_KEYS_MAX else _CHUNK_KEYS_FIRST
@@ -75,33 +79,36 @@ class _Chunks:
 
     def take(self, bytes_max: int) -> tuple[RangeChunk, int]:
         """Return the next chunk and its size in bytes."""
-        turn, cursor = self._turn, self.cursor
-        chunk = cursor.next_chunk(turn.view, keys_max=self._keys_max, bytes_max=bytes_max)
-        self._meter.visit(max(0, cursor.live_count - self._counted_keys))
+        iteration, cursor = self._context, self.cursor
+        chunk = cursor.next_chunk(iteration.view, keys_max=self._keys_max, bytes_max=bytes_max)
+        self._meter.charge_keys(max(0, cursor.live_count - self._counted_keys))
         self._counted_keys = max(self._counted_keys, cursor.live_count)
         size = response_bytes(chunk.kvs)
         size += cursor.encoded_bytes + KV_OVERHEAD_BYTES * len(cursor.encoded_kvs)
-        if size < turn.fragment_bytes // 8:
+        if size < iteration.fragment_bytes // 8:
             self._keys_max = min(self._keys_max * 2, _CHUNK_KEYS_MAX)
         return chunk, size
 
 
 def read_range(
-    turn: Turn, request: RangeRequest, meter: Meter, encoded: EncodedKeys | None = None
+    iteration: ReadIteration,
+    request: RangeRequest,
+    meter: Meter,
+    encoded: EncodedKeys | None = None,
 ) -> Slices:
     """Read a range, sending it in parts if it is large. If ``encoded`` is set, parts may be `EncodedRange`s.
 
     As in etcd, the last key is sent in the final message. kube-apiserver stops reading the stream once its page is
     full, so it would otherwise never see the revision and count.
     """
-    header = turn.header()
-    chunks = _Chunks(turn, request, meter, encoded)
+    header = iteration.header()
+    chunks = _Chunks(iteration, request, meter, encoded)
     kvs: list[KeyValue] = []
     encoded_kvs: list[bytes] = []
     size = 0
     while True:
-        chunk, chunk_bytes = chunks.take(turn.fragment_bytes - size)
-        meter.answer(chunk_bytes)
+        chunk, chunk_bytes = chunks.take(iteration.fragment_bytes - size)
+        meter.charge_response(chunk_bytes)
         kvs += chunk.kvs
         encoded_kvs += chunks.cursor.encoded_kvs
         size += chunk_bytes
@@ -109,9 +116,9 @@ def read_range(
             yield Slice(chunk.visited, _response(header, kvs, encoded_kvs, chunk), True)
             return
         part, count = None, len(kvs) + len(encoded_kvs)
-        is_enough = size >= turn.fragment_bytes // 2 or count >= 4 * _CHUNK_KEYS_MAX
+        is_enough = size >= iteration.fragment_bytes // 2 or count >= 4 * _CHUNK_KEYS_MAX
         sent = count if chunks.cursor.has_next else count - 1
-        if sent > 0 and (is_enough or turn.is_memory_short):
+        if sent > 0 and (is_enough or iteration.is_memory_low):
             part = _response(header, kvs[:sent], encoded_kvs[:sent], chunk)
             kvs, encoded_kvs, count = kvs[sent:], encoded_kvs[sent:], count - sent
             size = response_bytes(kvs) + sum(map(len, encoded_kvs))
@@ -127,35 +134,37 @@ def _response(
     return RangeResponse(header, tuple(kvs), last.more, last.count)
 
 
-def read_txn(turn: Turn, pending: Pending, request: TxnRequest, meter: Meter) -> Slices:
+def read_txn(
+    iteration: ReadIteration, pending: Pending, request: TxnRequest, meter: Meter
+) -> Slices:
     """Execute a read-only transaction. Several small operations may be combined into one step."""
     cost = 0
-    for step in _TxnReading(turn, request, meter).steps(pending):
+    for step in _TxnReader(iteration, request, meter).steps(pending):
         cost += step.cost
         if step.is_last or cost >= _TXN_STEP_COST:
             yield step._replace(cost=cost)
             cost = 0
 
 
-class _TxnReading:
+class _TxnReader:
     """Executes a single read-only transaction."""
 
-    def __init__(self, turn: Turn, request: TxnRequest, meter: Meter) -> None:
-        self._turn = turn
+    def __init__(self, context: ReadIteration, request: TxnRequest, meter: Meter) -> None:
+        self._context = context
         self._request = request
         self._meter = meter
-        self._header = turn.header()
-        self._size = ResponseSize(turn.whole_bytes_max)
+        self._header = context.header()
+        self._size = ResponseSize(context.unsplit_bytes_max)
 
     def steps(self, pending: Pending) -> Iterator[Slice]:
         """Evaluate the comparisons, then read the ranges in the selected branch."""
         succeeded = True
         for compare in self._request.compare:
-            succeeded = yield from self._holds(compare)
+            succeeded = yield from self._evaluate_compare(compare)
             if not succeeded:
                 break
         branch = self._request.success if succeeded else self._request.failure
-        ranges = [self._pinned(each) for each in branch if isinstance(each, RangeRequest)]
+        ranges = [self._pin_revision(each) for each in branch if isinstance(each, RangeRequest)]
         assert len(ranges) == len(branch), "a read-only transaction must not contain writes"
         responses: list[RangeResponse] = []
         for each in ranges:
@@ -163,7 +172,7 @@ class _TxnReading:
         pending.parts_bytes = self._size.encoded_bytes
         yield Slice(1, TxnResponse(self._header, succeeded, tuple(responses)), True)
 
-    def _pinned(self, request: RangeRequest) -> RangeRequest:
+    def _pin_revision(self, request: RangeRequest) -> RangeRequest:
         """Pin a range request to an explicit revision. Raise an error if that revision is not available."""
         revision: Revision = request.revision or self._header.revision
         if revision < 0:
@@ -172,18 +181,18 @@ class _TxnReading:
             raise Compacted
         if revision > self._header.revision:
             raise FutureRev
-        self._turn.view.resolve_revision(revision)
+        self._context.view.resolve_revision(revision)
         return replace(request, revision=revision)
 
-    def _holds(self, compare: Compare) -> Generator[Slice, None, bool]:
+    def _evaluate_compare(self, compare: Compare) -> Generator[Slice, None, bool]:
         """Return whether a comparison is true for its key, or for every key in its range."""
         is_of_values = compare.target is CompareTarget.VALUE
         request = RangeRequest(
             compare.key, compare.range_end, 0, self._header.revision, keys_only=not is_of_values
         )
-        chunks = _Chunks(self._turn, request, self._meter)
+        chunks = _Chunks(self._context, request, self._meter)
         while True:
-            chunk, _ = chunks.take(self._turn.fragment_bytes)
+            chunk, _ = chunks.take(self._context.fragment_bytes)
             holds = all(is_true(compare, _field_of(kv, compare.target)) for kv in chunk.kvs)
             yield Slice(chunk.visited + len(chunk.kvs) // 2)
             if not holds or (chunk.is_last and chunk.count):
@@ -195,17 +204,17 @@ class _TxnReading:
         kvs: LongList[KeyValue] = LongList(self._size)
         header = ResponseHeader(self._header.revision, 0)
         if not request.range_end:
-            one = execute_range(self._turn.view, request)
+            one = execute_range(self._context.view, request)
             size = response_bytes(one.kvs)
-            self._meter.visit(len(one.kvs))
-            self._meter.answer(size)
+            self._meter.charge_keys(len(one.kvs))
+            self._meter.charge_response(size)
             kvs.extend(one.kvs, size)
             yield Slice(4 + size // BYTES_PER_WORK, held_bytes=self._size.bytes)
             return RangeResponse(header, kvs.field(), one.more, one.count)
-        chunks = _Chunks(self._turn, request, self._meter)
+        chunks = _Chunks(self._context, request, self._meter)
         while True:
-            chunk, size = chunks.take(self._turn.fragment_bytes)
-            self._meter.answer(size)
+            chunk, size = chunks.take(self._context.fragment_bytes)
+            self._meter.charge_response(size)
             kvs.extend(chunk.kvs, size)
             yield Slice(chunk.visited, held_bytes=self._size.bytes + chunks.cursor.held_bytes)
             if chunk.is_last:

@@ -8,26 +8,28 @@ from zetcd.core.mvcc.budget import Meter
 from zetcd.core.mvcc.index_key import index_key
 from zetcd.core.mvcc.reading import SCANNED_KEYS_PER_WORK
 from zetcd.core.mvcc.revision import TOMBSTONE, decode_entry, entry_bound
-from zetcd.core.mvcc.view import Found
+from zetcd.core.mvcc.view import IndexHit
 from zetcd.gateway.reads.pages import Page, Readable
-from zetcd.gateway.reads.turn import Slice, Slices, Turn
-from zetcd.gateway.reads.walk import STEP_WORK, Walk
+from zetcd.gateway.reads.turn import ReadIteration, Slice, Slices
+from zetcd.gateway.reads.walk import STEP_WORK, IndexScan
 from zetcd.messages.browse import FoundKey, SearchRequest, SearchResponse
 
 #: Number of bytes that each match adds to the page size, in addition to its key.
 _FOUND_BYTES: Final = 48
 
 
-def search_keys(turn: Turn, request: SearchRequest, meter: Meter, readable: Readable) -> Slices:
+def search_keys(
+    iteration: ReadIteration, request: SearchRequest, meter: Meter, readable: Readable
+) -> Slices:
     """Return one page of search results."""
-    turn.view.resolve_revision(request.revision)
-    walk = Walk(turn, request.prefix, request.start, meter, readable)
-    search = _Search(turn, request, Page(request.limit, meter))
+    iteration.view.resolve_revision(request.revision)
+    walk = IndexScan(iteration, request.prefix, request.start, meter, readable)
+    search = _Search(iteration, request, Page(request.limit, meter))
     yield from walk.steps(search.visit, has_history=False)
     # The requested revision may have been compacted during the scan.
-    turn.view.resolve_revision(request.revision)
+    iteration.view.resolve_revision(request.revision)
     response = SearchResponse(
-        turn.header(), tuple(search.found), meter.keys, walk.next, walk.keys_left()
+        iteration.header(), tuple(search.found), meter.keys, walk.next, walk.keys_left()
     )
     yield Slice(STEP_WORK, response, True)
 
@@ -35,27 +37,27 @@ def search_keys(turn: Turn, request: SearchRequest, meter: Meter, readable: Read
 class _Search:
     """Builds one page of search results."""
 
-    def __init__(self, turn: Turn, request: SearchRequest, page: Page) -> None:
-        self._turn = turn
+    def __init__(self, context: ReadIteration, request: SearchRequest, page: Page) -> None:
+        self._context = context
         self._request = request
         self._page = page
         self.found: list[FoundKey] = []
 
-    def visit(self, entries: list[Found], _is_continued: bool) -> tuple[int, int]:
+    def visit(self, entries: list[IndexHit], _is_continued: bool) -> tuple[int, int]:
         """Add the matching keys to the page until it is full."""
         text, start = self._request.contains, len(self._request.prefix)
         matches = [at for at, (key, _) in enumerate(entries) if key.find(text, start) >= 0]
         work = len(entries) // SCANNED_KEYS_PER_WORK + len(matches)
         for at in matches:
-            if (found := self._listed(*entries[at])) is not None:
+            if (found := self._visible_state(*entries[at])) is not None:
                 if not self._page.add(len(found.key) + _FOUND_BYTES):
                     return at, work
                 self.found.append(found)
         return len(entries), work
 
-    def _listed(self, key: bytes, newest: bytes) -> FoundKey | None:
+    def _visible_state(self, key: bytes, newest: bytes) -> FoundKey | None:
         """Return a key's state at the requested revision, or None if the key should be omitted."""
-        request, view = self._request, self._turn.view
+        request, view = self._request, self._context.view
         entry: bytes | None = newest
         if request.revision and newest < entry_bound(request.revision):
             entry = view.index.seek_value(index_key(key), entry_bound(request.revision))

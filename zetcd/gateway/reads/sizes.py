@@ -13,26 +13,33 @@ from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX
 from zetcd.core.mvcc.reading import BYTES_PER_WORK
 from zetcd.core.mvcc.record import HEADER_BYTES
 from zetcd.core.mvcc.revision import ENTRY_FLAGS, TOMBSTONE
-from zetcd.core.mvcc.view import Found
+from zetcd.core.mvcc.view import IndexHit
 from zetcd.gateway.reads.children import prefix_of
 from zetcd.gateway.reads.pages import ITEMS_MAX, Page, Readable
-from zetcd.gateway.reads.turn import Slice, Slices, Turn
-from zetcd.gateway.reads.walk import STEP_WORK, Walk
+from zetcd.gateway.reads.turn import ReadIteration, Slice, Slices
+from zetcd.gateway.reads.walk import STEP_WORK, IndexScan
 from zetcd.messages.browse import ChildSize, SizesRequest, SizesResponse
 
 #: Number of bytes that each child adds to the page size, in addition to its key.
 _CHILD_BYTES: Final = 96
 
 
-def measure_children(turn: Turn, request: SizesRequest, meter: Meter, readable: Readable) -> Slices:
+def measure_children(
+    iteration: ReadIteration, request: SizesRequest, meter: Meter, readable: Readable
+) -> Slices:
     """Return one page of size statistics for the children of a prefix."""
-    walk = Walk(turn, request.prefix, request.start, meter, readable)
-    sums = _Sums(turn, request, Page(ITEMS_MAX, meter))
+    walk = IndexScan(iteration, request.prefix, request.start, meter, readable)
+    sums = _Sums(iteration, request, Page(ITEMS_MAX, meter))
     yield from walk.steps(sums.visit, has_history=True)
     sums.close(is_last=True)
     total = ChildSize(request.prefix, True, *sums.total)
     response = SizesResponse(
-        turn.header(), total, tuple(sums.children), sums.child_count, walk.next, walk.keys_left()
+        iteration.header(),
+        total,
+        tuple(sums.children),
+        sums.child_count,
+        walk.next,
+        walk.keys_left(),
     )
     yield Slice(STEP_WORK, response, True)
 
@@ -40,8 +47,8 @@ def measure_children(turn: Turn, request: SizesRequest, meter: Meter, readable: 
 class _Sums:
     """Accumulates the children's sizes for one page."""
 
-    def __init__(self, turn: Turn, request: SizesRequest, page: Page) -> None:
-        self._turn = turn
+    def __init__(self, context: ReadIteration, request: SizesRequest, page: Page) -> None:
+        self._context = context
         self._request = request
         self._page = page
         self.children: list[ChildSize] = []
@@ -53,9 +60,9 @@ class _Sums:
         self._is_prefix = False
         self._is_full = False
 
-    def visit(self, entries: list[Found], is_continued: bool) -> tuple[int, int]:
+    def visit(self, entries: list[IndexHit], is_continued: bool) -> tuple[int, int]:
         """Count entries until either the step's work budget is used up or the page has no room for another child."""
-        record_of = self._turn.view.record
+        record_of = self._context.view.record
         keys, live_bytes, old_revisions, history_bytes = self.total
         previous = entries[0][0] if is_continued else b""
         taken = work = 0

@@ -12,7 +12,7 @@ from zetcd.core.apply.tables import load_lease
 from zetcd.core.auth.slices import Named, in_slices
 from zetcd.errors import InvalidArgument
 from zetcd.gateway.reads.records import STEP_RECORDS
-from zetcd.gateway.reads.turn import Slice, Slices, Turn
+from zetcd.gateway.reads.turn import ReadIteration, Slice, Slices
 from zetcd.messages.auth import Role, User
 from zetcd.messages.codec import encode
 from zetcd.messages.standby import (
@@ -39,14 +39,14 @@ class RoleReads:
         self._reported = Counterpart()
         self._until = float("-inf")
 
-    def answer(self, turn: Turn, request: ClusterRoleRequest, now: float) -> Slices:
+    def respond(self, iteration: ReadIteration, request: ClusterRoleRequest, now: float) -> Slices:
         """Return this cluster's role record. The caller must already be authorized."""
         if request.conflict in (Conflict.TWO_PRIMARIES, Conflict.REPLACED):
             self._reported = Counterpart(request.cluster_id, conflict=request.conflict)
             self._until = now + _REPORTED_SECONDS
-        record = load_record(turn.transaction)
+        record = load_record(iteration.transaction)
         response = ClusterRoleResponse(
-            turn.header(),
+            iteration.header(),
             record.is_standby,
             record.peer,
             record.attempt,
@@ -61,7 +61,7 @@ class RoleReads:
         return self._reported if now < self._until else None
 
 
-def list_granted_ttls(turn: Turn, request: GrantedTTLsRequest) -> Slices:
+def list_granted_ttls(iteration: ReadIteration, request: GrantedTTLsRequest) -> Slices:
     """Look up the granted TTL of each lease."""
     if len(request.ids) % _NUMBER.size:
         raise InvalidArgument(
@@ -69,30 +69,30 @@ def list_granted_ttls(turn: Turn, request: GrantedTTLsRequest) -> Slices:
         )
     ttls: list[bytes] = []
     for (lease_id,) in _NUMBER.iter_unpack(request.ids):
-        lease = load_lease(turn.transaction, lease_id)
+        lease = load_lease(iteration.transaction, lease_id)
         ttls.append(_NUMBER.pack(0 if lease is None else lease.granted_ttl))
         if len(ttls) % STEP_RECORDS == 0:
             yield Slice(STEP_RECORDS)
     yield Slice(
-        1 + len(ttls) % STEP_RECORDS, GrantedTTLsResponse(turn.header(), b"".join(ttls)), True
+        1 + len(ttls) % STEP_RECORDS, GrantedTTLsResponse(iteration.header(), b"".join(ttls)), True
     )
 
 
-def list_users(turn: Turn) -> Slices:
+def list_users(iteration: ReadIteration) -> Slices:
     """List users, roles and limits at a single auth revision, starting over if they change during the listing."""
     while True:
-        state = AuthTables(turn.transaction).state()
+        state = AuthTables(iteration.transaction).state()
         users: list[User] = []
         roles: list[Role] = []
-        yield from _collect(lambda first: AuthTables(turn.transaction).users(first), users)
-        yield from _collect(lambda first: AuthTables(turn.transaction).roles(first), roles)
-        tables = AuthTables(turn.transaction)
+        yield from _collect(lambda first: AuthTables(iteration.transaction).users(first), users)
+        yield from _collect(lambda first: AuthTables(iteration.transaction).roles(first), roles)
+        tables = AuthTables(iteration.transaction)
         if tables.state() == state:
             break
     found = ReplayedUsers(
         state.revision, state.is_enabled, tuple(users), tuple(roles), tuple(tables.limits())
     )
-    yield Slice(STEP_RECORDS, UsersResponse(turn.header(), encode(found)), True)
+    yield Slice(STEP_RECORDS, UsersResponse(iteration.header(), encode(found)), True)
 
 
 def _collect(read_from: Callable[[str], Iterator[Named]], records: list[Named]) -> Slices:

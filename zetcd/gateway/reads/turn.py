@@ -22,7 +22,7 @@ _SAMPLES_MAX: Final = 4_096
 _SETTLE_SECONDS: Final = 5
 
 
-class Moment(NamedTuple):
+class RevisionBounds(NamedTuple):
     """Lower and upper bounds for a member's revision at a given time, based on recorded samples."""
 
     #: A lower bound on the store's revision, or 0 if the time is before the first sample.
@@ -40,7 +40,7 @@ class RevisionTimes:
 
     >>> times = RevisionTimes()
     >>> for second, revision in ((100, 7), (110, 7), (112, 9)):
-    ...     times.note(revision, second, has_leader=True)
+    ...     times.record(revision, second, has_leader=True)
     >>> times.between(7), times.between(8), times.between(10)
     ((0, 101), (110, 113), (112, 0))
     """
@@ -53,7 +53,7 @@ class RevisionTimes:
         self._lasts = array("q")
         self._settled_at = 0
 
-    def note(self, revision: Revision, second: int, *, has_leader: bool) -> None:
+    def record(self, revision: Revision, second: int, *, has_leader: bool) -> None:
         """Record the store's revision at the given Unix time, in seconds."""
         revisions = self._revisions
         if not has_leader or not revisions:
@@ -75,7 +75,7 @@ class RevisionTimes:
         earliest = self._lasts[place - 1] if place else 0
         return earliest, self._firsts[place] if place < len(self._firsts) else 0
 
-    def at(self, second: int) -> Moment | None:
+    def at(self, second: int) -> RevisionBounds | None:
         """Return bounds for the store's revision at the start of the given second, or None if there are no samples."""
         revisions = self._revisions
         if not revisions:
@@ -83,7 +83,7 @@ class RevisionTimes:
         low, high = bisect_right(self._firsts, second), bisect_left(self._lasts, second)
         revision = revisions[low - 1] if low else 0
         revision_max = max(revision, revisions[high]) if high < len(revisions) else 0
-        return Moment(revision, revision_max, self._firsts[0])
+        return RevisionBounds(revision, revision_max, self._firsts[0])
 
 
 class Slice(NamedTuple):
@@ -102,7 +102,7 @@ class Slice(NamedTuple):
 Slices = Iterator[Slice]
 
 
-class Turn:
+class ReadIteration:
     """State shared by a gateway's reads.
 
     The view and transaction are only valid for the current event loop iteration.
@@ -116,9 +116,9 @@ class Turn:
         self.fragment_bytes = limits.fragment_bytes
         #: Memory limit for a single sort, or for a response that is built entirely in memory.
         self.memory_bytes_max = limits.read_memory_bytes_max
-        self.whole_bytes_max = limits.write_response_bytes_max
+        self.unsplit_bytes_max = limits.write_response_bytes_max
         #: Whether the combined memory usage of all reads is high enough that they should flush their results early.
-        self.is_memory_short = False
+        self.is_memory_low = False
         self.list_counts = ListCounts()
         self.recent = RecentKeys()
         #: The key encoder, or None if this gateway's protocol does not accept pre-encoded keys.

@@ -21,10 +21,10 @@ from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX, TO_END, scan_bounds
 from zetcd.core.mvcc.reading import BYTES_PER_WORK
 from zetcd.core.mvcc.record import key_of
 from zetcd.core.mvcc.revision import ENTRY_BYTES
-from zetcd.core.mvcc.view import Found
+from zetcd.core.mvcc.view import IndexHit
 from zetcd.core.watch.interval import prefix_end
 from zetcd.gateway.reads.pages import Readable
-from zetcd.gateway.reads.turn import Slice, Slices, Turn
+from zetcd.gateway.reads.turn import ReadIteration, Slice, Slices
 
 #: Work budget per step, in the units defined by `zetcd.core.mvcc.reading`.
 STEP_WORK: Final = 200
@@ -43,24 +43,24 @@ _ESTIMATED_KEYS: Final = 2_048
 #: A callback that processes a batch of (key, index entry) pairs. The second argument is true if the batch starts with
 #: the key on which the previous batch ended. The callback returns the number of entries it accepted and the amount of
 #: work it did. Accepting no entries ends the page.
-Visitor: TypeAlias = Callable[[list[Found], bool], tuple[int, int]]
+Visitor: TypeAlias = Callable[[list[IndexHit], bool], tuple[int, int]]
 
 
-class Walk:
+class IndexScan:
     """Scans the index to produce a single page."""
 
     def __init__(
-        self, turn: Turn, prefix: bytes, start: bytes, meter: Meter, readable: Readable
+        self, context: ReadIteration, prefix: bytes, start: bytes, meter: Meter, readable: Readable
     ) -> None:
         """Start the scan after ``start``, which is the previous page's ``next`` value."""
-        self._turn = turn
+        self._context = context
         self._meter = meter
         self._prefix = prefix
         self._allowed = Ranges((low, high or FROM_KEY) for low, high in readable)
         #: The walk's current position: the last index key and entry that were visited or skipped.
-        self._place, self._entry = start[:-ENTRY_BYTES], start[-ENTRY_BYTES:]
+        self._position, self._entry = start[:-ENTRY_BYTES], start[-ENTRY_BYTES:]
         spans = _index_spans(prefix, readable)
-        self._spans = deque(each for each in spans if each[1] is None or self._place < each[1])
+        self._spans = deque(each for each in spans if each[1] is None or self._position < each[1])
         self._visited = b""
         self._wanted = _BATCH_ENTRIES
         self._work = 0
@@ -86,20 +86,20 @@ class Walk:
         for low, high in list(self._spans)[:_ESTIMATED_RANGES]:
             # Skip ranges with long boundary keys, because their counts could include keys that the caller may not read.
             if max(len(low), len(high or b"")) < PLAIN_BYTES_MAX:
-                first = max(low, self._place + b"\0")
-                total += self._turn.view.count_some(first, high, None, _ESTIMATED_KEYS)[0]
+                first = max(low, self._position + b"\0")
+                total += self._context.view.count_some(first, high, None, _ESTIMATED_KEYS)[0]
         return total
 
-    def _following(self, *, has_history: bool) -> list[Found]:
-        index = self._turn.view.index
+    def _following(self, *, has_history: bool) -> list[IndexHit]:
+        index = self._context.view.index
         low, high = self._spans[0]
         if not has_history:
-            return index.first_items(max(low, self._place + b"\0"), high, self._wanted)
+            return index.first_items(max(low, self._position + b"\0"), high, self._wanted)
         return index.pairs_from(
-            max((low, b""), (self._place, self._entry + b"\0")), high, self._wanted
+            max((low, b""), (self._position, self._entry + b"\0")), high, self._wanted
         )
 
-    def _advance(self, entries: list[Found], visit: Visitor) -> None:
+    def _advance(self, entries: list[IndexHit], visit: Visitor) -> None:
         """Visit or skip the entries at the start of a batch, or stop before them if the page is complete."""
         found = self._readable(entries)
         taken = 1
@@ -109,17 +109,17 @@ class Walk:
                 found = found[: meter.budget.keys - meter.keys]
             taken = work = 0
             if found and not (self._visited and self._work >= PAGE_WORK):
-                taken, work = visit(found, entries[0][0] == self._place)
+                taken, work = visit(found, entries[0][0] == self._position)
             if not taken:
                 self.next = self._visited
                 return
-            meter.visit(taken)
+            meter.charge_keys(taken)
             self._work += work
             self._visited = b"".join(entries[taken - 1])
-        self._place, self._entry = entries[taken - 1]
+        self._position, self._entry = entries[taken - 1]
         self._wanted = min(_BATCH_ENTRIES, 2 * taken)
 
-    def _readable(self, entries: list[Found]) -> list[Found]:
+    def _readable(self, entries: list[IndexHit]) -> list[IndexHit]:
         """Return the entries that precede the first long key.
 
         If the first entry has a long key, return only that entry with its full key, provided that the caller may
@@ -131,7 +131,7 @@ class Walk:
         if lengths[0] < PLAIN_BYTES_MAX:
             return entries[: [each >= PLAIN_BYTES_MAX for each in lengths].index(True)]
         entry = entries[0][1]
-        record = self._turn.view.record(entries[0][0], entry)
+        record = self._context.view.record(entries[0][0], entry)
         self._work += len(record) // BYTES_PER_WORK
         key = key_of(record)
         return [(key, entry)] if key.startswith(self._prefix) and self._allowed.covers(key) else []

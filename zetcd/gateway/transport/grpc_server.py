@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 from typing import Final, Generic, Protocol, TypeVar
 
 from zetcd.common.defects import Defects
-from zetcd.common.name_lookup import shown_address
+from zetcd.common.name_lookup import format_address
 from zetcd.gateway.transport.grpc import Event, Output, Transport, connection_of
 from zetcd.gateway.transport.stream_requests import RequestStreams
 
@@ -146,7 +146,7 @@ class SocketServer(Generic[E]):
         self.on_accept = on_accept
         #: Maximum number of bytes to parse from one connection before serving other connections.
         self.read_bytes_max = read_bytes_max
-        self._is_turn_due = False
+        self._is_iteration_due = False
         self._timer: asyncio.Handle | None = None
         #: The time at which the timer fires. It is tracked here because uvloop's handle does not report it for a timer
         #: that is due immediately.
@@ -183,7 +183,7 @@ class SocketServer(Generic[E]):
         """Return a connection's remote address, or "" if the connection is closed or has no address."""
         connection = self._connections.get(number)
         peer = connection.socket.get_extra_info("peername") if connection is not None else None
-        return shown_address(peer) if isinstance(peer, tuple) else ""
+        return format_address(peer) if isinstance(peer, tuple) else ""
 
     def sockets(self) -> list[asyncio.Transport]:
         """Return the open connections."""
@@ -226,9 +226,9 @@ class SocketServer(Generic[E]):
 
     def wake(self) -> None:
         """Schedule processing of pending events and output. Call this after responding outside `Application.handle`."""
-        if not self._is_turn_due:
-            self._is_turn_due = True
-            self._loop.call_soon(self._turn)
+        if not self._is_iteration_due:
+            self._is_iteration_due = True
+            self._loop.call_soon(self._run_iteration)
 
     def flush(self) -> None:
         """Immediately write any responses produced outside `Application.handle`.
@@ -240,15 +240,15 @@ class SocketServer(Generic[E]):
             self.wake()
         self._set_timer()
 
-    def _turn(self) -> None:
+    def _run_iteration(self) -> None:
         events = self.take_events()
         try:
             if events:
-                # Leave ``_is_turn_due`` set while the handler runs. All responses are flushed below, so there is no
-                # need to schedule another iteration.
+                # Leave ``_is_iteration_due`` set while the handler runs. All responses are flushed below, so there is
+                # no need to schedule another iteration.
                 self._application.handle(events, self._loop.time())
         finally:
-            self._is_turn_due = False
+            self._is_iteration_due = False
         self.flush()
 
     def take_events(self) -> list[E]:
@@ -324,7 +324,7 @@ class SocketServer(Generic[E]):
         self._forget(connection)
         self.wake()
 
-    def soon(self, callback: Callable[[], None]) -> None:
+    def call_soon(self, callback: Callable[[], None]) -> None:
         """Schedule ``callback`` to run after the other connections have been served."""
         self._loop.call_soon(callback)
 
@@ -371,14 +371,14 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
         self._unread.extend([data[at : at + size] for at in range(0, len(data), size)])
         if is_first:
             self.socket.pause_reading()
-            self._read_on()
+            self._continue_reading()
 
-    def _read_on(self) -> None:
+    def _continue_reading(self) -> None:
         """Parse the next slice of input, unless the connection has been closed or handed over to another server."""
         if self._unread:
             self._parse(self._unread.popleft())
         if self._unread:
-            self._server.soon(self._read_on)
+            self._server.call_soon(self._continue_reading)
         elif not self.socket.is_closing() and self.socket.get_protocol() is self:
             self.socket.resume_reading()
 

@@ -7,21 +7,21 @@ import socket
 import ssl
 
 from zetcd.gateway.transport.grpc_server import SocketConnection, SocketServer
-from zetcd.gateway.transport.http import HttpEvent, HttpTransport, Surface
+from zetcd.gateway.transport.http import HttpEvent, HttpTransport, ListenerKind
 
 
 class HttpServer(SocketServer[HttpEvent]):
     """Serves HTTP/1.1."""
 
     async def listen_on(
-        self, listener: socket.socket, surface: Surface, context: ssl.SSLContext | None = None
+        self, listener: socket.socket, surface: ListenerKind, context: ssl.SSLContext | None = None
     ) -> None:
         """Accept connections on a bound socket that serves only HTTP/1.1."""
         await self.listen(listener, context, protocol=lambda: _HttpConnection(self, surface))
 
     def adopt(self, taken: asyncio.Transport, data: bytes) -> None:
         """Take over a client connection. ``data`` contains the bytes that have already been received."""
-        connection = _HttpConnection(self, Surface.CLIENT)
+        connection = _HttpConnection(self, ListenerKind.CLIENT)
         taken.set_protocol(connection)
         connection.connection_made(taken)
         if connection.number:
@@ -34,14 +34,16 @@ class HttpServer(SocketServer[HttpEvent]):
         assert isinstance(transport, HttpTransport)
         is_secure = connection.socket.get_extra_info("ssl_object") is not None
         has_user = self.user_of is not None and bool(self.user_of(connection.socket))
-        return transport.connect(now, connection.surface, is_secure=is_secure, has_user=has_user)
+        return transport.connect(
+            now, connection.listener_kind, is_secure=is_secure, has_user=has_user
+        )
 
 
 class _HttpConnection(SocketConnection[HttpEvent]):
     """The asyncio protocol for an HTTP socket. It also records which paths the socket's listener serves."""
 
-    __slots__ = ("surface",)
+    __slots__ = ("listener_kind",)
 
-    def __init__(self, server: HttpServer, surface: Surface) -> None:
+    def __init__(self, server: HttpServer, listener_kind: ListenerKind) -> None:
         super().__init__(server)
-        self.surface = surface
+        self.listener_kind = listener_kind

@@ -22,7 +22,7 @@ from zetcd.gateway.transport.grpc import (
     Event,
     HalfClosed,
     Opened,
-    Sent,
+    SendResult,
     StreamMessage,
     Transport,
     Writable,
@@ -30,7 +30,7 @@ from zetcd.gateway.transport.grpc import (
 from zetcd.gateway.transport.grpc.head import REQUEST
 
 #: Connection-specific HTTP/1.1 headers that are forbidden in HTTP/2 (RFC 9113 §8.2.2).
-_OF_CONNECTIONS: Final = frozenset({b"connection", b"keep-alive", b"transfer-encoding"})
+_CONNECTION_HEADERS: Final = frozenset({b"connection", b"keep-alive", b"transfer-encoding"})
 #: Output from the HTTP/1.1 server is paused when more than this many bytes are queued for a stream.
 _PENDING_BYTES_MAX: Final = 256 * 1024
 #: A callback that takes over a connection, given the socket and the bytes received so far.
@@ -72,7 +72,7 @@ class RequestStreams:
                 defects.contain("a request over HTTP/2", error)
                 self.transport.abort(event.token)
                 if event.token in self._streams:
-                    self._streams[event.token].lose()
+                    self._streams[event.token].on_disconnect()
         return others
 
     def _open(self, event: Opened) -> None:
@@ -92,7 +92,7 @@ class RequestStreams:
         elif type(event) is Writable:
             stream.send_waiting()
         elif type(event) is Closed:
-            stream.lose()
+            stream.on_disconnect()
 
     def forget(self, token: int) -> None:
         """Remove a stream that has ended."""
@@ -157,7 +157,7 @@ class StreamSocket(asyncio.Transport):
         if raw:
             self._protocol.data_received(raw)
 
-    def lose(self) -> None:
+    def on_disconnect(self) -> None:
         """Handle a client disconnect."""
         self._end()
 
@@ -186,7 +186,7 @@ class StreamSocket(asyncio.Transport):
     def send_waiting(self) -> None:
         """Send as much queued output as the stream can accept."""
         while self._pending:
-            if self._streams.transport.send_bytes(self._token, self._pending[0]) is Sent.FULL:
+            if self._streams.transport.send_bytes(self._token, self._pending[0]) is SendResult.FULL:
                 break
             self._pending_bytes -= len(self._pending.popleft())
         if self._has_ended and not self._pending:
@@ -270,4 +270,4 @@ class StreamSocket(asyncio.Transport):
 
 
 def _kept(headers: Sequence[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
-    return [(name, value) for name, value in headers if name not in _OF_CONNECTIONS]
+    return [(name, value) for name, value in headers if name not in _CONNECTION_HEADERS]

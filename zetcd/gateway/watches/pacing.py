@@ -25,7 +25,7 @@ class Pacing:
         self._waiting_bytes = 0
         self._until = 0.0
 
-    def takes_more(self, waiting_bytes: int, now: float) -> bool:
+    def can_send_more(self, waiting_bytes: int, now: float) -> bool:
         """Return whether the watch actor may keep sending, given a client backlog of ``waiting_bytes``."""
         if waiting_bytes > WAITING_BYTES_MAX:
             if not self._waiting_bytes or waiting_bytes <= self._waiting_bytes - _READ_BYTES:

@@ -66,12 +66,12 @@ class StreamPosition:
         "credit_bytes",
         "credit_messages",
         "notified_revision",
+        "outstanding",
         "progress_count",
         "progress_revision",
         "revision",
         "sequence",
         "stream_id",
-        "unanswered",
         "watchers",
     )
 
@@ -85,7 +85,7 @@ class StreamPosition:
         self.credit_bytes = WATCH_CREDIT_INITIAL[1]
         self.watchers: dict[WatchID, Watcher] = {}
         #: Outstanding create requests and any cancel requests sent after them, oldest first.
-        self.unanswered: list[Watcher | WatchCancelRequest] = []
+        self.outstanding: list[Watcher | WatchCancelRequest] = []
         self.canceling_count = 0
         #: The number of stream-wide progress notifications and position reports received so far.
         self.progress_count = 0
@@ -96,15 +96,15 @@ class StreamPosition:
 
     def all_watchers(self) -> list[Watcher]:
         """Return all watchers, including those that are being created."""
-        creating = [each for each in self.unanswered if isinstance(each, Watcher)]
+        creating = [each for each in self.outstanding if isinstance(each, Watcher)]
         return [*self.watchers.values(), *creating]
 
     def cancel(self, request: WatchCancelRequest) -> bool:
         """Record a cancel request. Return False if the watcher does not exist or is already being canceled."""
-        if not self.unanswered:
+        if not self.outstanding:
             return self._cancel_known(request.watch_id)
         # The watcher to cancel cannot be identified until the earlier create requests have completed.
-        self.unanswered.append(request)
+        self.outstanding.append(request)
         return True
 
     def _cancel_known(self, watch_id: WatchID) -> bool:
@@ -155,7 +155,7 @@ class StreamPosition:
         Some applications expect an event in every response. A client that has never asked for progress is therefore
         notified only if it would resume at or before ``compact_revision``.
         """
-        if not self.can_move:
+        if not self.can_resume:
             return []
         header = ResponseHeader(self.progress_revision, term)
         is_asking = self.notified_revision > 0
@@ -176,7 +176,7 @@ class StreamPosition:
         return [WatchResponse(header, self.sequence + at, each) for at, each in enumerate(ids, 1)]
 
     def _created(self, body: WatchBody) -> Watcher | None:
-        unanswered = self.unanswered
+        unanswered = self.outstanding
         if not unanswered:
             return None
         watcher = unanswered.pop(0)
@@ -191,7 +191,7 @@ class StreamPosition:
         return watcher
 
     @property
-    def can_move(self) -> bool:
+    def can_resume(self) -> bool:
         """Whether a restarted watch actor can resume this stream exactly where the previous one left off."""
         return not any(watcher.is_mid_revision for watcher in self.watchers.values())
 
@@ -215,7 +215,7 @@ class StreamPosition:
             if watcher.is_canceling
         ]
         requests += [
-            each.request if isinstance(each, Watcher) else each for each in self.unanswered
+            each.request if isinstance(each, Watcher) else each for each in self.outstanding
         ]
         revision = max(revision, self.revision)
         return [register, *(WatchForward(session_id, each, revision) for each in requests)]

@@ -14,7 +14,7 @@ from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchPr
 
 Request = WatchCreateRequest | WatchCancelRequest | WatchProgressRequest
 #: A queued request. Encoded requests are decoded when they reach the front of the queue.
-Held = Request | bytes
+QueuedRequest = Request | bytes
 
 #: The memory overhead of a queued request that is still encoded.
 _ENCODED_BYTES: Final = 64
@@ -22,7 +22,7 @@ _ENCODED_BYTES: Final = 64
 _DECODED_BYTES: Final = 512
 
 
-def bytes_of(request: Held) -> int:
+def bytes_of(request: QueuedRequest) -> int:
     """Estimate the memory usage of a queued request."""
     if isinstance(request, bytes):
         return len(request) + _ENCODED_BYTES
@@ -60,9 +60,9 @@ class Stream(StreamPosition):
         #: The number of watchers, including those that are being created.
         self.watchers_count = 0
         #: The current batch of requests, in reverse order.
-        self.batch: list[Held] = []
+        self.batch: list[QueuedRequest] = []
         #: The requests that arrived after the current batch began, in arrival order.
-        self.arrived: list[Held] = []
+        self.arrived: list[QueuedRequest] = []
         self.held_bytes = 0
         #: Whether the current batch has received its read index or has timed out waiting for it.
         self.is_confirmed = False
@@ -81,7 +81,7 @@ class Stream(StreamPosition):
         self.granted_messages = 0
         self.granted_bytes = 0
 
-    def next_request(self) -> Held | None:
+    def next_request(self) -> QueuedRequest | None:
         """Return the next request, which is the last item in ``batch``, without removing it."""
         if not self.batch:
             if not self.arrived:
@@ -124,7 +124,7 @@ class WatchSession:
         self.watchers_count = 0
         self.held_bytes = 0
 
-    def has_runs(self) -> bool:
+    def can_skip_read_index(self) -> bool:
         """Return whether watchers created in quick succession may skip the read index; see `SharedReadIndex`."""
         return False
 

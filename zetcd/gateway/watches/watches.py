@@ -3,7 +3,7 @@
 Invariants
     - Responses are delivered only for watchers that have been authorized since the most recent permission change.
     - Each incarnation of the watch actor receives a stream's requests exactly once and in order.
-    - A stream never has more than `UNANSWERED_MAX` outstanding requests, so the watch actor never has to drop a stream
+    - A stream never has more than `OUTSTANDING_MAX` outstanding requests, so the watch actor never has to drop a stream
       for having too many.
 """
 
@@ -25,11 +25,11 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.service import Service
+from zetcd.gateway.service import RequestPipeline
 from zetcd.gateway.watches.body import NO_EVENTS, decode_body
 from zetcd.gateway.watches.position import Watcher
-from zetcd.gateway.watches.session import Held, Request, Stream, WatchSession, bytes_of
-from zetcd.health.serving import Need
+from zetcd.gateway.watches.session import QueuedRequest, Request, Stream, WatchSession, bytes_of
+from zetcd.health.serving import Requirement
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import encode
 from zetcd.messages.damage import Part
@@ -45,13 +45,13 @@ from zetcd.messages.watch_feed import WatchPositions
 ToWatch = WatchForward | WatchRegister | WatchSessionClosed
 
 #: Maximum number of requests handled per event loop iteration. This amounts to a few milliseconds of work.
-REQUESTS_PER_TURN_MAX: Final = 128
+REQUESTS_PER_ITERATION_MAX: Final = 128
 #: Maximum number of requests to process from one stream before moving on to the next.
 _REQUESTS_AT_ONCE: Final = 32
 #: Maximum number of messages sent to the watch actor per event loop iteration.
-MESSAGES_PER_TURN_MAX: Final = 512
+MESSAGES_PER_ITERATION_MAX: Final = 512
 #: Maximum number of outstanding create and cancel requests per stream. Additional requests remain queued.
-UNANSWERED_MAX: Final = 1_024
+OUTSTANDING_MAX: Final = 1_024
 #: Maximum size of queued requests across all streams. If the limit is exceeded, the session with the most queued bytes
 #: is terminated.
 HELD_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -79,7 +79,10 @@ class SharedReadIndex:
     """
 
     def __init__(
-        self, service: Service, election_timeout_seconds: float, wake: Callable[[Stream], None]
+        self,
+        service: RequestPipeline,
+        election_timeout_seconds: float,
+        wake: Callable[[Stream], None],
     ) -> None:
         """Initialize with no waiting streams. ``wake`` is called for each stream when it can proceed."""
         self._service = service
@@ -91,12 +94,12 @@ class SharedReadIndex:
         #: The highest revision at which a watcher has been accepted. This remains valid even if the store is rebuilt.
         self.revision: Revision = 0
 
-    def is_waived(self, stream: Stream, now: float) -> bool:
+    def can_skip(self, stream: Stream, now: float) -> bool:
         """Return whether a stream has created enough watchers in a row for the next one to skip the read index."""
         is_long = stream.run_count >= RUN_CONFIRMED_MAX and now < stream.run_until
-        return is_long and len(stream.batch) == 1 and stream.session.has_runs()
+        return is_long and len(stream.batch) == 1 and stream.session.can_skip_read_index()
 
-    def follow_run(self, stream: Stream, request: Request, now: float) -> None:
+    def count_consecutive(self, stream: Stream, request: Request, now: float) -> None:
         """Update a stream's count of consecutively created watchers to account for ``request``."""
         if now >= stream.run_until or isinstance(request, WatchCancelRequest):
             stream.run_count = 0
@@ -109,21 +112,21 @@ class SharedReadIndex:
         stream.is_undecided = True
         self.collected.append(stream)
 
-    def ask(self, now: float) -> None:
+    def request(self, now: float) -> None:
         """Include the waiting streams in the next read index request."""
-        then, self.collected = partial(self._answered, self.collected), []
+        then, self.collected = partial(self._on_response, self.collected), []
         self._service.gate.confirm(now, now + self._wait_seconds, then, awaits_leader=True)
 
-    def note_revision(self) -> None:
+    def record_revision(self) -> None:
         """Ensure that future watchers start no earlier than the store's current revision."""
         self.revision = max(self.revision, self._service.header().revision)
 
-    def _answered(self, streams: list[Stream], is_confirmed: bool) -> None:
+    def _on_response(self, streams: list[Stream], is_confirmed: bool) -> None:
         if not is_confirmed and self._service.has_leader and self._service.waits_for_apply:
             # The read index has arrived, but this member has not applied the log up to it yet.
             self.collected += [stream for stream in streams if stream.is_open]
             return
-        self.note_revision()
+        self.record_revision()
         for stream in streams:
             stream.is_confirmed, stream.is_undecided = True, False
             self._wake(stream)
@@ -133,7 +136,10 @@ class Watches:
     """Manages all watch streams on a gateway."""
 
     def __init__(
-        self, service: Service, options: GatewayOptions, move: Callable[[WatchSession], None]
+        self,
+        service: RequestPipeline,
+        options: GatewayOptions,
+        move: Callable[[WatchSession], None],
     ) -> None:
         """``move`` is called for a session that should start its watches at another member."""
         self._service = service
@@ -156,7 +162,7 @@ class Watches:
         self._now = 0.0
         #: Whether the pipe to the watch actor can accept more messages. The gateway actor updates this before each
         #: event loop iteration.
-        self.has_room = True
+        self.has_capacity = True
         self.watchers_count = 0
         self.delivered_count = 0
         #: The number of watchers rejected or streams terminated by each limit.
@@ -225,7 +231,7 @@ class Watches:
 
     # --- client → watch ---------------------------------------------------------------------------
 
-    def request(self, stream: Stream, request: Held) -> None:
+    def request(self, stream: Stream, request: QueuedRequest) -> None:
         """Queue a request on its stream."""
         stream.arrived.append(request)
         self._count_held(stream, bytes_of(request))
@@ -259,7 +265,7 @@ class Watches:
     def wake(self, stream: Stream) -> None:
         """Resume a stream if it is no longer blocked."""
         session, refusal = stream.session, stream.refusal
-        if refusal is not None and not stream.unanswered and session.refuse(stream, refusal):
+        if refusal is not None and not stream.outstanding and session.refuse(stream, refusal):
             stream.refusal, stream.is_undecided = None, False
         if (stream.batch or stream.arrived) and _can_continue(stream):
             session.due[stream] = None
@@ -267,7 +273,7 @@ class Watches:
 
     def _take_requests(self) -> None:
         count = 0
-        while self._due and count < REQUESTS_PER_TURN_MAX:
+        while self._due and count < REQUESTS_PER_ITERATION_MAX:
             session = next(iter(self._due))
             del self._due[session]
             count += 1
@@ -275,7 +281,7 @@ class Watches:
                 continue
             stream = next(iter(session.due))
             try:
-                count += self._take_of(stream)
+                count += self._process_stream(stream)
             except Exception as error:
                 session.fail(self._service.defects.contain("a watch request", error))
             session.due.pop(stream, None)
@@ -284,7 +290,7 @@ class Watches:
             if stream.is_open:
                 self.wake(stream)
 
-    def _take_of(self, stream: Stream) -> int:
+    def _process_stream(self, stream: Stream) -> int:
         """Process a limited number of requests from a stream, and return how many were processed."""
         session, count = stream.session, 0
         while count < _REQUESTS_AT_ONCE and _can_continue(stream):
@@ -297,15 +303,15 @@ class Watches:
             if not stream.is_open:
                 break
             if _is_from_now(request) and not stream.is_confirmed:
-                if not self._index.is_waived(stream, self._now):
+                if not self._index.can_skip(stream, self._now):
                     self._index.add(stream)
                     break
-                self._index.note_revision()
+                self._index.record_revision()
             stream.batch.pop()
             self._count_held(stream, -bytes_of(held))
             count += 1
             if request is not None:
-                self._index.follow_run(stream, request, self._now)
+                self._index.count_consecutive(stream, request, self._now)
                 self._take(stream, request)
         session.requests_taken(stream)
         return count
@@ -315,7 +321,9 @@ class Watches:
 
         A watcher that resumes where this member stopped is accepted, because its client has found no other member.
         """
-        if not self._service.standing.aside_reason or not isinstance(request, WatchCreateRequest):
+        if not self._service.serving_state.aside_reason or not isinstance(
+            request, WatchCreateRequest
+        ):
             return False
         revision = max(self._positions.revision, self._service.header().revision)
         return not 0 < request.start_revision <= revision + 1
@@ -329,20 +337,20 @@ class Watches:
     def _create(self, stream: Stream, request: WatchCreateRequest) -> None:
         stream.is_undecided = True
         session = stream.session
-        self._service.traffic.watch_asked(session.call, session.credentials, request.key)
+        self._service.traffic.record_watch_create(session.call, session.credentials, request.key)
         gate = self._service.gate
         if gate.is_clear:
             self._admit(stream, request)
         else:
-            gate.admit(Need.CURRENT, self._now, partial(self._passed_gate, stream, request))
+            gate.admit(Requirement.CURRENT, self._now, partial(self._on_admitted, stream, request))
 
-    def _passed_gate(
+    def _on_admitted(
         self, stream: Stream, request: WatchCreateRequest, refusal: ZetcdError | None
     ) -> None:
         if refusal is not None:
-            self._decided(stream, request, refusal)
+            self._on_authorization(stream, request, refusal)
         elif stream.is_open:
-            self._index.note_revision()
+            self._index.record_revision()
             self._admit(stream, request)
 
     def _admit(self, stream: Stream, request: WatchCreateRequest) -> None:
@@ -351,10 +359,10 @@ class Watches:
         refusal = self._refusal_by_count(session)
         if refusal is not None:
             self.refusals["watches"] += 1
-            self._decided(stream, request, refusal)
+            self._on_authorization(stream, request, refusal)
             return
-        then = partial(self._decided, stream, request)
-        self._service.admission.authorize(
+        then = partial(self._on_authorization, stream, request)
+        self._service.auth_interceptor.authorize(
             session.credentials,
             request,
             self._now,
@@ -376,7 +384,7 @@ class Watches:
             )
         return None
 
-    def _decided(
+    def _on_authorization(
         self, stream: Stream, request: WatchCreateRequest, verdict: Caller | ZetcdError
     ) -> None:
         if not stream.is_open:
@@ -393,7 +401,7 @@ class Watches:
         self.wake(stream)
 
     def _begin(self, stream: Stream, watcher: Watcher) -> None:
-        stream.unanswered.append(watcher)
+        stream.outstanding.append(watcher)
         self._count_watchers(stream, 1)
         self._forward(stream, watcher.request)
         stream.is_known = True
@@ -414,7 +422,7 @@ class Watches:
         self._now = now
         # Reload the permissions, because the events may be newer than the cached copy.
         if self._service.identity.is_enabled:
-            self._service.guard.reload()
+            self._service.authorizer.reload()
         self._follow_permissions()
         try:
             self._deliver(session, delivery.bodies)
@@ -441,11 +449,11 @@ class Watches:
             if body.canceled:
                 self._count_watchers(stream, -1)
             elif watcher.auth_version != self._auth_version and not body.created:
-                obstacle = self._service.standing.obstacle(Need.READING)
+                obstacle = self._service.serving_state.obstacle(Requirement.READING)
                 if obstacle is not None and body.events != NO_EVENTS and not watcher.is_revoked:
                     # This member cannot authorize the watcher right now. The client will resume later or on another
                     # member.
-                    session.fail(self._service.standing.refusal(obstacle))
+                    session.fail(self._service.serving_state.refusal(obstacle))
                     break
                 self._authorize(stream, body.watch_id, watcher)
             if not watcher.is_revoked:
@@ -473,13 +481,13 @@ class Watches:
 
         With ``to_all``, this includes the watchers that no compaction known to this member has passed.
         """
-        info = self._service.standing.info
+        info = self._service.serving_state.info
         if info.contradiction:
             # The same revisions hold other events on the other members.
             return
         compact_revision = self._positions.revision if to_all else self._positions.compact_revision
         for stream in session.streams.values():
-            if self._service.standing.repaired_part == Part.STORE:
+            if self._service.serving_state.repaired_part == Part.STORE:
                 # A damaged store may have missed an event, so another member must replay the remaining history.
                 stream.limit_progress(self._positions.compact_revision)
             for response in stream.final_notifications(compact_revision, info.term):
@@ -490,7 +498,7 @@ class Watches:
 
     def _follow_permissions(self) -> None:
         """Start reauthorizing all watchers if permissions have changed."""
-        guard = self._service.guard
+        guard = self._service.authorizer
         if guard.has_changed:
             guard.has_changed = False
             if self._service.identity.is_enabled:
@@ -516,13 +524,13 @@ class Watches:
         """Reauthorize a watcher, and cancel it if it no longer has permission."""
         if watcher.auth_version == self._auth_version or watcher.is_revoked or not stream.is_open:
             return
-        if self._service.standing.obstacle(Need.READING) is not None:
-            # A stale store may be missing a permission. `Service` reauthorizes all watchers once the store has caught
-            # up.
+        if self._service.serving_state.obstacle(Requirement.READING) is not None:
+            # A stale store may be missing a permission. `RequestPipeline` reauthorizes all watchers once the store has
+            # caught up.
             return
         watcher.auth_version = self._auth_version
         session = stream.session
-        refusal = self._service.guard.refusal_of(
+        refusal = self._service.authorizer.reauthorize(
             watcher.caller, session.credentials, watcher.request, self._now
         )
         if refusal is None:
@@ -544,7 +552,7 @@ class Watches:
         """
         sessions = list(self._sessions.values())
         for session in sessions:
-            if not all(stream.can_move for stream in session.streams.values()):
+            if not all(stream.can_resume for stream in session.streams.values()):
                 session.interrupt()
         self._to_watch.clear()
         self._granting.clear()
@@ -560,17 +568,17 @@ class Watches:
         self._follow_permissions()
         if self._authorizing is not None:
             self._authorize_some(self._authorizing)
-        if self._due and self.has_room and len(self._to_watch) < MESSAGES_PER_TURN_MAX:
+        if self._due and self.has_capacity and len(self._to_watch) < MESSAGES_PER_ITERATION_MAX:
             self._take_requests()
         if self._index.collected:
-            self._index.ask(now)
+            self._index.request(now)
 
     def take(self) -> list[ToWatch]:
         """Return the next batch of messages to send to the watch actor, in order."""
         waiting = self._to_watch
-        if not (waiting or self._granting) or not self.has_room:
+        if not (waiting or self._granting) or not self.has_capacity:
             return []
-        if len(waiting) < MESSAGES_PER_TURN_MAX:
+        if len(waiting) < MESSAGES_PER_ITERATION_MAX:
             granting, self._granting = self._granting, {}
             for stream in granting:
                 credit = WatchCredit(
@@ -578,12 +586,12 @@ class Watches:
                 )
                 stream.granted_messages = stream.granted_bytes = 0
                 waiting.append(WatchForward(stream.session.session_id, credit))
-        return [waiting.popleft() for _ in range(min(len(waiting), MESSAGES_PER_TURN_MAX))]
+        return [waiting.popleft() for _ in range(min(len(waiting), MESSAGES_PER_ITERATION_MAX))]
 
     @property
     def has_work(self) -> bool:
         """Whether `advance` or `take` has pending work."""
-        if (self._due or self._to_watch or self._granting) and self.has_room:
+        if (self._due or self._to_watch or self._granting) and self.has_capacity:
             return True
         return self._authorizing is not None or bool(self._index.collected)
 
@@ -595,15 +603,15 @@ class Watches:
             streams = session.streams.values()
             assert session.watchers_count == sum(len(each.all_watchers()) for each in streams)
             for stream in streams:
-                assert len(stream.unanswered) + stream.canceling_count <= UNANSWERED_MAX
+                assert len(stream.outstanding) + stream.canceling_count <= OUTSTANDING_MAX
                 assert stream.held_bytes == sum(map(bytes_of, stream.batch + stream.arrived))
                 is_due = stream in session.due and session in self._due
                 assert is_due or not (stream.held_bytes and _can_continue(stream))
 
 
 def _can_continue(stream: Stream) -> bool:
-    unanswered_count = len(stream.unanswered) + stream.canceling_count
-    return stream.is_open and not stream.is_undecided and unanswered_count < UNANSWERED_MAX
+    unanswered_count = len(stream.outstanding) + stream.canceling_count
+    return stream.is_open and not stream.is_undecided and unanswered_count < OUTSTANDING_MAX
 
 
 def _is_from_now(request: Request | None) -> bool:

@@ -13,7 +13,7 @@ from zetcd.errors import BadFrame
 from zetcd.health.verdict import Verdict
 
 
-class Process(msgspec.Struct, frozen=True, omit_defaults=True):
+class ProcessInfo(msgspec.Struct, frozen=True, omit_defaults=True):
     """The state and resource usage of one of a member's processes."""
 
     #: The process name as shown by ``zetcd status``, such as ``raft-0``.
@@ -28,7 +28,7 @@ class Process(msgspec.Struct, frozen=True, omit_defaults=True):
     problem: str = ""
 
 
-class Archive(msgspec.Struct, frozen=True):
+class ArchiveStatus(msgspec.Struct, frozen=True):
     """The status of the continuous backup that runs alongside a member."""
 
     #: How long changes have been waiting to be archived, or None if unknown.
@@ -57,8 +57,8 @@ class MemberDetails(msgspec.Struct, frozen=True, kw_only=True):
     #: Mean fdatasync duration over the last minute; None if there was no fdatasync.
     fsync_ms: float | None
     #: The member's processes; those with a problem come first.
-    processes: tuple[Process, ...]
-    archive: Archive | None = None
+    processes: tuple[ProcessInfo, ...]
+    archive: ArchiveStatus | None = None
 
 
 class TimelinePoint(msgspec.Struct, frozen=True, array_like=True):
@@ -83,7 +83,7 @@ class Event(msgspec.Struct, frozen=True):
 class StoreMoment(msgspec.Struct, frozen=True):
     """The revision of the responding member's store at a given time.
 
-    This is the equivalent of `zetcd.gateway.reads.turn.Moment` with named fields.
+    This is the equivalent of `zetcd.gateway.reads.turn.RevisionBounds` with named fields.
     """
 
     revision: int

@@ -32,22 +32,22 @@ class Events:
     def newest_first(self) -> tuple[Event, ...]:
         return tuple(sorted(self._events, key=lambda each: each.time)[::-1])
 
-    def viewed(self, view: ClusterView, now: int) -> None:
+    def record_view(self, view: ClusterView, now: int) -> None:
         """Record the member's latest view of the cluster, and add an event for each change."""
         if not view.members:
             return
         if view.members != self._members:
-            self._note_members(view.members, now)
+            self._record_members(view.members, now)
         own = view.own
         if own.leader and own.term != self._term:
             self._term = own.term
             self._add(now, f"{self._name(own.leader)} is the leader for term {own.term}.")
         if own.condition.alarms or self._alarms:
-            self._note_alarms(sorted({each.alarm.name for each in own.condition.alarms}), now)
-        self._note_silence(view, now)
+            self._record_alarms(sorted({each.alarm.name for each in own.condition.alarms}), now)
+        self._record_silence(view, now)
         for report in (own, *view.reports):
             if report.condition.restarts != self._restarts.get(report.id):
-                self._note_restarts(report.id, report.condition.restarts, now)
+                self._record_restarts(report.id, report.condition.restarts, now)
 
     def _add(self, now: int, text: str) -> None:
         self._events.append(Event(now, text))
@@ -56,7 +56,7 @@ class Events:
         name = next((each.name for each in self._members if each.id == number), "")
         return printable(name) or f"{number:x}"
 
-    def _note_members(self, members: tuple[Member, ...], now: int) -> None:
+    def _record_members(self, members: tuple[Member, ...], now: int) -> None:
         before = {each.id: each for each in self._members}
         for number in sorted(before.keys() - {each.id for each in members}):
             self._add(now, f"{self._name(number)} was removed.")
@@ -70,12 +70,12 @@ class Events:
             elif before[member.id].is_learner and not member.is_learner:
                 self._add(now, f"{self._name(member.id)} was promoted.")
 
-    def _note_alarms(self, alarms: list[str], now: int) -> None:
+    def _record_alarms(self, alarms: list[str], now: int) -> None:
         for name in sorted({*alarms} ^ {*self._alarms}):
             self._add(now, f"The {name} alarm is now {'on' if name in alarms else 'off'}.")
         self._alarms = alarms
 
-    def _note_silence(self, view: ClusterView, now: int) -> None:
+    def _record_silence(self, view: ClusterView, now: int) -> None:
         heard = {view.own.id, *view.reached, *(each.id for each in view.reports)}
         for member in view.members:
             if member.id in heard:
@@ -87,7 +87,9 @@ class Events:
                     self._silent[member.id] = None
                     self._add(since, f"{self._name(member.id)} stopped responding.")
 
-    def _note_restarts(self, number: int, restarts: tuple[tuple[str, int], ...], now: int) -> None:
+    def _record_restarts(
+        self, number: int, restarts: tuple[tuple[str, int], ...], now: int
+    ) -> None:
         # Ignore the restarts in a member's first report, because they may have happened minutes ago.
         before = dict(self._restarts.get(number, restarts))
         self._restarts[number] = restarts

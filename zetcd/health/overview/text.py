@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from zetcd.health.overview import Archive, MemberDetails, Overview
+from zetcd.health.overview import ArchiveStatus, MemberDetails, Overview
 from zetcd.health.verdict.text import table, verdict_text
 from zetcd.health.words import label, mebibytes, milliseconds, timestamp
 from zetcd.messages.request_text import printable
@@ -54,7 +54,7 @@ def _member_lines(name: str, details: MemberDetails) -> Iterator[str]:
         yield f"  {_archive(details.archive)}"
 
 
-def _archive(archive: Archive) -> str:
+def _archive(archive: ArchiveStatus) -> str:
     start = timestamp(archive.window_start) if archive.window_start else "unknown"
     lag = "?" if archive.lag_seconds is None else archive.lag_seconds
     state = archive.proof + "".join(f"  {task} FAILS" for task in archive.failing)

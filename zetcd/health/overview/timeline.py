@@ -7,9 +7,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from zetcd.health.overview import Process, TimelinePoint
+from zetcd.health.overview import ProcessInfo, TimelinePoint
 from zetcd.health.verdict.findings import SLOW_FSYNC_MS
-from zetcd.health.words import counted, milliseconds
+from zetcd.health.words import milliseconds, pluralize
 
 POINT_SECONDS: Final = 10
 _POINTS_MAX: Final = 360
@@ -106,7 +106,9 @@ def _rate(growth: int, seconds: float) -> float | None:
     return round(growth / seconds, 1) if growth >= 0 and seconds > 0 else None
 
 
-def measured(process: Process, recent: dict[str, Total], waiting: int | None) -> Process:
+def with_metrics(
+    process: ProcessInfo, recent: dict[str, Total], waiting: int | None
+) -> ProcessInfo:
     """Return a copy of the process with its key metric and any detected problem filled in.
 
     Args:
@@ -115,7 +117,7 @@ def measured(process: Process, recent: dict[str, Total], waiting: int | None) ->
         waiting: the number of queued requests, if the process is a gateway.
     """
     role = process.name.rpartition("-")[0]
-    measure = "" if waiting is None else counted(waiting, "request queued", "requests queued")
+    measure = "" if waiting is None else pluralize(waiting, "request queued", "requests queued")
     problem = ""
     total = recent.get(role, Total())
     if role in _DURATIONS and total.mean_ms is not None:

@@ -15,7 +15,7 @@ from zetcd.messages.cluster import AlarmMember, AlarmType
 
 #: A store has enough free space if it uses less than this percentage of its quota. The margin prevents the alarm from
 #: being raised again immediately.
-ROOM_PERCENT: Final = 80
+DISARM_PERCENT: Final = 80
 #: How long every store must have had enough free space before the alarm is cleared.
 WAIT_SECONDS_MIN: Final = 5.0
 #: Maximum delay before the alarm is cleared. The delay doubles with each attempt, and is reset after this long without
@@ -44,18 +44,18 @@ def refusal_of(member: MemberHealth, roster: Roster) -> str:
     return next((each.detail for each in failures if each.cause == Cause.QUOTA), "")
 
 
-def without_room(roster: Roster) -> list[MemberHealth]:
+def without_free_space(roster: Roster) -> list[MemberHealth]:
     """Return the members that are not known to have enough free space, excluding any that have never started."""
     return [
         each
         for each in roster.members
-        if each.state is not MemberState.UNSTARTED and not _has_room(each, roster)
+        if each.state is not MemberState.UNSTARTED and not _has_free_space(each, roster)
     ]
 
 
-def _has_room(member: MemberHealth, roster: Roster) -> bool:
+def _has_free_space(member: MemberHealth, roster: Roster) -> bool:
     is_known = member.answers and bool(member.store_bytes)
-    return is_known and percent_used(member) < ROOM_PERCENT and not refusal_of(member, roster)
+    return is_known and percent_used(member) < DISARM_PERCENT and not refusal_of(member, roster)
 
 
 class AutoDisarm:
@@ -67,33 +67,33 @@ class AutoDisarm:
     def __init__(self) -> None:
         self._wait_seconds = WAIT_SECONDS_MIN
         self._last_on_at = -_NEVER
-        self._has_room_since = _NEVER
+        self._has_space_since = _NEVER
 
     def due(self, roster: Roster, now: float) -> tuple[AlarmMember, ...]:
         """Return the alarms that should be cleared, based on the member's current view of the cluster."""
         alarms = nospace_alarms(roster)
         if not alarms:
-            if self._has_room_since < self._last_on_at:
+            if self._has_space_since < self._last_on_at:
                 # The alarm was cleared before the delay expired, usually because another member disarmed it first.
-                self._attempted(now)
-            self._has_room_since = _NEVER
+                self._back_off(now)
+            self._has_space_since = _NEVER
             return ()
         if now - self._last_on_at >= WAIT_SECONDS_MAX:
             self._wait_seconds = WAIT_SECONDS_MIN
         self._last_on_at = now
-        if not roster.has_quorum or without_room(roster):
-            self._has_room_since = _NEVER
+        if not roster.has_quorum or without_free_space(roster):
+            self._has_space_since = _NEVER
             return ()
-        self._has_room_since = min(self._has_room_since, now)
-        if now - self._has_room_since < self._wait_seconds:
+        self._has_space_since = min(self._has_space_since, now)
+        if now - self._has_space_since < self._wait_seconds:
             return ()
-        self._attempted(now)
+        self._back_off(now)
         return alarms
 
-    def _attempted(self, now: float) -> None:
+    def _back_off(self, now: float) -> None:
         """Double the delay and restart the timer.
 
         The disarm proposal may be lost, or the alarm may be raised again before this member sees that it was cleared.
         """
         self._wait_seconds = min(2 * self._wait_seconds, WAIT_SECONDS_MAX)
-        self._has_room_since = now
+        self._has_space_since = now

@@ -10,15 +10,15 @@ from collections.abc import Iterator
 from typing import Final
 
 from zetcd.health.quota.disarm import (
-    ROOM_PERCENT,
+    DISARM_PERCENT,
     nospace_alarms,
     percent_used,
     refusal_of,
-    without_room,
+    without_free_space,
 )
 from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
 from zetcd.health.verdict.roster import Roster
-from zetcd.health.words import counted, label, listed, mebibytes
+from zetcd.health.words import join_names, label, mebibytes, pluralize
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.health import StoreSpace
 from zetcd.messages.request_text import printable
@@ -35,7 +35,7 @@ _DU: Final = Step("See which prefixes use the most space:", "zetcdctl du")
 _DELETE: Final = Step(
     "Delete keys that you no longer need (zetcdctl del --prefix PREFIX), or raise quota-backend-bytes."
 )
-_AGAIN: Final = Step("Wait a few seconds, then check for remaining problems:", "zetcdctl status")
+_RECHECK: Final = Step("Wait a few seconds, then check for remaining problems:", "zetcdctl status")
 _DISARM: Final = "zetcdctl alarm disarm"
 _COMPACT: Final = "zetcdctl compaction --physical current"
 
@@ -46,7 +46,9 @@ def space_findings(roster: Roster) -> Iterator[Finding]:
         yield _alarm(roster)
         return
     filling = [each for each in roster.members if _space_of(each, roster).full_seconds is not None]
-    low = [each for each in roster.members if each in filling or percent_used(each) >= ROOM_PERCENT]
+    low = [
+        each for each in roster.members if each in filling or percent_used(each) >= DISARM_PERCENT
+    ]
     if low:
         first = min(
             filling, key=lambda each: _space_of(each, roster).full_seconds or 0, default=None
@@ -96,8 +98,8 @@ def _growth(space: StoreSpace) -> str:
         return ""
     live, history = space.live_bytes_per_hour, space.history_bytes_per_hour
     minutes = max(1, round(space.full_seconds / 60))
-    hours = counted(round(minutes / 60), "hour", "hours")
-    left = hours if minutes >= 2 * 60 else counted(minutes, "minute", "minutes")
+    hours = pluralize(round(minutes / 60), "hour", "hours")
+    left = hours if minutes >= 2 * 60 else pluralize(minutes, "minute", "minutes")
     what = "Live data is growing" if live >= history else "History is growing"
     return (
         f"{what}. At {mebibytes(live + history)} per hour, the store will be full in about {left}."
@@ -112,15 +114,15 @@ def _prevention(member: MemberHealth, space: StoreSpace) -> tuple[Step, ...]:
     if space.full_seconds is not None:
         is_history = space.history_bytes_per_hour > space.live_bytes_per_hour
     else:
-        is_history = _compaction_makes_room(member, space) and _is_worth_compacting(member, space)
+        is_history = _compaction_frees_space(member, space) and _is_worth_compacting(member, space)
     if not is_history:
-        return (_TOP, _DU, _DELETE, _AGAIN)
+        return (_TOP, _DU, _DELETE, _RECHECK)
     return (_TOP, _DU, _retention(space), _compaction("If you need space right away, discard"))
 
 
-def _compaction_makes_room(member: MemberHealth, space: StoreSpace) -> bool:
+def _compaction_frees_space(member: MemberHealth, space: StoreSpace) -> bool:
     live = space.live_bytes
-    return live is not None and live * 100 < ROOM_PERCENT * (member.quota_bytes or 0)
+    return live is not None and live * 100 < DISARM_PERCENT * (member.quota_bytes or 0)
 
 
 def _is_worth_compacting(member: MemberHealth, space: StoreSpace) -> bool:
@@ -146,18 +148,18 @@ def _alarm(roster: Roster) -> Finding:
     member = max(roster.members, key=percent_used)
     space = _space_of(member, roster)
     refusing = next((each for each in roster.members if refusal_of(each, roster)), None)
-    if percent_used(member) >= ROOM_PERCENT:
+    if percent_used(member) >= DISARM_PERCENT:
         text = _joined("The NOSPACE alarm is active.", _usage(member, space))
         steps = _recovery(member, space, roster)
     elif refusing is not None:
         reason = printable(refusal_of(refusing, roster))
         text = f"The NOSPACE alarm is active. The store on {label(refusing)} is full ({reason})."
         steps = (
-            Step("Once the store has free space, check for remaining problems:", _AGAIN.command),
+            Step("Once the store has free space, check for remaining problems:", _RECHECK.command),
         )
     else:
         text = "The NOSPACE alarm is active, although there is free space on every member that reports its store size."
-        steps = _disarming(roster)
+        steps = _disarm_step(roster)
     # Disarming would also clear CORRUPT, and nothing can be deleted while that alarm is active.
     is_corrupt = any(each.alarm is AlarmType.CORRUPT for each in roster.alarms)
     is_possible = roster.has_quorum and not is_corrupt
@@ -168,12 +170,12 @@ def _disarms_itself(roster: Roster) -> bool:
     return any(each.condition.space.disarms for each in roster.reports.values())
 
 
-def _disarming(roster: Roster) -> tuple[Step, ...]:
+def _disarm_step(roster: Roster) -> tuple[Step, ...]:
     """Return the step for clearing the alarm once space has been freed."""
     if not _disarms_itself(roster):
         return (Step("Disarm the alarm:", _DISARM),)
-    if unknown := without_room(roster):
-        text = f"The alarm will remain active until the store size of {listed(unknown)} is known. To disarm it now:"
+    if unknown := without_free_space(roster):
+        text = f"The alarm will remain active until the store size of {join_names(unknown)} is known. To disarm it now:"
         return (Step(text, _DISARM),)
     return (
         Step(
@@ -190,7 +192,7 @@ def _recovery(member: MemberHealth, space: StoreSpace, roster: Roster) -> tuple[
     if space.live_bytes is None:
         # The live data has not been measured yet, or the member's version does not measure it.
         steps += [_DELETE, _compaction("If zetcdctl du shows a lot of history, discard")]
-    elif _compaction_makes_room(member, space):
+    elif _compaction_frees_space(member, space):
         steps += [_compaction("Compaction will free up space. Discard"), _retention(space)]
     else:
         steps.append(Step(f"Live keys take up most of the store. {_DELETE.text}"))
@@ -198,10 +200,10 @@ def _recovery(member: MemberHealth, space: StoreSpace, roster: Roster) -> tuple[
             steps.append(_compaction("To free a little space, discard"))
     if percent_used(member) <= 100 - 2 * _WORTH_PERCENT:
         steps.append(Step("To let writes use the remaining space, disarm the alarm:", _DISARM))
-    if _disarms_itself(roster) and all(each.answers for each in without_room(roster)):
+    if _disarms_itself(roster) and all(each.answers for each in without_free_space(roster)):
         steps.append(
             Step(
-                f"The alarm will clear automatically once every member is below {ROOM_PERCENT} % of its quota."
+                f"The alarm will clear automatically once every member is below {DISARM_PERCENT} % of its quota."
             )
         )
-    return (*steps, _AGAIN)
+    return (*steps, _RECHECK)

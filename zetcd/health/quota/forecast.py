@@ -16,7 +16,7 @@ from collections import deque
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from zetcd.health.quota.disarm import ROOM_PERCENT
+from zetcd.health.quota.disarm import DISARM_PERCENT
 
 _HOUR: Final = 3600.0
 #: The length and forecast horizon of each sampling window.
@@ -39,7 +39,7 @@ class Retention(NamedTuple):
     revisions: int = 0
 
 
-class Reading(NamedTuple):
+class StoreSample(NamedTuple):
     """A store's size and revisions at one point in time."""
 
     used_bytes: int
@@ -63,7 +63,7 @@ class _Series:
     def __init__(self) -> None:
         self.samples: deque[tuple[float, float]] = deque(maxlen=_SAMPLES_MAX)
 
-    def note(self, value: float, now: float) -> None:
+    def record(self, value: float, now: float) -> None:
         if not self.samples or now >= self.samples[-1][0] + _SAMPLE_SECONDS:
             self.samples.append((now, value))
 
@@ -89,10 +89,10 @@ class Forecaster:
     def __init__(self, quota_bytes: int, retention: Retention, now: float) -> None:
         self._quota_bytes = quota_bytes
         self._retention = retention
-        self._last = Reading(0, 0)
+        self._last = StoreSample(0, 0)
         #: The store's cumulative growth, ignoring the space that compactions have freed.
         self._added_bytes = 0
-        self._added, self._revisions, self._live = _Series(), _Series(), _Series()
+        self._add_usage, self._revisions, self._live = _Series(), _Series(), _Series()
         #: The size of the live keys at the last measurement. `_overhead` is the storage used per byte of data.
         self._live_bytes: int | None = None
         self._overhead = 1.0
@@ -101,7 +101,7 @@ class Forecaster:
         self._has_seen_compaction = False
         self._compaction_seconds = _COMPACTION_SECONDS
 
-    def read(self, reading: Reading, now: float) -> None:
+    def record_size(self, reading: StoreSample, now: float) -> None:
         """Record the store's size. Call this every few seconds."""
         last, self._last = self._last, reading
         if last.revision:
@@ -112,25 +112,25 @@ class Forecaster:
                 if self._has_seen_compaction:
                     self._compaction_seconds = now - self._compacted_at
                 self._compacted_at, self._has_seen_compaction = now, True
-        self._added.note(self._added_bytes, now)
-        self._revisions.note(reading.revision, now)
+        self._add_usage.record(self._added_bytes, now)
+        self._revisions.record(reading.revision, now)
         if not self.needs_measuring:
             self._live_bytes = None
 
     @property
     def needs_measuring(self) -> bool:
-        """Whether `measured` should be called periodically because the store is nearly full or is growing quickly."""
-        room = self._quota_bytes - self._last.used_bytes
-        return self._last.used_bytes * 100 >= ROOM_PERCENT * self._quota_bytes or any(
-            (self._added.rate(window / _PARTS, parts=1) or 0) * _WINDOWS[-1][1] >= room
+        """Whether to call `record_live_size` periodically because the store is nearly full or is growing quickly."""
+        capacity = self._quota_bytes - self._last.used_bytes
+        return self._last.used_bytes * 100 >= DISARM_PERCENT * self._quota_bytes or any(
+            (self._add_usage.rate(window / _PARTS, parts=1) or 0) * _WINDOWS[-1][1] >= capacity
             for window, _ in _WINDOWS
         )
 
-    def measured(self, live_bytes: int, history_bytes: int, now: float) -> None:
+    def record_live_size(self, live_bytes: int, history_bytes: int, now: float) -> None:
         """Record the sizes of the live keys and of their history, which share the store's pages."""
         self._live_bytes, self._measured_bytes = live_bytes, self._last.used_bytes
         self._overhead = self._last.used_bytes / max(1, live_bytes + history_bytes)
-        self._live.note(live_bytes, now)
+        self._live.record(live_bytes, now)
 
     @property
     def live_bytes(self) -> int | None:
@@ -143,18 +143,18 @@ class Forecaster:
 
     def forecast(self, now: float) -> Forecast | None:
         """Return the forecast from the shortest window that predicts a full store, or None if no window does."""
-        room = self._quota_bytes - self._last.used_bytes
+        capacity = self._quota_bytes - self._last.used_bytes
         for window, ahead in _WINDOWS:
-            added, live = self._added.rate(window), self._live.rate(window)
+            added, live = self._add_usage.rate(window), self._live.rate(window)
             if not added or live is None:
                 continue
             live = min(added, live * self._overhead)
             history = added - live
             lasts = self._history_grows_for(history, window, now) if history else 0.0
-            if added * lasts >= room:
-                found = Forecast(max(0.0, room / added), live, history)
+            if added * lasts >= capacity:
+                found = Forecast(max(0.0, capacity / added), live, history)
             elif live:
-                found = Forecast((room - history * lasts) / live, live, 0.0)
+                found = Forecast((capacity - history * lasts) / live, live, 0.0)
             else:
                 continue
             if found.full_seconds <= ahead:

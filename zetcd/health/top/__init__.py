@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from zetcd.health.top.advice import advice_for, growth_advice
-from zetcd.health.top.flows import add, added, load_of, parent_of, summed, total_of
+from zetcd.health.top.flows import add, add_usage, load_of, parent_of, sum_by_key, total_of
 from zetcd.health.verdict import Step
 from zetcd.messages.limits import Limit
 from zetcd.messages.request_text import printable
@@ -39,7 +39,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     is_estimated: bool
 
 
-class Missing(msgspec.Struct, frozen=True):
+class MissingMember(msgspec.Struct, frozen=True):
     """A member whose traffic is partly or entirely missing from the results."""
 
     member: str
@@ -55,7 +55,7 @@ class Top(msgspec.Struct, frozen=True, kw_only=True):
     seconds: int
     #: Names of the members that responded.
     members: tuple[str, ...]
-    missing: tuple[Missing, ...]
+    missing: tuple[MissingMember, ...]
     total: Row
     #: Each table is sorted by load, highest first.
     users: tuple[Row, ...]
@@ -88,8 +88,8 @@ def top_of(
     gateways = [each for member in members for each in member.gateways]
     flows = [flow for each in gateways for flow in each.flows]
     seconds = max([1, *(round(each.seconds) for each in gateways)])
-    users = _ranked(summed((each.user, each.usage) for each in flows))
-    addresses = _ranked(summed((each.address, each.usage) for each in flows))
+    users = _top_rows(sum_by_key((each.user, each.usage) for each in flows))
+    addresses = _top_rows(sum_by_key((each.address, each.usage) for each in flows))
     advice, load_advice = advice_for(gateways, seconds, limits, has_users=has_users), None
     if pressure is not None:
         load_advice = advice if advice.command and not pressure.is_full else None
@@ -101,31 +101,31 @@ def top_of(
         total=_row(total_of(flows)),
         users=tuple(_row(usage, user=name) for name, usage in users),
         addresses=tuple(_row(usage, address=name) for name, usage in addresses),
-        prefixes=tuple(_row(usage, prefix=name) for name, usage in _ranked(_by_prefix(flows))),
+        prefixes=tuple(_row(usage, prefix=name) for name, usage in _top_rows(_by_prefix(flows))),
         advice=advice,
         load_advice=load_advice,
     )
 
 
-def _missing(member: MemberTraffic) -> Iterator[Missing]:
+def _missing(member: MemberTraffic) -> Iterator[MissingMember]:
     name = printable(member.name)
     if member.is_older:
         text = f"{name} is running a release older than 0.4.0, so its clients are not included."
-        yield Missing(member.name, "older-release", text)
+        yield MissingMember(member.name, "older-release", text)
     elif not member.gateways:
         text = f"{name} did not respond, so its clients are not included."
-        yield Missing(member.name, "no-answer", text)
+        yield MissingMember(member.name, "no-answer", text)
     else:
         for gateway in member.silent_gateways:
             text = (
                 f"{printable(gateway)} on {name} did not respond, so its clients are not included."
             )
-            yield Missing(member.name, "gateway-silent", text)
+            yield MissingMember(member.name, "gateway-silent", text)
 
 
 def _by_prefix(flows: Sequence[Flow]) -> dict[bytes | None, Usage]:
     """Group usage by prefix. Rows do not overlap: each key counts toward the longest prefix that has a row."""
-    table = summed((each.prefix, each.usage) for each in flows)
+    table = sum_by_key((each.prefix, each.usage) for each in flows)
     light = _PREFIX_SHARE_MIN * load_of(total_of(flows))
     for length in range(max(map(len, table), default=0), 0, -1):
         for prefix in [each for each in table if len(each) == length]:
@@ -135,13 +135,13 @@ def _by_prefix(flows: Sequence[Flow]) -> dict[bytes | None, Usage]:
     return dict(table.items())
 
 
-def _ranked(table: dict[K | None, Usage]) -> list[tuple[K | None, Usage]]:
+def _top_rows(table: dict[K | None, Usage]) -> list[tuple[K | None, Usage]]:
     """Return the rows with the highest load, followed by a row that aggregates the rest."""
     named = [row for row in table.items() if row[0] is not None]
     named.sort(key=lambda row: (-load_of(row[1]), row[0]))
     others = table.get(None, Usage())
     for _, usage in named[ROWS_MAX:]:
-        others = added(others, usage)
+        others = add_usage(others, usage)
     rows = named[:ROWS_MAX]
     return rows if others == Usage() else [*rows, (None, others)]
 

@@ -13,24 +13,25 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from zetcd.health.top.flows import load_of, parent_of, summed, total_of
+from zetcd.health.top.flows import load_of, parent_of, sum_by_key, total_of
 from zetcd.health.top.write_history import latest_writes
 from zetcd.health.verdict import Step
-from zetcd.health.words import counted, mebibytes
+from zetcd.health.words import mebibytes, pluralize
 from zetcd.messages.limits import Limit
 from zetcd.messages.request_text import printable
 from zetcd.messages.top import Flow, GatewayTraffic, Usage
 
 #: A client is considered dominant if it generates this many times the load of the next busiest client, or half of the
 #: total load.
-_STANDS_OUT: Final = 5
+_OUTLIER_FACTOR: Final = 5
 #: Minimum load per second for a client to be considered heavy.
 _HEAVY_LOAD: Final = 20
 #: A client is blamed for the store's growth only if its writes amount to at least this fraction of the store size.
 _GROWTH_SHARE_MIN: Final = 0.1
-#: A suggested limit allows `_CUT` times the heavy client's load, plus `_ROOM` times the load of the other clients.
-_CUT: Final = 0.1
-_ROOM: Final = 2
+#: A suggested limit allows `_HEAVY_LOAD_FACTOR` times the heavy client's load, plus `_HEADROOM_FACTOR` times the load
+#: of the other clients.
+_HEAVY_LOAD_FACTOR: Final = 0.1
+_HEADROOM_FACTOR: Final = 2
 #: A limit on the write rate or on the number of watchers is suggested only if the client reaches the corresponding
 #: threshold.
 _WRITE_RATE_MIN: Final = 64 * 1024
@@ -75,7 +76,7 @@ def advice_for(
             "its own user."
         )
     text = _sentences(place, own, flows, seconds)
-    return _limiting(text, place, _numbers(place, set(own), gateways, seconds), limits)
+    return _limit_advice(text, place, _suggested_limits(place, set(own), gateways, seconds), limits)
 
 
 def growth_advice(
@@ -92,7 +93,7 @@ def growth_advice(
     mine = set(own)
     active = [each for each in spans if mine.intersection(each.flows)]
     text = (
-        f"The heaviest writer is {_who(own[0])}, which wrote about "
+        f"The heaviest writer is {_describe_client(own[0])}, which wrote about "
         f"{mebibytes(int(size))}{_below(_main_prefix(own))}, {_until(min(each.age_seconds for each in active))}."
     )
     if place is None:
@@ -101,24 +102,30 @@ def growth_advice(
             "its own user."
         )
     shared = total_of(each for each in flows if _covers(place, each) and each not in mine)
-    rate = (_CUT * size + _ROOM * shared.received_bytes) / max(
+    rate = (_HEAVY_LOAD_FACTOR * size + _HEADROOM_FACTOR * shared.received_bytes) / max(
         1.0, sum(each.seconds for each in active)
     )
-    numbers = {"write_rate": _rounded(rate / 1024) * 1024}
-    return _limiting(text + _side_effect(place, own, flows), place, numbers, limits)
+    numbers = {"write_rate": _round_up(rate / 1024) * 1024}
+    return _limit_advice(text + _side_effect(place, own, flows), place, numbers, limits)
 
 
 def _until(age_seconds: float) -> str:
     minutes = int(age_seconds // 60)
     if not minutes:
         return "most recently within the last minute"
-    ago = counted(minutes, "minute", "minutes") if minutes < 120 else f"{minutes // 60} hours"
+    ago = pluralize(minutes, "minute", "minutes") if minutes < 120 else f"{minutes // 60} hours"
     return f"but has not written for at least {ago}"
 
 
-def _limiting(text: str, place: Limit, numbers: dict[str, int], limits: Sequence[Limit]) -> Step:
+def _limit_advice(
+    text: str, place: Limit, numbers: dict[str, int], limits: Sequence[Limit]
+) -> Step:
     before = next((each for each in limits if Limit(each.user, each.prefix) == place), place)
-    lower = {name: n for name, n in numbers.items() if not 0 < getattr(before, name) <= _ROOM * n}
+    lower = {
+        name: n
+        for name, n in numbers.items()
+        if not 0 < getattr(before, name) <= _HEADROOM_FACTOR * n
+    }
     if not lower:
         return Step(
             f"{text} The existing limit is already low enough. Note that the numbers shown include rejected calls."
@@ -131,13 +138,13 @@ def _limiting(text: str, place: Limit, numbers: dict[str, int], limits: Sequence
 def _suspect(flows: Sequence[Flow], *, needs_user: bool = False) -> tuple[list[Flow], Limit | None]:
     """Return the heaviest client's flows that a suggested limit would cover, along with the limit's target."""
     own = _heaviest_client([each for each in flows if each.user or not needs_user])
-    place = _place_for(own, flows) if own else None
+    place = _limit_target(own, flows) if own else None
     return [each for each in own if place is None or _covers(place, each)], place
 
 
 def _heaviest_client(flows: Sequence[Flow]) -> list[Flow]:
     """Return the flows of the client (one user at one address) with the highest load."""
-    clients = summed(
+    clients = sum_by_key(
         ((each.user, each.address), each.usage) for each in flows if each.user is not None
     )
     client = max(clients, key=lambda each: load_of(clients[each]), default=None)
@@ -149,11 +156,11 @@ def _main_prefix(own: Sequence[Flow]) -> bytes:
     prefix = b""
     while True:
         below = [each for each in own if each.prefix.startswith(prefix)]
-        children = summed((_child(prefix, each.prefix), each.usage) for each in below)
+        children = sum_by_key((_child(prefix, each.prefix), each.usage) for each in below)
         whole = _load(below)
         children.pop(prefix, None)
         loads = sorted(((load_of(usage), child) for child, usage in children.items()), reverse=True)
-        if not loads or not _stands_out(loads[0][0], loads[1][0] if loads[1:] else 0, whole):
+        if not loads or not _is_outlier(loads[0][0], loads[1][0] if loads[1:] else 0, whole):
             return prefix
         prefix = loads[0][1]
 
@@ -165,12 +172,12 @@ def _child(parent: bytes, prefix: bytes) -> bytes:
     return prefix
 
 
-def _stands_out(first: float, second: float, whole: float) -> bool:
-    is_far_ahead = first >= _STANDS_OUT * second and first >= whole / _STANDS_OUT
+def _is_outlier(first: float, second: float, whole: float) -> bool:
+    is_far_ahead = first >= _OUTLIER_FACTOR * second and first >= whole / _OUTLIER_FACTOR
     return is_far_ahead or (first > whole / 2 and first >= 2 * second)
 
 
-def _place_for(own: Sequence[Flow], flows: Sequence[Flow]) -> Limit | None:
+def _limit_target(own: Sequence[Flow], flows: Sequence[Flow]) -> Limit | None:
     """Return the user or prefix to limit.
 
     A user limit is preferred, because the client cannot evade it by switching to other keys.
@@ -206,16 +213,16 @@ def _is_heavy(own: Sequence[Flow], flows: Sequence[Flow], seconds: int) -> bool:
     other clients.
     """
     mine = set(own)
-    others = summed(
+    others = sum_by_key(
         ((each.user, each.address, each.prefix), each.usage) for each in flows if each not in mine
     )
     loads = sorted(map(load_of, others.values()))
     load, usual = _load(own), loads[len(loads) // 2] if loads else 0.0
-    is_ahead = load >= _STANDS_OUT * usual or load >= _load(flows) / 2
+    is_ahead = load >= _OUTLIER_FACTOR * usual or load >= _load(flows) / 2
     return load >= _HEAVY_LOAD * seconds and is_ahead
 
 
-def _numbers(
+def _suggested_limits(
     place: Limit, own: set[Flow], gateways: Sequence[GatewayTraffic], seconds: int
 ) -> dict[str, int]:
     """Return the suggested limit values, based on the busiest gateway because limits are enforced per gateway."""
@@ -224,20 +231,26 @@ def _numbers(
         covered = [each for each in gateway.flows if _covers(place, each)]
         mine = total_of(each for each in covered if each in own)
         others = total_of(each for each in covered if each not in own)
-        requests = max(requests, (_CUT * mine.calls + _ROOM * others.calls) / seconds)
-        received = _CUT * mine.received_bytes + _ROOM * others.received_bytes
+        requests = max(
+            requests, (_HEAVY_LOAD_FACTOR * mine.calls + _HEADROOM_FACTOR * others.calls) / seconds
+        )
+        received = (
+            _HEAVY_LOAD_FACTOR * mine.received_bytes + _HEADROOM_FACTOR * others.received_bytes
+        )
         write_rate = max(write_rate, received / seconds)
-        watches = max(watches, _CUT * mine.watchers + _ROOM * others.watchers)
+        watches = max(
+            watches, _HEAVY_LOAD_FACTOR * mine.watchers + _HEADROOM_FACTOR * others.watchers
+        )
     usage = total_of(own)
-    numbers = {"requests": _rounded(requests)}
+    numbers = {"requests": _round_up(requests)}
     if usage.received_bytes >= _WRITE_RATE_MIN * seconds:
-        numbers["write_rate"] = _rounded(write_rate / 1024) * 1024
+        numbers["write_rate"] = _round_up(write_rate / 1024) * 1024
     if usage.watchers >= _WATCHERS_MIN:
-        numbers["watches"] = _rounded(watches)
+        numbers["watches"] = _round_up(watches)
     return numbers
 
 
-def _rounded(number: float) -> int:
+def _round_up(number: float) -> int:
     """Round up to two significant digits, and return an integer of at least 1."""
     whole = max(1, math.ceil(number))
     unit: int = 10 ** max(0, len(str(whole)) - 2)
@@ -248,7 +261,8 @@ def _sentences(place: Limit, own: Sequence[Flow], flows: Sequence[Flow], seconds
     """Describe the heaviest client, and the other clients that the limit would affect."""
     percent = 100 * _load(own) / (_load(flows) or 1)
     return (
-        f"The highest load{_below(place.prefix)} comes from {_who(own[0])}: {percent:.0f} % of the total, with "
+        f"The highest load{_below(place.prefix)} comes from {_describe_client(own[0])}: "
+        f"{percent:.0f} % of the total, with "
         f"{_rates(total_of(own), seconds)}.{_side_effect(place, own, flows)}"
     )
 
@@ -263,12 +277,12 @@ def _side_effect(place: Limit, own: Sequence[Flow], flows: Sequence[Flow]) -> st
     )
 
 
-def _who(flow: Flow) -> str:
+def _describe_client(flow: Flow) -> str:
     return f"user {printable(flow.user)} at {_address(flow)}" if flow.user else _address(flow)
 
 
 def _below(prefix: bytes) -> str:
-    return f" below {shown_prefix(prefix)}" if prefix else ""
+    return f" below {format_prefix(prefix)}" if prefix else ""
 
 
 def _rates(usage: Usage, seconds: int) -> str:
@@ -283,7 +297,7 @@ def _address(flow: Flow) -> str:
     return printable(flow.address) or "an unknown address"
 
 
-def shown_prefix(prefix: bytes) -> str:
+def format_prefix(prefix: bytes) -> str:
     """Format a prefix for display on a single line, escaping any ambiguous characters."""
     return printable(prefix.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace"))
 

@@ -53,7 +53,7 @@ def load_of(usage: Usage) -> float:
     return usage.calls + usage.watchers + weighed
 
 
-def added(one: Usage, other: Usage) -> Usage:
+def add_usage(one: Usage, other: Usage) -> Usage:
     """Return the sum of two `Usage` values."""
     return Usage(
         one.calls + other.calls,
@@ -69,10 +69,10 @@ def added(one: Usage, other: Usage) -> Usage:
 def add(table: dict[K, Usage], key: K, usage: Usage) -> None:
     """Add ``usage`` to the table row for ``key``."""
     known = table.get(key)
-    table[key] = usage if known is None else added(known, usage)
+    table[key] = usage if known is None else add_usage(known, usage)
 
 
-def summed(rows: Iterable[tuple[K, Usage]]) -> dict[K, Usage]:
+def sum_by_key(rows: Iterable[tuple[K, Usage]]) -> dict[K, Usage]:
     """Return the total usage for each key."""
     table: dict[K, Usage] = {}
     for key, usage in rows:
@@ -82,10 +82,10 @@ def summed(rows: Iterable[tuple[K, Usage]]) -> dict[K, Usage]:
 
 def total_of(flows: Iterable[Flow]) -> Usage:
     """Return the total usage."""
-    return summed((0, each.usage) for each in flows).get(0, Usage())
+    return sum_by_key((0, each.usage) for each in flows).get(0, Usage())
 
 
-def folded(table: dict[Source, Usage], flows_max: int) -> dict[Source, Usage]:
+def merge_flows(table: dict[Source, Usage], flows_max: int) -> dict[Source, Usage]:
     """Merge flows until at most ``flows_max`` remain, without changing the totals.
 
     The heaviest flows are left unchanged. The others are generalized by dropping one prefix level at a time, then the
@@ -96,7 +96,7 @@ def folded(table: dict[Source, Usage], flows_max: int) -> dict[Source, Usage]:
         kept = set(nlargest(flows_max // 2, table, key=lambda each: load_of(table[each])))
         light = [each for each in table if each not in kept]
         depth = max(map(_depth, light))
-        table = summed(
+        table = sum_by_key(
             (key if key in kept or _depth(key) < depth else _wider(key), usage)
             for key, usage in table.items()
         )

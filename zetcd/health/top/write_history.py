@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from zetcd.health.top.flows import Source, folded, summed, total_of
+from zetcd.health.top.flows import Source, merge_flows, sum_by_key, total_of
 from zetcd.messages.top import Flow, Usage, WriteSpan
 
 _SPANS_MAX: Final = 10
@@ -29,15 +29,15 @@ class WriteHistory:
     def __init__(self) -> None:
         self._spans: list[_Span] = []
 
-    def note(self, table: dict[Source, Usage], seconds: float, now: float) -> None:
+    def record(self, table: dict[Source, Usage], seconds: float, now: float) -> None:
         """Record the writes made during the period that has just ended."""
         spans = self._spans
         if table:
-            spans.append(_Span(now - seconds, now, seconds, folded(table, _FLOWS_MAX)))
+            spans.append(_Span(now - seconds, now, seconds, merge_flows(table, _FLOWS_MAX)))
         if len(spans) > _SPANS_MAX:
-            at = min(range(_SPANS_MAX), key=lambda at: _blur(spans[at], spans[at + 1], now))
+            at = min(range(_SPANS_MAX), key=lambda at: _merge_cost(spans[at], spans[at + 1], now))
             older, newer = spans[at : at + 2]
-            both = folded(summed([*older.table.items(), *newer.table.items()]), _FLOWS_MAX)
+            both = merge_flows(sum_by_key([*older.table.items(), *newer.table.items()]), _FLOWS_MAX)
             spans[at : at + 2] = [
                 _Span(older.began, newer.ended, older.seconds + newer.seconds, both)
             ]
@@ -46,7 +46,7 @@ class WriteHistory:
         self, current: dict[Source, Usage], seconds: float, now: float
     ) -> tuple[WriteSpan, ...]:
         """Return all spans, including one for the current period, which began ``seconds`` ago."""
-        spans = [*self._spans, _Span(now - seconds, now, seconds, folded(current, _FLOWS_MAX))]
+        spans = [*self._spans, _Span(now - seconds, now, seconds, merge_flows(current, _FLOWS_MAX))]
         return tuple(
             WriteSpan(
                 now - each.ended,
@@ -58,7 +58,7 @@ class WriteHistory:
         )
 
 
-def _blur(older: _Span, newer: _Span, now: float) -> float:
+def _merge_cost(older: _Span, newer: _Span, now: float) -> float:
     """Return the combined duration of two spans divided by their age."""
     return (newer.ended - older.began) / (now - newer.ended + 1)
 

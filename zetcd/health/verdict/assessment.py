@@ -12,9 +12,9 @@ from zetcd.health.verdict.evidence import failures_of, reason_of
 from zetcd.health.verdict.findings import findings_of, is_leader_busy
 from zetcd.health.verdict.repairs import has_no_store, without_members
 from zetcd.health.verdict.roster import Roster, roster_of
-from zetcd.health.verdict.service import fitted
+from zetcd.health.verdict.service import adapt_to_deployment
 from zetcd.health.verdict.standby import standby_of, standby_sentence
-from zetcd.health.words import counted, label, timestamp
+from zetcd.health.words import label, pluralize, timestamp
 from zetcd.messages.health import ClusterView
 from zetcd.messages.request_text import printable
 
@@ -23,7 +23,7 @@ def assess(view: ClusterView, now: float) -> Verdict:
     """Return the verdict for one member's view of the cluster. ``now`` is the Unix time in seconds."""
     roster = roster_of(view)
     if not roster.voters:
-        return unknown(without_members(view.own))
+        return unknown_verdict(without_members(view.own))
     findings = findings_of(roster, now)
     writes = _writes(roster)
     counting = sum(each.counts for each in roster.members)
@@ -43,7 +43,7 @@ def assess(view: ClusterView, now: float) -> Verdict:
     elif standby is None:
         summary = _working(roster, status, tolerated)
     else:
-        writes, summary = Writes.REFUSED, _standing_by(roster, status, tolerated, standby)
+        writes, summary = Writes.REFUSED, _serving_state_by(roster, status, tolerated, standby)
     return Verdict(
         status=status,
         writes=writes,
@@ -57,14 +57,14 @@ def assess(view: ClusterView, now: float) -> Verdict:
         leader=roster.leader.id if roster.leader else "",
         term=view.own.term,
         members=roster.members,
-        findings=fitted(findings, view),
+        findings=adapt_to_deployment(findings, view),
         compared_at=timestamp(compared) if compared else "",
         standby=standby,
         replicators=replicators_of(roster),
     )
 
 
-def unknown(reason: str, findings: Sequence[Finding] = ()) -> Verdict:
+def unknown_verdict(reason: str, findings: Sequence[Finding] = ()) -> Verdict:
     """Return the verdict to use when no member could assess the cluster. ``reason`` must be a full sentence."""
     return Verdict(
         status=Status.UNKNOWN,
@@ -93,8 +93,9 @@ def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
         step = Step(
             "Make sure that all --endpoints belong to the same cluster. Do not delete any member's data."
         )
-        return unknown(
-            "The responses came from more than one cluster.", (_split("clusters", sides, step),)
+        return unknown_verdict(
+            "The responses came from more than one cluster.",
+            (_split_finding("clusters", sides, step),),
         )
     if len(histories) > 1:
         sides = {
@@ -106,7 +107,7 @@ def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
         )
         foreign = [each for each in best.findings if each.code == "foreign-history"]
         reason = f"The members that responded have different histories. The table shows history {best.history}."
-        both = unknown(reason, (_split("histories", sides, step), *foreign))
+        both = unknown_verdict(reason, (_split_finding("histories", sides, step), *foreign))
         return replace(both, members=best.members)
     return best
 
@@ -125,7 +126,7 @@ def _best(verdicts: Sequence[Verdict]) -> Verdict:
     )
 
 
-def _split(what: str, sides: Mapping[str, Sequence[Verdict]], last: Step) -> Finding:
+def _split_finding(what: str, sides: Mapping[str, Sequence[Verdict]], last: Step) -> Finding:
     """Return a finding that lists, for each side of a split, the responding members and their verdict."""
     lines = []
     for name, verdicts in sides.items():
@@ -179,7 +180,7 @@ def _working(roster: Roster, status: Status, tolerated: int) -> str:
     return " ".join(filter(None, (head, state, spare)))
 
 
-def _standing_by(roster: Roster, status: Status, tolerated: int, standby: Standby) -> str:
+def _serving_state_by(roster: Roster, status: Status, tolerated: int, standby: Standby) -> str:
     heads = {Status.HEALTHY: "Healthy standby.", Status.WARNING: "This standby has a problem."}
     counting = sum(each.counts for each in roster.voters)
     return (
@@ -205,10 +206,10 @@ def _failing(roster: Roster, writes: Writes) -> str:
     if has_no_store(roster):
         return f"Writes through {name} are stopped. It cannot reach any member that has an intact store."
     answering = sum(each.answers for each in roster.voters)
-    reach = f"can reach {answering} of {counted(voters, 'voting member', 'voting members')}"
+    reach = f"can reach {answering} of {pluralize(voters, 'voting member', 'voting members')}"
     if roster.voting_count < answering:
         reach += f", of which {roster.voting_count} can vote"
-    needed = f"{counted(roster.quorum, 'is', 'are')} needed"
+    needed = f"{pluralize(roster.quorum, 'is', 'are')} needed"
     if roster.leader is None:
         why = needed if roster.voting_count < roster.quorum else "no leader is known"
         return f"Writes through {name} are stopped. It {reach}; {why}."

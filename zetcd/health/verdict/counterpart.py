@@ -7,7 +7,7 @@ from typing import Final
 
 from zetcd.health.verdict import Finding, Replicator, Severity, Step
 from zetcd.health.verdict.roster import Roster
-from zetcd.health.verdict.standby import Obstacle
+from zetcd.health.verdict.standby import ReplicationObstacle
 from zetcd.messages.request_text import printable
 from zetcd.messages.standby import Conflict, Counterpart
 
@@ -72,7 +72,7 @@ def conflict_findings(roster: Roster) -> Iterator[Finding]:
 
 
 def _refusals(replicators: tuple[Replicator, ...]) -> Iterator[Finding]:
-    is_refused = any(each.obstacle == Obstacle.DENIED for each in replicators)
+    is_refused = any(each.obstacle == ReplicationObstacle.DENIED for each in replicators)
     if is_refused and not any(each.reaches for each in replicators):
         text = (
             "This primary's replicators are being denied access to the other cluster, so they cannot check "
@@ -82,4 +82,4 @@ def _refusals(replicators: tuple[Replicator, ...]) -> Iterator[Finding]:
             "Configure the replicators with a user that has the root role. If the replicators are no longer "
             "needed, stop them instead."
         )
-        yield Finding(Obstacle.DENIED.value, Severity.WARNING, text, (Step(step),))
+        yield Finding(ReplicationObstacle.DENIED.value, Severity.WARNING, text, (Step(step),))

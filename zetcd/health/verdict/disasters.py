@@ -9,7 +9,7 @@ from typing import Final
 from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
 from zetcd.health.verdict.repairs import is_repairing
 from zetcd.health.verdict.roster import Roster
-from zetcd.health.words import argument, label, listed
+from zetcd.health.words import argument, join_names, label
 from zetcd.messages.request_text import printable
 
 _NEW_ADDRESSES: Final = '"New addresses" in `zetcd manual troubleshooting`'
@@ -25,7 +25,7 @@ def disaster_findings(roster: Roster) -> Iterator[Finding]:
         yield from _outdated_logs(roster)
 
 
-def located(members: Sequence[MemberHealth]) -> str:
+def format_locations(members: Sequence[MemberHealth]) -> str:
     """List members with the peer URLs at which they are expected."""
     return ", ".join(
         f"{label(each)} at {printable(' or '.join(each.peer_urls))}".removesuffix(" at ")
@@ -62,7 +62,7 @@ def _outdated_logs(roster: Roster) -> Iterator[Finding]:
     if len(roster.voters) - len(old) >= roster.quorum:
         return
     text = (
-        f"The logs of {listed(old)} lack writes that these members have acknowledged. This happens when disks are "
+        f"The logs of {join_names(old)} lack writes that these members have acknowledged. This happens when disks are "
         "restored from backups. No leader will be elected until you choose the data to continue from."
     )
     steps = (
@@ -81,7 +81,7 @@ def _unrecorded_addresses(roster: Roster) -> Iterator[Finding]:
     for member in roster.members:
         if member.id in moved and set(moved[member.id]).isdisjoint(member.peer_urls):
             urls = printable(",".join(moved[member.id]))
-            text = f"The member list has {located([member])}, but that member answers at {urls}."
+            text = f"The member list has {format_locations([member])}, but that member answers at {urls}."
             command = f"zetcdctl member update {member.id} --peer-urls={shlex.quote(urls)}"
             step = Step("Record the new address:", command)
             yield Finding("address-unrecorded", Severity.NOTE, text, (step,), (member.id,))

@@ -8,7 +8,7 @@ from typing import Final
 from zetcd.common.version import LOG_VERSION_PREVIOUS, first_release_with, minor_of
 from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
 from zetcd.health.verdict.roster import Roster
-from zetcd.health.words import label, listed
+from zetcd.health.words import join_names, label
 from zetcd.messages.request_text import printable
 
 #: Codes for the downgrade findings.
@@ -22,7 +22,7 @@ def downgrade_findings(roster: Roster) -> Iterator[Finding]:
     own = roster.own.downgrade
     if own is None:
         return
-    steps = (_way_to_stay(roster),)
+    steps = (_cancel_step(roster),)
     waits = {each.id: why for each in roster.members if (why := _wait(each, roster, own.index))}
     if waits:
         text = f"The cluster is not ready to downgrade to {_TARGET}: {'; '.join(waits.values())}."
@@ -32,7 +32,7 @@ def downgrade_findings(roster: Roster) -> Iterator[Finding]:
         yield Finding(READY, Severity.NOTE, text, steps)
 
 
-def _way_to_stay(roster: Roster) -> Step:
+def _cancel_step(roster: Roster) -> Step:
     """Return the step for staying on this release. A downgrade cannot be canceled once a member has rolled back."""
     back = [
         each
@@ -40,7 +40,7 @@ def _way_to_stay(roster: Roster) -> Step:
         if each.version and minor_of(each.version) == minor_of(_TARGET)
     ]
     if back:
-        return Step(f"To stay on this release, upgrade {listed(back)} again.")
+        return Step(f"To stay on this release, upgrade {join_names(back)} again.")
     return Step("To stay on this release, cancel the downgrade:", "zetcdctl downgrade cancel")
 
 

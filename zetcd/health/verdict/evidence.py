@@ -10,7 +10,7 @@ from typing import Final
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.verdict.service import READ_LOG
-from zetcd.health.words import label, listed, timestamp
+from zetcd.health.words import join_names, label, timestamp
 from zetcd.messages.health import ArchiveCondition, MemberReport, WriteFailure
 from zetcd.messages.request_text import printable
 
@@ -130,7 +130,7 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
             yield _backup(member, archive, current)
     if failed := [member for member, archive in archives.items() if archive.has_failed_proof]:
         text = (
-            f"The latest test restore (proof) of the archive failed on {listed(failed)}, so a real restore may "
+            f"The latest test restore (proof) of the archive failed on {join_names(failed)}, so a real restore may "
             "also fail."
         )
         step = Step('Save a snapshot. Then see "Run a trial restore" in `zetcd manual backups`.')

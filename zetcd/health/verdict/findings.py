@@ -7,21 +7,21 @@ from typing import Final
 
 from zetcd.health.quota.findings import space_findings
 from zetcd.health.replacement import refusal_to_replace
-from zetcd.health.serving import Need
+from zetcd.health.serving import Requirement
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
 from zetcd.health.verdict.authorities import authority_findings
 from zetcd.health.verdict.counterpart import conflict_findings
-from zetcd.health.verdict.disasters import address_step, disaster_findings, located
+from zetcd.health.verdict.disasters import address_step, disaster_findings, format_locations
 from zetcd.health.verdict.downgrade import downgrade_findings
 from zetcd.health.verdict.evidence import backup_findings, failure_findings
 from zetcd.health.verdict.network import network_findings
 from zetcd.health.verdict.repairs import is_repairing, repair_findings
-from zetcd.health.verdict.roster import STALLED_SECONDS, Roster, foreign_of, obstacle_of
+from zetcd.health.verdict.roster import STALLED_SECONDS, Roster, foreign_histories, obstacle_of
 from zetcd.health.verdict.service import READ_LOG, START
 from zetcd.health.verdict.standby import standby_findings
 from zetcd.health.verdict.store_location import store_findings
 from zetcd.health.verdict.survivors import survivor_step, survivors_of
-from zetcd.health.words import argument, counted, label, listed, timestamp
+from zetcd.health.words import argument, join_names, label, pluralize, timestamp
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.health import MemberReport
 from zetcd.messages.request_text import printable
@@ -51,7 +51,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *repair_findings(roster),
         *space_findings(roster),
         *failure_findings(roster),
-        *(each for member in roster.members for each in _of_member(member, roster)),
+        *(each for member in roster.members for each in _member_findings(member, roster)),
         *_long_entries(roster),
         *_encryption(roster),
         *_disks(roster),
@@ -79,7 +79,7 @@ def _histories(roster: Roster) -> Iterator[Finding]:
     """Report conflicting cluster histories without choosing one, because this member may have the wrong one."""
     names = {each.id: label(each) for each in roster.members}
     by_history: dict[str, list[str]] = {}
-    for number, history in sorted(foreign_of(roster.reports.values()).items()):
+    for number, history in sorted(foreign_histories(roster.reports.values()).items()):
         by_history.setdefault(history, []).append(f"{number:x}")
     own = f"{roster.own.history:016x}" if roster.own.history else "a history with no id"
     severity = Severity.WARNING if roster.has_quorum else Severity.CRITICAL
@@ -156,7 +156,7 @@ def _no_quorum(roster: Roster) -> Finding:
     holders = [each for each in roster.voters if each.votes or is_repairing(each, roster)]
     texts, steps = [], []
     if absent:
-        texts.append(f"No response from {located(absent)}.")
+        texts.append(f"No response from {format_locations(absent)}.")
         steps.append(Step("Start each stopped member on its own machine:", _START))
         steps.append(
             Step(
@@ -166,16 +166,18 @@ def _no_quorum(roster: Roster) -> Finding:
         steps.append(address_step())
     if recovering:
         texts.append(
-            f"These members cannot vote yet, because their logs are new or outdated: {listed(recovering)}."
+            f"These members cannot vote yet, because their logs are new or outdated: {join_names(recovering)}."
         )
         steps.append(
             Step("Check the logs of these members to see what they are waiting for:", _READ_LOG)
         )
     if foreign:
-        texts.append(f"These members have a different cluster history: {listed(foreign)}.")
+        texts.append(f"These members have a different cluster history: {join_names(foreign)}.")
     if holders:
         steps.append(
-            Step(f"Do not delete the data on {listed(holders)}, because it may be the only copy.")
+            Step(
+                f"Do not delete the data on {join_names(holders)}, because it may be the only copy."
+            )
         )
     if not foreign and (holders or survivors_of(roster.members)):
         steps.append(survivor_step(roster.members))
@@ -187,7 +189,7 @@ def _alarms(roster: Roster) -> Iterator[Finding]:
     corrupt = [f"{each.member_id:x}" for each in roster.alarms if each.alarm is AlarmType.CORRUPT]
     if corrupt:
         named = [each for each in roster.members if each.id in corrupt]
-        text = f"The CORRUPT alarm is active{f' for {listed(named)}' if named else ''}."
+        text = f"The CORRUPT alarm is active{f' for {join_names(named)}' if named else ''}."
         step = Step(
             'Follow "Members that differ" in `zetcd manual troubleshooting` before you disarm the alarm.'
         )
@@ -197,7 +199,7 @@ def _alarms(roster: Roster) -> Iterator[Finding]:
 # --- individual members ---------------------------------------------------------------------------
 
 
-def _of_member(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
+def _member_findings(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
     """Yield findings that explain why a member is unhealthy.
 
     If there is no quorum, `_no_quorum` has already reported the problems with voters.
@@ -266,10 +268,10 @@ def _not_counting(member: MemberHealth, report: MemberReport | None) -> Finding:
             f"{name} has a new or outdated log and cannot vote until a leader admits it "
             "to the quorum."
         ),
-        MemberState.BEHIND: f"{name} is {counted(member.lag or 0, 'entry', 'entries')} behind.",
+        MemberState.BEHIND: f"{name} is {pluralize(member.lag or 0, 'entry', 'entries')} behind.",
         MemberState.SLOW: f"{name} cannot keep up with writing or applying the log.",
     }
-    if obstacle_of(report, Need.READING) is not None:
+    if obstacle_of(report, Requirement.READING) is not None:
         texts[MemberState.BEHIND] = (
             f"{name} is replaying its log and will not serve data until it has finished."
         )
@@ -311,7 +313,7 @@ def _long_entries(roster: Roster) -> Iterator[Finding]:
 def _encryption(roster: Roster) -> Iterator[Finding]:
     count = max(each.condition.members_without_key for each in roster.reports.values())
     if count:
-        lacking = counted(count, "member is", "members are")
+        lacking = pluralize(count, "member is", "members are")
         text = f"The log cannot be encrypted because {lacking} not known to have the key."
         steps = (
             Step(
@@ -396,7 +398,7 @@ def _versions(roster: Roster) -> Iterator[Finding]:
     silent = [each for each in roster.members if each.answers and each.id not in roster.reports]
     if silent:
         text = (
-            f"No health report has been received from {listed(silent)}. Versions before 0.3.0 do not send health "
+            f"No health report has been received from {join_names(silent)}. Versions before 0.3.0 do not send health "
             "reports."
         )
         if roster.leader in silent:

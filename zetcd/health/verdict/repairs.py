@@ -8,7 +8,7 @@ from typing import Final
 from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.verdict.service import READ_LOG
-from zetcd.health.words import argument, counted, label
+from zetcd.health.words import argument, label, pluralize
 from zetcd.messages.damage import Part
 from zetcd.messages.health import MemberReport
 from zetcd.messages.request_text import printable
@@ -55,14 +55,14 @@ def repair_findings(roster: Roster) -> Iterator[Finding]:
         report = roster.reports.get(member.id)
         if report is None:
             if not member.answers and member.id in roster.at_damage_limit:
-                yield _gave_up(member, roster)
+                yield _abandoned_finding(member, roster)
         elif report.condition.repair.part:
-            yield _repairing(member, report, roster)
+            yield _repairing_finding(member, report, roster)
         elif report.condition.repair.repaired:
-            yield _repaired(member, report)
+            yield _repaired_finding(member, report)
 
 
-def _repairing(member: MemberHealth, report: MemberReport, roster: Roster) -> Finding:
+def _repairing_finding(member: MemberHealth, report: MemberReport, roster: Roster) -> Finding:
     name, repair = label(member), report.condition.repair
     text = (
         f"{name} is repairing its damaged {printable(repair.part)} and will not serve requests until it has "
@@ -90,7 +90,7 @@ def _repairing(member: MemberHealth, report: MemberReport, roster: Roster) -> Fi
     if repair.wants_snapshot:
         text += " It is fetching a snapshot from the leader."
     elif report.is_recovering:
-        behind = f", {counted(member.lag, 'entry', 'entries')} behind" if member.lag else ""
+        behind = f", {pluralize(member.lag, 'entry', 'entries')} behind" if member.lag else ""
         text += f" It is fetching the leader's log{behind}, and cannot vote until it has caught up."
     elif report.serves_from:
         text += f" It has applied {min(report.applied, report.serves_from)} of {report.serves_from} entries."
@@ -108,10 +108,10 @@ def _has_source(report: MemberReport, roster: Roster) -> bool:
     return roster.leader is not None and (lead is None or not lead.condition.repair.wants_snapshot)
 
 
-def _repaired(member: MemberHealth, report: MemberReport) -> Finding:
+def _repaired_finding(member: MemberHealth, report: MemberReport) -> Finding:
     name, repair = label(member), report.condition.repair
     parts = printable(", ".join(sorted(set(repair.repaired))))
-    times = counted(len(repair.repaired), "time", "times")
+    times = pluralize(len(repair.repaired), "time", "times")
     text = f"{name} has repaired damaged files {times} in the last 24 hours: {parts}."
     if repair.is_at_limit:
         text += " If it detects any further damage, it will give up and shut down."
@@ -122,7 +122,7 @@ def _repaired(member: MemberHealth, report: MemberReport) -> Finding:
     return Finding("member-repaired", severity, text, (step,), (member.id,))
 
 
-def _gave_up(member: MemberHealth, roster: Roster) -> Finding:
+def _abandoned_finding(member: MemberHealth, roster: Roster) -> Finding:
     name = label(member)
     text = f"{name} has probably shut down after repeated data corruption. Its disk or memory may be faulty."
     steps = [Step("Check its log to see whether it gave up on repairs:", READ_LOG)]

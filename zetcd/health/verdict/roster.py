@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from zetcd.common.version import LOG_VERSION, first_release_with
-from zetcd.health.serving import Need, Obstacle, ServingState
+from zetcd.health.serving import Obstacle, Requirement, ServingState
 from zetcd.health.verdict import Certificate, MemberHealth, MemberState, quorum_of
 from zetcd.health.words import timestamp
 from zetcd.messages.cluster import AlarmMember
@@ -55,7 +55,7 @@ class Roster(NamedTuple):
     def serves_clients(self) -> bool:
         """Whether a reachable voter has a usable store. A voter that has not reported is assumed to have one."""
         reports = (self.reports.get(each.id) for each in self.voters if each.answers)
-        return any(obstacle_of(each, Need.READING) is None for each in reports)
+        return any(obstacle_of(each, Requirement.READING) is None for each in reports)
 
     @property
     def is_stalled(self) -> bool:
@@ -103,14 +103,14 @@ def roster_of(view: ClusterView) -> Roster:
     )
 
 
-def foreign_of(reports: Iterable[MemberReport]) -> dict[int, str]:
+def foreign_histories(reports: Iterable[MemberReport]) -> dict[int, str]:
     """Return the cluster history of each member that is reported to have a different one, keyed by member id."""
     return {member: history for report in reports for member, history in report.foreign}
 
 
-def obstacle_of(report: MemberReport | None, need: Need) -> Obstacle | None:
+def obstacle_of(report: MemberReport | None, need: Requirement) -> Obstacle | None:
     """Return the obstacle indicated by a member's report, or None if there is no obstacle or no report."""
-    return None if report is None else ServingState.of_report(report).obstacle(need)
+    return None if report is None else ServingState.from_report(report).obstacle(need)
 
 
 def _by_leader(lead: MemberReport) -> list[Follower]:
@@ -122,7 +122,7 @@ def _by_reports(view: ClusterView, reports: dict[int, MemberReport]) -> list[Fol
         Follower(
             each.id,
             is_learner=each.is_learner,
-            is_heard=each.id == view.own.id or each.id in view.reached,
+            is_active=each.id == view.own.id or each.id in view.reached,
             is_fit=each.id not in reports or reports[each.id].is_fit,
         )
         for each in view.members
@@ -137,7 +137,11 @@ def _member(
     version = report.version if report else dict(view.versions).get(seen.id, "")
     condition = None if report is None else report.condition
     state = _state(seen, report, has_started=name != "" or report is not None)
-    if not seen.is_heard and report is None and seen.id in foreign_of((*view.reports, view.own)):
+    if (
+        not seen.is_active
+        and report is None
+        and seen.id in foreign_histories((*view.reports, view.own))
+    ):
         state = MemberState.FOREIGN
     return MemberHealth(
         id=f"{seen.id:x}",
@@ -148,7 +152,7 @@ def _member(
         version=version,
         is_version_assumed=report is None and version == first_release_with(LOG_VERSION),
         peer_urls=() if row is None else row.peer_urls,
-        lag=seen.lag if has_lag and seen.is_heard else None,
+        lag=seen.lag if has_lag and seen.is_active else None,
         store_bytes=condition.store_bytes if condition else None,
         quota_bytes=condition.quota_bytes if condition else None,
         recoverable=condition.recoverable if condition else None,
@@ -160,12 +164,12 @@ def _member(
 
 
 def _state(seen: Follower, report: MemberReport | None, *, has_started: bool) -> MemberState:
-    if obstacle_of(report, Need.READING) is Obstacle.CONTRADICTED:
+    if obstacle_of(report, Requirement.READING) is Obstacle.CONTRADICTED:
         return MemberState.FOREIGN
-    if not seen.is_heard:
+    if not seen.is_active:
         return MemberState.MISSING if has_started else MemberState.UNSTARTED
-    if seen.is_recovering or obstacle_of(report, Need.VOTE) is not None:
+    if seen.is_recovering or obstacle_of(report, Requirement.VOTE) is not None:
         return MemberState.RECOVERING
-    if seen.is_behind or obstacle_of(report, Need.READING) is not None:
+    if seen.is_behind or obstacle_of(report, Requirement.READING) is not None:
         return MemberState.BEHIND
     return MemberState.OK if seen.is_fit else MemberState.SLOW

@@ -25,7 +25,7 @@ _REPLACE: Final = "zetcdctl member replace"
 _POD_URL: Final = re.compile(r"\w+://([-a-z0-9]+)\.[-a-z0-9]+\.([-a-z0-9]+)\.svc[.:]")
 
 
-def fitted(findings: Sequence[Finding], view: ClusterView) -> tuple[Finding, ...]:
+def adapt_to_deployment(findings: Sequence[Finding], view: ClusterView) -> tuple[Finding, ...]:
     """Return the findings with their commands adapted to the way this cluster is deployed."""
     return tuple(replace(each, steps=tuple(_steps(each, view))) for each in findings)
 

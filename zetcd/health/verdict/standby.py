@@ -8,7 +8,7 @@ from typing import Final
 
 from zetcd.health.verdict import Finding, MemberHealth, Severity, Standby, Step
 from zetcd.health.verdict.roster import Roster
-from zetcd.health.words import listed
+from zetcd.health.words import join_names
 from zetcd.messages.health import ReplicatorReport
 from zetcd.messages.request_text import printable
 
@@ -17,7 +17,7 @@ from zetcd.messages.request_text import printable
 BEHIND_SECONDS: Final = 10
 
 
-class Obstacle(StrEnum):
+class ReplicationObstacle(StrEnum):
     """A reason why a replicator is not following its source. The value is used as the finding code."""
 
     ABSENT = "standby-no-replicator"
@@ -41,48 +41,48 @@ _LOG: Final = "For details, see the log of the replicator (zetcd standby run)."
 #: Maps each obstacle to a description of its cause and the recommended next step. The replicator also uses the
 #: descriptions as log event names.
 EXPLANATIONS: Final[dict[str, tuple[str, str]]] = {
-    Obstacle.ABSENT: (
+    ReplicationObstacle.ABSENT: (
         "no replicator is running",
         "Start a replicator (zetcd standby run) alongside every member.",
     ),
-    Obstacle.UNREACHABLE: (
+    ReplicationObstacle.UNREACHABLE: (
         "the source does not answer",
         "Check the source and the network. Also check the replicator's configured URLs and certificates.",
     ),
-    Obstacle.DENIED: (
+    ReplicationObstacle.DENIED: (
         "the source refuses the replicator",
         (
             "Run the replicator as a user that has the root role on the source, using either --user and --password "
             "or --cert and --key."
         ),
     ),
-    Obstacle.WRONG_SOURCE: (
+    ReplicationObstacle.WRONG_SOURCE: (
         "the standby was not seeded from this source",
         (
             "Check the --from flag or the pass-to setting. If the value is correct, the snapshot came from a "
             f"different cluster. {_SEED}"
         ),
     ),
-    Obstacle.COMPACTED: (
+    ReplicationObstacle.COMPACTED: (
         "the source has compacted revisions that the standby needs",
         f"This can also happen if the source has been restored. {_SEED}",
     ),
-    Obstacle.DIVERGED: (
+    ReplicationObstacle.DIVERGED: (
         "the source has another history than the standby, as after a restore",
         f"If the standby contains writes that the source has lost, save a snapshot of the standby. {_SEED}",
     ),
-    Obstacle.TOO_LARGE: (
+    ReplicationObstacle.TOO_LARGE: (
         "a revision of the source is too large for one log entry",
         _SEED,
     ),
-    Obstacle.REFUSED: (
+    ReplicationObstacle.REFUSED: (
         "the standby does not accept the source's changes",
         "Resolve the other problems reported by zetcd status, and replication will resume.",
     ),
 }
 
 
-def explained(obstacle: str, detail: str) -> tuple[str, str]:
+def explain_obstacle(obstacle: str, detail: str) -> tuple[str, str]:
     """Return a clause that describes an obstacle's cause, along with the recommended next step."""
     cause, step = EXPLANATIONS.get(obstacle, (f"the replicator reports {printable(obstacle)}", ""))
     return (f"{cause} ({printable(detail)})" if detail else cause), step
@@ -107,7 +107,7 @@ def standby_of(roster: Roster) -> Standby | None:
     # A revision is safe once any member has applied it, so use the smallest lag. If no replicator is working, use the
     # largest.
     lag_ms = min(e.lag_ms for e in working) if working else max(e.lag_ms for e in reports)
-    running = [each for each in reports if each.obstacle != Obstacle.ABSENT]
+    running = [each for each in reports if each.obstacle != ReplicationObstacle.ABSENT]
     is_lost = bool(running) and all(each.is_source_lost for each in running)
     return Standby(own.phase, bool(working), lag_ms / 1000, is_lost)
 
@@ -127,8 +127,8 @@ def standby_findings(roster: Roster) -> Iterator[Finding]:
     reports = _replicators(roster)
     for obstacle in sorted({each.obstacle for each in reports.values()} - {""}):
         members = [member for member, each in reports.items() if each.obstacle == obstacle]
-        cause, step = explained(obstacle, reports[members[0]].detail)
-        text = f"Beside {listed(members)}, {cause}."
+        cause, step = explain_obstacle(obstacle, reports[members[0]].detail)
+        text = f"Beside {join_names(members)}, {cause}."
         if standby.is_following:
             severity, text = (
                 Severity.WARNING,
@@ -137,7 +137,9 @@ def standby_findings(roster: Roster) -> Iterator[Finding]:
         else:
             severity, text = Severity.CRITICAL, f"Replication has stopped. {text}"
         steps = tuple(
-            Step(each) for each in (step, "" if obstacle == Obstacle.ABSENT else _LOG) if each
+            Step(each)
+            for each in (step, "" if obstacle == ReplicationObstacle.ABSENT else _LOG)
+            if each
         )
         yield Finding(obstacle, severity, text, steps, tuple(each.id for each in members))
     if standby.is_following and standby.lag_seconds >= BEHIND_SECONDS:

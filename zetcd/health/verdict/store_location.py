@@ -7,7 +7,7 @@ from typing import Final
 
 from zetcd.health.verdict import Finding, Severity, Step
 from zetcd.health.verdict.roster import Roster
-from zetcd.health.words import label, listed
+from zetcd.health.words import join_names, label
 from zetcd.messages.health import Shortage
 
 _REMEDIES: Final = {
@@ -40,7 +40,9 @@ def store_findings(roster: Roster, slow_fsync_ms: int) -> Iterator[Finding]:
     if not conditions:
         return
     slow = [each for each, found in conditions.items() if found.fsync_ms > slow_fsync_ms]
-    effect = f"is delaying calls to {listed(slow)}" if slow else "will delay calls to that member"
+    effect = (
+        f"is delaying calls to {join_names(slow)}" if slow else "will delay calls to that member"
+    )
     budgets = ", ".join(
         f"{label(each)} {(found.space.memory_budget_bytes or 0) >> 20} MiB"
         for each, found in conditions.items()
@@ -53,7 +55,7 @@ def store_findings(roster: Roster, slow_fsync_ms: int) -> Iterator[Finding]:
     for shortage, remedy in _REMEDIES.items():
         members = [e for e, found in conditions.items() if shortage in found.space.shortages]
         if members:
-            steps.append(Step(remedy.format(listed(members))))
+            steps.append(Step(remedy.format(join_names(members))))
     severity = Severity.WARNING if slow else Severity.NOTE
     ids = tuple(each.id for each in conditions)
     yield Finding("store-on-disk", severity, text, (*steps, _MANUAL), ids)

@@ -5,16 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from zetcd.health.survivor import ranked
+from zetcd.health.survivor import rank_survivors
 from zetcd.health.verdict import MemberHealth, MemberState, Step
-from zetcd.health.words import label, listed
+from zetcd.health.words import join_names, label
 
 _LOST_QUORUM: Final = '"Lost quorum" in `zetcd manual troubleshooting`'
 
 
 def survivors_of(members: Sequence[MemberHealth]) -> list[MemberHealth]:
     """Return the members that are known to have recoverable data, from best to worst."""
-    return ranked({each: each.recoverable for each in members if each.recoverable is not None})
+    return rank_survivors(
+        {each: each.recoverable for each in members if each.recoverable is not None}
+    )
 
 
 def survivor_step(members: Sequence[MemberHealth]) -> Step:
@@ -28,5 +30,5 @@ def survivor_step(members: Sequence[MemberHealth]) -> Step:
             f"index {best.recoverable.index}."
         )
         if unknown:
-            text += f" {listed(unknown)} may have newer entries."
+            text += f" {join_names(unknown)} may have newer entries."
     return Step(text)

@@ -18,7 +18,7 @@ from zetcd.core.mvcc.backend import Backend, ReadTransaction, Table
 from zetcd.core.mvcc.compaction import compact_step, is_compacting
 from zetcd.core.mvcc.revision import pack_key
 from zetcd.core.mvcc.state import StoreState, load_state, save_state
-from zetcd.core.repair.scrub import Finding, scrub_whole
+from zetcd.core.repair.scrub import Finding, scrub_all
 from zetcd.errors import (
     CorruptCheckpoint,
     DamagedCiphertext,
@@ -37,8 +37,8 @@ from zetcd.offline.check.log_check import (
     no_progress,
     read_log,
 )
-from zetcd.offline.check.member_lock import MemberPaths, held_still
-from zetcd.offline.check.plan import Comparison, Plan, plan_replay
+from zetcd.offline.check.member_lock import MemberPaths, lock_directories
+from zetcd.offline.check.plan import ComparisonMode, ReplayPlan, plan_replay
 from zetcd.offline.check.replay import Replay, hash_of
 from zetcd.offline.check.report import (
     DIFFERENCES_MAX,
@@ -47,7 +47,7 @@ from zetcd.offline.check.report import (
     CheckResult,
     verdict_of,
 )
-from zetcd.offline.check.store import open_store, scrub_apart
+from zetcd.offline.check.store import open_store, scrub_in_child
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -79,7 +79,7 @@ def check_member(paths: MemberPaths, options: CheckOptions | None = None) -> Che
     if not paths.wal_dir.is_dir():
         raise DataDirMismatch(f"no write-ahead log found in {paths.wal_dir}")
     with ExitStack() as stack:
-        stack.enter_context(held_still(paths))
+        stack.enter_context(lock_directories(paths))
         scratch = stack.enter_context(
             tempfile.TemporaryDirectory(prefix="zetcd-check-", dir=options.scratch)
         )
@@ -149,7 +149,7 @@ class _Check:
             reason = (
                 "no store found; it will be rebuilt from the checkpoint and log on the next startup"
             )
-        elif not lmdb_trust.is_trusted(directory, lmdb_trust.witness(directory)):
+        elif not lmdb_trust.is_trusted(directory, lmdb_trust.trust_token(directory)):
             reason = (
                 "the store was not closed cleanly, and the machine, disk or mount has changed since then; the "
                 "store will be discarded and rebuilt from the checkpoint and log on the next startup"
@@ -157,7 +157,7 @@ class _Check:
         if reason:
             self.parts.append(CheckedPart("store", CheckResult.SKIPPED, reason))
             return None
-        scrubbed = scrub_apart(directory, self.options.progress)
+        scrubbed = scrub_in_child(directory, self.options.progress)
         if isinstance(scrubbed, str):
             self.parts.append(CheckedPart("store", CheckResult.CORRUPT, scrubbed))
             return None
@@ -210,11 +210,11 @@ class _Check:
                 CheckedPart("replay", CheckResult.CORRUPT, f"the log cannot be replayed: {error}")
             )
 
-    def _replay_plan(self, plan: Plan, replay: Replay, store: LmdbBackend | None) -> None:
+    def _replay_plan(self, plan: ReplayPlan, replay: Replay, store: LmdbBackend | None) -> None:
         assert plan.base is not None
-        if store is not None and plan.comparison is not Comparison.NONE:
+        if store is not None and plan.comparison is not ComparisonMode.NONE:
             replay.advance(plan.compare_index)
-            self._compare(plan, replay, self._finished(store))
+            self._compare(plan, replay, self._compacted_store(store))
         elif store is not None:
             verdict = CheckResult.CORRUPT if plan.is_corrupt else CheckResult.SKIPPED
             self.parts.append(CheckedPart("comparison", verdict, plan.reason))
@@ -222,7 +222,7 @@ class _Check:
         state, name = replay.state, plan.base.name or "the empty store"
         with replay.backend.read() as transaction:
             # Earlier releases could copy damaged data from the store into checkpoints.
-            inherited = scrub_whole(transaction) if plan.base.name else []
+            inherited = scrub_all(transaction) if plan.base.name else []
         if inherited:
             self.parts.append(_findings_part("replay", inherited))
             return
@@ -237,7 +237,7 @@ class _Check:
         summary = f"from {name} to index {plan.end_index}, revision {state.current_revision}"
         self.parts.append(CheckedPart("replay", CheckResult.OK, summary, facts))
 
-    def _finished(self, store: LmdbBackend) -> LmdbBackend:
+    def _compacted_store(self, store: LmdbBackend) -> LmdbBackend:
         """Return the store, or a fully compacted copy of it if a compaction is still in progress.
 
         This is necessary because members remove old revisions at different rates.
@@ -256,10 +256,10 @@ class _Check:
                 save_state(transaction, state)
         return copy
 
-    def _compare(self, plan: Plan, replay: Replay, store: LmdbBackend) -> None:
+    def _compare(self, plan: ReplayPlan, replay: Replay, store: LmdbBackend) -> None:
         """Compare the store with the replayed store, either at the same index or up to the end of the log."""
         state, revision = _state_of(store), replay.state.current_revision
-        is_exact = plan.comparison is Comparison.EXACT
+        is_exact = plan.comparison is ComparisonMode.EXACT
         if not is_exact:
             if state.compact_revision > revision or state.current_revision < revision:
                 self.parts.append(_incomparable(state, revision))

@@ -24,7 +24,7 @@ class Checkpoints:
         self._progress = progress
         self._names: dict[Base, CheckpointName] = {}
         #: The verification result for each checkpoint, oldest first.
-        self.parts: tuple[CheckedPart, ...] = tuple(map(self._verified, self._files.names()))
+        self.parts: tuple[CheckedPart, ...] = tuple(map(self._verify, self._files.names()))
 
     @property
     def bases(self) -> tuple[Base, ...]:
@@ -40,7 +40,7 @@ class Checkpoints:
         """
         self._files.restore(self._names[base], str(directory), keys_of_environment())
 
-    def _verified(self, name: CheckpointName) -> CheckedPart:
+    def _verify(self, name: CheckpointName) -> CheckedPart:
         title = f"checkpoint {name.index}"
         try:
             info = self._read(name)

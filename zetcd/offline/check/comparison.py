@@ -60,7 +60,7 @@ def compare_table(
     sides = _Side(store.table(table), has_many), _Side(replayed.table(table), has_many)
     keys_count = differences_count = 0
     differences: list[str] = []
-    for key, found, expected in _merged(sides[0].items(stop), sides[1].items(stop)):
+    for key, found, expected in _merge_sorted(sides[0].items(stop), sides[1].items(stop)):
         keys_count += 1
         if found == expected or (table is Table.META and not _meta_differs(key, found, expected)):
             continue
@@ -75,7 +75,7 @@ def compare_table(
     return CheckedPart(name, CheckResult.CORRUPT, summary, facts, tuple(differences))
 
 
-def _merged(
+def _merge_sorted(
     found: Iterator[tuple[bytes, list[bytes]]], expected: Iterator[tuple[bytes, list[bytes]]]
 ) -> Iterator[_Item]:
     """Merge two sorted sequences by key, yielding each key with its values from both."""
@@ -114,11 +114,11 @@ def _meta_differs(key: bytes, found: list[bytes], expected: list[bytes]) -> bool
 
 
 def _describe(table: Table, key: bytes, found: list[bytes], expected: list[bytes]) -> str:
-    name_of, form_of = _FORMS.get(table, (_shown, _plain))
+    name_of, form_of = _FORMS.get(table, (_format_bytes, _plain))
     try:
         name = name_of(key)
     except _UNREADABLE:
-        name = f"unreadable key {_shown(key)}"
+        name = f"unreadable key {_format_bytes(key)}"
     # The lists can be long, so omit the values that appear in both.
     has = _values_text(form_of, key, [each for each in found if each not in expected])
     says = _values_text(form_of, key, [each for each in expected if each not in found])
@@ -132,11 +132,11 @@ def _values_text(form_of: Callable[[bytes, bytes], str], key: bytes, values: lis
         try:
             texts.append(form_of(key, value))
         except _UNREADABLE:
-            texts.append(f"unreadable {_shown(value)}")
+            texts.append(f"unreadable {_format_bytes(value)}")
     return "; ".join(texts) or "nothing"
 
 
-def _shown(content: bytes) -> str:
+def _format_bytes(content: bytes) -> str:
     text = repr(bytes(content))[1:]
     return text if len(text) <= _SHOWN_MAX else f"{text[:_SHOWN_MAX]}… ({len(content)} bytes)"
 
@@ -157,16 +157,16 @@ def _revision_name(key: bytes) -> str:
 def _record(key: bytes, value: bytes) -> str:
     kv = decode_record(unpack_key(key)[0], value)
     if unpack_header(value)[3] & TOMBSTONE:
-        return f"delete of {_shown(kv.key)}"
+        return f"delete of {_format_bytes(kv.key)}"
     lease = f" lease {kv.lease:x}" if kv.lease else ""
     return (
-        f"put of {_shown(kv.key)} (version {kv.version}, created at revision {kv.create_revision}){lease} value "
+        f"put of {_format_bytes(kv.key)} (version {kv.version}, created at revision {kv.create_revision}){lease} value "
         f"{_sized(kv.value)}"
     )
 
 
 def _key_name(key: bytes) -> str:
-    return f"key {_shown(key)}"
+    return f"key {_format_bytes(key)}"
 
 
 def _entry(_key: bytes, value: bytes) -> str:
@@ -186,7 +186,7 @@ def _lease(_key: bytes, value: bytes) -> str:
 
 
 def _attached(_key: bytes, value: bytes) -> str:
-    return f"key {_shown(value)}"
+    return f"key {_format_bytes(value)}"
 
 
 def _state(value: bytes) -> str:
@@ -198,7 +198,7 @@ def _state(value: bytes) -> str:
 
 
 def _meta(key: bytes, value: bytes) -> str:
-    return _state(value) if key == STATE_KEY else _shown(value)
+    return _state(value) if key == STATE_KEY else _format_bytes(value)
 
 
 _Forms = tuple[Callable[[bytes], str], Callable[[bytes, bytes], str]]
@@ -207,7 +207,7 @@ _FORMS: Final[dict[Table, _Forms]] = {
     Table.INDEX: (_key_name, _entry),
     Table.LEASE_KEYS: (_number_name("lease"), _attached),
     Table.LEASE: (_number_name("lease"), _lease),
-    Table.MEMBER: (_number_name("member"), lambda _, value: _shown(value)),
+    Table.MEMBER: (_number_name("member"), lambda _, value: _format_bytes(value)),
     Table.AUTH: (record_name, record_text),
     Table.META: (bytes.decode, _meta),
 }

@@ -61,7 +61,7 @@ class LogContent:
                 "the log has not yet caught up with a leader, and is either an old copy or a replacement for a "
                 "damaged log"
             )
-        if self.index.life.is_mute and not self.index.life.restored_revision:
+        if self.index.log_identity.is_recovering and not self.index.log_identity.restored_revision:
             return "the log is new, and the other members have not yet admitted this member to the quorum"
         return ""
 

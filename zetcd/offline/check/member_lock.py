@@ -15,12 +15,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from zetcd.config import Config
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.errors import DataDirMismatch
 from zetcd.offline.owner import as_owner_of
 from zetcd.runtime.files.log_storage import LOCK_NAME
-from zetcd.runtime.files.stamps import Parts, refuse_mixed_parts
-from zetcd.runtime.lmdb.places import Places
+from zetcd.runtime.files.stamps import MemberDirectories, refuse_mixed_directories
+from zetcd.runtime.lmdb.places import StoreDirectories
 
 
 class MemberPaths(NamedTuple):
@@ -34,21 +34,21 @@ class MemberPaths(NamedTuple):
     @property
     def store_dir(self) -> Path:
         """The store's directory. It is located on disk, unless the member was killed while using an in-memory store."""
-        left = Places.left_by_kill(self.disk_store_dir, self.wal_dir)
+        left = StoreDirectories.left_by_kill(self.disk_store_dir, self.wal_dir)
         return self.disk_store_dir if left is None else left.memory
 
     def save_store(self) -> None:
         """Move the in-memory store left by a killed member to disk. Call this before modifying the member's files."""
-        if (left := Places.left_by_kill(self.disk_store_dir, self.wal_dir)) is not None:
+        if (left := StoreDirectories.left_by_kill(self.disk_store_dir, self.wal_dir)) is not None:
             with as_owner_of(left.memory_dir):
                 left.save()
                 shutil.rmtree(left.memory_dir, ignore_errors=True)
 
     def refuse_mixed(self) -> None:
         """Raise `DataDirMismatch` if the stamp files show that the log does not belong with the other directories."""
-        parts = Parts(self.data_dir, self.wal_dir)
-        if holds_log(str(self.wal_dir)) and parts.member_stamp.exists():
-            refuse_mixed_parts(parts)
+        parts = MemberDirectories(self.data_dir, self.wal_dir)
+        if contains_log(str(self.wal_dir)) and parts.member_stamp.exists():
+            refuse_mixed_directories(parts)
 
     @classmethod
     def of_config(cls, config: Config) -> MemberPaths:
@@ -73,7 +73,7 @@ class MemberPaths(NamedTuple):
 
 
 @contextmanager
-def held_still(paths: MemberPaths) -> Iterator[None]:
+def lock_directories(paths: MemberPaths) -> Iterator[None]:
     """Lock the member's existing directories to prevent the member from starting.
 
     Raises:

@@ -26,7 +26,7 @@ class Base:
 EMPTY_BASE = Base(0, 0)
 
 
-class Comparison(Enum):
+class ComparisonMode(Enum):
     """The kind of comparison that is possible between the member's store and the replayed store."""
 
     #: Both stores are at the same index, so all of their data must match.
@@ -37,12 +37,12 @@ class Comparison(Enum):
     NONE = 3
 
 
-class Plan(NamedTuple):
+class ReplayPlan(NamedTuple):
     """A plan for replaying the log and comparing the result with the store."""
 
     #: The state to start from, or None if the log cannot be replayed.
     base: Base | None
-    comparison: Comparison
+    comparison: ComparisonMode
     #: The log index at which the two stores are compared.
     compare_index: Index = 0
     #: The index of the last entry to replay.
@@ -54,7 +54,7 @@ class Plan(NamedTuple):
 
 def plan_replay(
     index: LogIndex, bases: Sequence[Base], state: StoreState | None, *, prefers_oldest: bool
-) -> Plan:
+) -> ReplayPlan:
     """Choose the starting point for a log replay and the index at which to compare the result with the store.
 
     Args:
@@ -65,11 +65,11 @@ def plan_replay(
             log as possible.
     """
     commit = index.hard_state.commit
-    usable = sorted(each for each in (EMPTY_BASE, *bases) if _leads_up_to(each, index))
+    usable = sorted(each for each in (EMPTY_BASE, *bases) if _can_replay_from(each, index))
     if not usable:
-        return Plan(
+        return ReplayPlan(
             None,
-            Comparison.NONE,
+            ComparisonMode.NONE,
             reason=f"the log starts at index {index.first_index}, and no checkpoint covers the entries before it",
             is_corrupt=True,
         )
@@ -85,10 +85,10 @@ def plan_replay(
         )
     base = usable[0 if prefers_oldest else -1]
     end = max(commit, base.index)
-    return Plan(base, Comparison.NONE, end_index=end, reason=reason)
+    return ReplayPlan(base, ComparisonMode.NONE, end_index=end, reason=reason)
 
 
-def _leads_up_to(base: Base, index: LogIndex) -> bool:
+def _can_replay_from(base: Base, index: LogIndex) -> bool:
     """Return whether the log can be replayed on top of ``base``."""
     if base.index < index.first_index - 1:
         return False
@@ -96,17 +96,19 @@ def _leads_up_to(base: Base, index: LogIndex) -> bool:
     return base.index > index.hard_state.commit or index.term_of(base.index) in (None, base.term)
 
 
-def _comparing_plan(index: LogIndex, base: Base, state: StoreState) -> Plan:
+def _comparing_plan(index: LogIndex, base: Base, state: StoreState) -> ReplayPlan:
     applied, commit = state.consistent_index, index.hard_state.commit
     term = base.term if applied == base.index else index.term_of(applied)
     if term == state.applied_term or applied == 0:
         # Any entry that has been applied is committed, even if the commit index on disk does not reflect that yet.
-        return Plan(base, Comparison.EXACT, applied, max(applied, commit))
+        return ReplayPlan(base, ComparisonMode.EXACT, applied, max(applied, commit))
     if applied <= commit:
         reason = (
             f"the store applied entry {applied} with term {state.applied_term}, but the committed entry at that "
             f"index has term {term}"
         )
-        return Plan(base, Comparison.NONE, end_index=commit, reason=reason, is_corrupt=True)
+        return ReplayPlan(
+            base, ComparisonMode.NONE, end_index=commit, reason=reason, is_corrupt=True
+        )
     end = max(commit, base.index)
-    return Plan(base, Comparison.HISTORY, end, end)
+    return ReplayPlan(base, ComparisonMode.HISTORY, end, end)

@@ -7,7 +7,7 @@ from pathlib import Path
 from zetcd.common.keys.encryption import keys_of_environment
 from zetcd.common.scalars import Index, Revision
 from zetcd.core.apply import Identity
-from zetcd.core.apply.encrypted_entries import decrypted
+from zetcd.core.apply.encrypted_entries import decrypt_entries
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.mvcc.hash import HashKV, HashResult
 from zetcd.core.mvcc.state import StoreState
@@ -54,7 +54,7 @@ class Replay:
         if index <= start:
             return
         for entries in self._log.entries(start + 1, index + 1):
-            self._applier.apply_entries(decrypted(entries, self._keys), now=0.0)
+            self._applier.apply_entries(decrypt_entries(entries, self._keys), now=0.0)
             self._progress("replayed entries", entries[-1].index - start, index - start)
         finish_compaction(self._applier)
 

@@ -49,7 +49,7 @@ def open_store(directory: Path, *, has_values: bool = True) -> LmdbBackend:
     )
 
 
-def scrub_apart(directory: Path, progress: Progress = no_progress) -> list[Finding] | str:
+def scrub_in_child(directory: Path, progress: Progress = no_progress) -> list[Finding] | str:
     """Scrub the store in a child process. Return the findings, or an error message if the file is unreadable.
 
     Raises:
@@ -77,7 +77,7 @@ def scrub_apart(directory: Path, progress: Progress = no_progress) -> list[Findi
 
 def probe(directory: Path, progress: Progress = no_progress) -> str:
     """Return a description of any damage to the store, or an empty string if the store is intact."""
-    scrubbed = scrub_apart(directory, progress)
+    scrubbed = scrub_in_child(directory, progress)
     if isinstance(scrubbed, str):
         return scrubbed
     return f"the file is damaged: {scrubbed[0]}" if scrubbed else ""

@@ -18,13 +18,13 @@ from zetcd.operator.manifests import Owner, annotations_of
 from zetcd.operator.member_config import config_of
 from zetcd.operator.names import ROLE_LABEL
 from zetcd.operator.spec import Json
-from zetcd.operator.world import Claim, Pod, World
+from zetcd.operator.world import Claim, ObservedState, Pod
 
 _CLAIM: Final = "PersistentVolumeClaim"
 _DEFRAGMENT_SECONDS: Final = 120
 
 
-class Hands:
+class ActionExecutor:
     """Executes the actions of one reconcile pass."""
 
     def __init__(
@@ -32,14 +32,14 @@ class Hands:
         kube: Kube,
         members: Members,
         owner: Owner,
-        world: World,
+        observed: ObservedState,
         *,
         version: str,
         secrets: dict[str, Json],
     ) -> None:
         """Store the observed state, including the resourceVersion (``version``) and the Secrets (``secrets``)."""
-        self._kube, self._members, self._owner, self._world = kube, members, owner, world
-        self._version, self._secrets, self._namespace = version, secrets, world.namespace
+        self._kube, self._members, self._owner, self._world = kube, members, owner, observed
+        self._version, self._secrets, self._namespace = version, secrets, observed.namespace
 
     async def perform(self, action: a.Action) -> None:
         """Execute a single action.
@@ -80,7 +80,7 @@ class Hands:
                 await kube.create("Pod", namespace, manifests.job_pod(owner, action))
             case a.CreateCheck():
                 await kube.create("Pod", namespace, manifests.check_pod(owner, action))
-            case a.ForbidFounding(pod, template):
+            case a.DisableBootstrap(pod, template):
                 config = config_of(owner.names, pod.name, pod.incarnation, template, (pod.name,))
                 await self._patch(
                     pod, {"annotations": annotations_of({"config": config, "founds": ""})}
@@ -159,21 +159,21 @@ class Hands:
             await self._kube.create(action.kind, self._namespace, body)
 
     async def _write_certificates(self, action: a.NewAuthority | a.WriteBundle) -> None:
-        names, world = self._owner.names, self._world
+        names, observed = self._owner.names, self._world
         marks: Json
         if isinstance(action, a.NewAuthority):
-            known = world.member_bundle.trusted if world.member_bundle else ()
+            known = observed.member_bundle.trusted if observed.member_bundle else ()
             name, marks = names.authority_secret, {"generation": action.generation}
-            files = pki.new_authority(names, world.now, max(known, default=0))
+            files = pki.new_authority(names, observed.now, max(known, default=0))
         else:
-            assert world.authority is not None
-            name, marks = action.secret, {"changed": world.now}
-            marks |= {"issuer": world.authority.expires} if action.issues else {}
+            assert observed.authority is not None
+            name, marks = action.secret, {"changed": observed.now}
+            marks |= {"issuer": observed.authority.expires} if action.issues else {}
             sources = (self._secrets.get(e) for e in (names.authority_secret, names.member_secret))
             authority, members = map(pki.files_of, sources)
-            files = pki.new_bundle(action, names, authority, members, world.now)
+            files = pki.new_bundle(action, names, authority, members, observed.now)
         metadata = self._owner.metadata(name) | {"annotations": annotations_of(marks)}
-        body = {"metadata": metadata, "type": "kubernetes.io/tls", "data": pki.encoded(files)}
+        body = {"metadata": metadata, "type": "kubernetes.io/tls", "data": pki.encode_files(files)}
         if name in self._secrets:
             metadata["resourceVersion"] = self._secrets[name]["metadata"]["resourceVersion"]
             await self._kube.patch("Secret", self._namespace, name, body)

@@ -1,4 +1,4 @@
-"""Converts Kubernetes objects into the structs that make up a `World`.
+"""Converts Kubernetes objects into the structs that make up a `ObservedState`.
 
 Malformed annotations are tolerated because users can edit them.
 """
@@ -66,8 +66,8 @@ def _own_record(resource: Json, text: str) -> Record | None:
 def claim_of(source: Json) -> Claim:
     """Extract the fields that the rules need from a PersistentVolumeClaim."""
     metadata, spec = source["metadata"], source["spec"]
-    asked = bytes_of(spec["resources"]["requests"]["storage"])
-    size = bytes_of(source["status"].get("capacity", {}).get("storage", "")) or asked
+    requested = bytes_of(spec["resources"]["requests"]["storage"])
+    size = bytes_of(source["status"].get("capacity", {}).get("storage", "")) or requested
     claim = Claim(
         name=metadata["name"],
         uid=metadata["uid"],
@@ -75,7 +75,7 @@ def claim_of(source: Json) -> Claim:
         incarnation=metadata["labels"].get(key_of("volumes"), ""),
         created=seconds_of(metadata["creationTimestamp"]),
         size=size,
-        growing_to=asked if asked > size else 0,
+        growing_to=requested if requested > size else 0,
         class_name=spec.get("storageClassName", ""),
         is_lost="deletionTimestamp" in metadata or source["status"].get("phase") == "Lost",
         is_dependent=any(e["kind"] == "EtcdCluster" for e in metadata.get("ownerReferences", ())),
@@ -93,7 +93,7 @@ def pod_of(source: Json) -> Pod:
     conditions = {each["type"]: each for each in status.get("conditions", ())}
     containers = [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
     main: Json = next((each for each in containers if each["name"] == MAIN_CONTAINER), {})
-    ready, ended = conditions.get("Ready", {}), _last_end(main)
+    ready, ended = conditions.get("Ready", {}), _last_termination(main)
     claims = (each.get("persistentVolumeClaim") for each in spec.get("volumes", ()))
     # Check the main container, because a service mesh sidecar can keep a job's pod running forever.
     has_ended = spec.get("restartPolicy") == "Never" and "terminated" in main.get("state", {})
@@ -132,7 +132,7 @@ def _archived(ended: Json) -> dict[str, str] | None:
     return None
 
 
-def _last_end(container: Json) -> Json:
+def _last_termination(container: Json) -> Json:
     states = (container.get(each, {}).get("terminated") for each in ("state", "lastState"))
     return next(filter(None, states), {})
 
@@ -145,7 +145,7 @@ def _obstacle(scheduled: Json, containers: list[Json]) -> str:
         waiting = each.get("state", {}).get("waiting", {})
         if waiting and waiting.get("reason") not in _ORDINARY_WAITS:
             return f"{waiting.get('reason')}: {waiting.get('message', '')}"
-        ended = _last_end(each)
+        ended = _last_termination(each)
         if each["name"] != MAIN_CONTAINER and ended and not each.get("ready"):
             return (
                 f"container {each['name']} exited with code {ended['exitCode']}: {_error_of(ended)}"
@@ -167,11 +167,11 @@ def _error_of(ended: Json) -> str:
         except (ValueError, TypeError, KeyError):
             # The kubelet may truncate the log in the middle of a JSON line.
             plain += [] if line.endswith("}") else [line]
-    found = _joined(plain) or _cause_of(errors)
+    found = _join_lines(plain) or _cause_of(errors)
     return _shown("it exceeded its memory limit" if ended.get("reason") == "OOMKilled" else found)
 
 
-def _joined(lines: list[str]) -> str:
+def _join_lines(lines: list[str]) -> str:
     """Join output lines into a single line, dropping any messages that the command printed before its error."""
     first = next((n for n, each in enumerate(lines) if each.startswith("Error: ")), 0)
     return " | ".join(filter(None, map(str.strip, lines[first:]))).removeprefix("Error: ")

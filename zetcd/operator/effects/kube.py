@@ -38,7 +38,7 @@ SLOW_CALL_SECONDS: Final = 35
 _SLOW_SECONDS: Final = 600
 #: Watches use a short timeout because a dead connection is indistinguishable from an idle watch.
 _WATCH_SECONDS: Final = 60
-_CALLS_AT_ONCE: Final = 8
+_CONCURRENT_CALLS_MAX: Final = 8
 
 
 class KubeError(Exception):
@@ -51,7 +51,7 @@ class KubeError(Exception):
 
 
 @contextmanager
-def _translated() -> Iterator[None]:
+def _translate_errors() -> Iterator[None]:
     try:
         yield
     except httpx2.HTTPStatusError as error:
@@ -96,7 +96,7 @@ class Kube:
             raise KubeError(f"cannot use the credentials in the kubeconfig: {error}") from None
         #: Limits the number of concurrent API calls made to reconcile resources. Lease calls are exempt from this
         #: limit.
-        self.turns = asyncio.Semaphore(_CALLS_AT_ONCE)
+        self.call_slots = asyncio.Semaphore(_CONCURRENT_CALLS_MAX)
         #: The monotonic time until which writes need the longer `SLOW_CALL_SECONDS` timeout.
         self.slow_until = 0.0
         #: The longest API call timeout that can safely be used, given the current Lease duration.
@@ -125,7 +125,7 @@ class Kube:
     async def _call(self, method: str, path: str, body: object = None, **params: str) -> Json:
         patch_type = "json-patch" if isinstance(body, list) else "merge-patch"
         content_type = f"application/{patch_type}+json" if method == "PATCH" else "application/json"
-        with _translated(), self._limit(method, path) as seconds:
+        with _translate_errors(), self._limit(method, path) as seconds:
             response = await self._http.request(
                 method,
                 path,
@@ -186,7 +186,7 @@ class Kube:
         params = {"watch": "true", "labelSelector": labels, "timeoutSeconds": str(_WATCH_SECONDS)}
         only_metadata = {"Accept": "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"}
         timeout = httpx2.Timeout(CALL_SECONDS, read=_WATCH_SECONDS + CALL_SECONDS)
-        with _translated():
+        with _translate_errors():
             async with self._http.stream(
                 "GET", _path(kind, namespace), params=params, headers=only_metadata, timeout=timeout
             ) as response:

@@ -51,7 +51,7 @@ class Lease:
         """
         return self._terms if time.monotonic() < self._held_until else 0
 
-    async def keep(self) -> None:
+    async def maintain(self) -> None:
         """Acquire the Lease and keep renewing it indefinitely."""
         log = structlog.get_logger()
         while True:

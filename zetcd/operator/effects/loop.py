@@ -19,16 +19,16 @@ from zetcd.errors import ExitCode, ZetcdError
 from zetcd.operator.actions import Adopt, NewAuthority, State, Step, WriteBundle, WriteObject
 from zetcd.operator.decide import decide
 from zetcd.operator.effects import pki
-from zetcd.operator.effects.act import Hands, write_event, write_status
+from zetcd.operator.effects.act import ActionExecutor, write_event, write_status
 from zetcd.operator.effects.kube import Kube, KubeError
 from zetcd.operator.effects.lease import Lease
-from zetcd.operator.effects.members import connected
-from zetcd.operator.effects.observe import CACHED_KINDS, Observer, names_of, spec_of, with_answers
+from zetcd.operator.effects.members import connect_members
+from zetcd.operator.effects.observe import CACHED_KINDS, Observer, names_of, spec_of, with_reports
 from zetcd.operator.manifests import Owner
 from zetcd.operator.names import CLUSTER_LABEL
 from zetcd.operator.report import bare_status, with_failure
 from zetcd.operator.spec import Json
-from zetcd.operator.world import SpecRefusal, Waits
+from zetcd.operator.world import SpecRefusal, Timeouts
 from zetcd.telemetry.log import configure_process
 
 _WATCHED: Final = ("EtcdCluster", "Pod", "PersistentVolumeClaim", *CACHED_KINDS)
@@ -37,10 +37,10 @@ _WATCHED: Final = ("EtcdCluster", "Pod", "PersistentVolumeClaim", *CACHED_KINDS)
 _PAUSE_SECONDS: Final = 0.2
 _RETRY_SECONDS: Final = 2.0
 #: The maximum number of concurrent reconcile passes. For each member, a pass uses one thread and one connection.
-_PASSES_AT_ONCE: Final = 32
+_CONCURRENT_PASSES_MAX: Final = 32
 
 
-def run(namespace: str, repository: str, waits: Waits) -> int:
+def run(namespace: str, repository: str, waits: Timeouts) -> int:
     """Run the operator until it receives SIGTERM or SIGINT, and return the exit code."""
     configure_process(actor="operator")
     try:
@@ -54,14 +54,14 @@ def run(namespace: str, repository: str, waits: Waits) -> int:
 class Operator:
     """The state shared by all reconcile tasks."""
 
-    def __init__(self, namespace: str, repository: str, waits: Waits) -> None:
+    def __init__(self, namespace: str, repository: str, waits: Timeouts) -> None:
         """Create an operator for the resources in ``namespace``. An empty string selects all namespaces."""
         self.kube, self.repository, self.waits = Kube(), repository, waits
         self.lease = Lease(self.kube, namespace or self.kube.namespace)
         self.http = httpx2.AsyncClient(trust_env=False, verify=False)
-        self.passes = asyncio.Semaphore(_PASSES_AT_ONCE)
+        self.passes = asyncio.Semaphore(_CONCURRENT_PASSES_MAX)
         self._namespace = namespace
-        self._keepers: dict[tuple[str, str], Keeper] = {}
+        self._reconcilers: dict[tuple[str, str], Reconciler] = {}
         self._tasks = asyncio.TaskGroup()
 
     async def run(self) -> None:
@@ -75,7 +75,7 @@ class Operator:
             asyncio.get_running_loop().add_signal_handler(number, main.cancel)
         with suppress(asyncio.CancelledError):
             async with self._tasks:
-                self._tasks.create_task(self.lease.keep())
+                self._tasks.create_task(self.lease.maintain())
                 for kind in _WATCHED:
                     self._tasks.create_task(self._watch(kind))
         await self.lease.release()
@@ -87,35 +87,35 @@ class Operator:
         while True:
             try:
                 async for metadata in self.kube.watch(kind, self._namespace, labels):
-                    self._notice(kind, metadata)
+                    self._on_change(kind, metadata)
             except KubeError as error:
                 hint = {"hint": "install the zetcd-crds chart"} if error.code == 404 else {}
                 structlog.get_logger().warning("cannot watch", kind=kind, error=str(error), **hint)
             await asyncio.sleep(_RETRY_SECONDS)
             # Invalidate the caches, because the next watch will not report objects that were deleted before it started.
-            for keeper in self._keepers.values() if kind in CACHED_KINDS else ():
-                keeper.observer.forget()
+            for reconciler in self._reconcilers.values() if kind in CACHED_KINDS else ():
+                reconciler.observer.invalidate()
 
-    def _notice(self, kind: str, metadata: Json) -> None:
+    def _on_change(self, kind: str, metadata: Json) -> None:
         is_resource = kind == "EtcdCluster"
         name = (
             metadata["name"] if is_resource else metadata.get("labels", {}).get(CLUSTER_LABEL, "")
         )
         key = (metadata["namespace"], name)
-        if is_resource and key not in self._keepers:
-            self._keepers[key] = Keeper(self, *key)
-            self._tasks.create_task(self._keep(key))
-        if keeper := self._keepers.get(key):
-            keeper.changed.set()
+        if is_resource and key not in self._reconcilers:
+            self._reconcilers[key] = Reconciler(self, *key)
+            self._tasks.create_task(self._run_reconciler(key))
+        if reconciler := self._reconcilers.get(key):
+            reconciler.changed.set()
             if kind in CACHED_KINDS:
-                keeper.observer.forget()
+                reconciler.observer.invalidate()
 
-    async def _keep(self, key: tuple[str, str]) -> None:
-        await self._keepers[key].run()
-        del self._keepers[key]
+    async def _run_reconciler(self, key: tuple[str, str]) -> None:
+        await self._reconcilers[key].run()
+        del self._reconcilers[key]
 
 
-class Keeper:
+class Reconciler:
     """Runs the reconcile loop (observe, decide, act) for one resource."""
 
     def __init__(self, operator: Operator, namespace: str, name: str) -> None:
@@ -129,7 +129,7 @@ class Keeper:
         self.observer = Observer(operator.kube, namespace, name)
         self.changed = asyncio.Event()
         #: The most recent message from each rule, used to avoid logging the same message repeatedly.
-        self._said: dict[str, str] = {}
+        self._reported: dict[str, str] = {}
 
     async def run(self) -> None:
         """Reconcile the resource until it is deleted."""
@@ -138,7 +138,7 @@ class Keeper:
             wait: float | None = _RETRY_SECONDS
             try:
                 async with self._operator.passes:
-                    wait = await self._pass() if self._operator.lease.term else _PAUSE_SECONDS
+                    wait = await self._reconcile() if self._operator.lease.term else _PAUSE_SECONDS
             except KubeError as error:
                 self._log.warning("cannot check the cluster", error=str(error))
             except Exception:  # noqa: BLE001 - one cluster's defect must not stop the others
@@ -152,10 +152,10 @@ class Keeper:
             with suppress(TimeoutError):
                 await asyncio.wait_for(self.changed.wait(), wait)
 
-    async def _pass(self) -> float | None:
+    async def _reconcile(self) -> float | None:
         """Run a reconcile pass and return the delay in seconds, or None if the resource no longer exists."""
         operator, term = self._operator, self._operator.lease.term
-        async with self._kube.turns:
+        async with self._kube.call_slots:
             resource = await self._kube.get("EtcdCluster", self._namespace, self._name)
             if resource is None:
                 return None
@@ -177,15 +177,17 @@ class Keeper:
                 world.record.accepted if world.record else spec
             )
         files = pki.files_of(secrets.get(owner.names.client_secret))
-        with connected(owner.names, files, password) as members:
-            world = await with_answers(world, members, operator.http)
+        with connect_members(owner.names, files, password) as members:
+            world = await with_reports(world, members, operator.http)
             steps, status, wait = decide(world)
             version = resource["metadata"]["resourceVersion"]
-            hands = Hands(self._kube, members, owner, world, version=version, secrets=secrets)
+            hands = ActionExecutor(
+                self._kube, members, owner, world, version=version, secrets=secrets
+            )
             failures = [
                 failure
                 for each in steps
-                if (failure := await self._take(each, hands, resource, term))
+                if (failure := await self._execute_step(each, hands, resource, term))
             ]
         if operator.lease.term != term:
             return _PAUSE_SECONDS
@@ -195,8 +197,8 @@ class Keeper:
             await write_status(self._kube, resource, status)
         return _RETRY_SECONDS if failures else 0 if steps else wait
 
-    async def _take(
-        self, step: Step, hands: Hands, resource: Json, term: int
+    async def _execute_step(
+        self, step: Step, hands: ActionExecutor, resource: Json, term: int
     ) -> tuple[str, bool] | None:
         """Execute a step. On failure, return the error message and whether the failure is permanent."""
         text, failure = step.text, None
@@ -205,7 +207,7 @@ class Keeper:
                 if self._operator.lease.term != term:
                     return None
                 if isinstance(action, (WriteObject, NewAuthority, WriteBundle, Adopt)):
-                    self.observer.forget()
+                    self.observer.invalidate()
                 await hands.perform(action)
         except (KubeError, ZetcdError) as error:
             code = error.code if isinstance(error, KubeError) else 0
@@ -214,9 +216,9 @@ class Keeper:
             is_taken = "already exists" in str(error) and "being deleted" not in str(error)
             text = f"step failed: {step.text or step.rule.replace('_', ' ')}: {error}"
             failure = (text, code in (400, 403, 422) or is_taken)
-        if text and self._said.get(step.rule) != text:
+        if text and self._reported.get(step.rule) != text:
             (self._log.warning if failure else self._log.info)(text, rule=step.rule)
             with suppress(KubeError):
                 await write_event(self._kube, resource, step.rule, text, is_warning=bool(failure))
-        self._said[step.rule] = text if failure else ""
+        self._reported[step.rule] = text if failure else ""
         return failure

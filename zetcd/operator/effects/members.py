@@ -28,9 +28,9 @@ from zetcd.messages.cluster import StatusResponse
 from zetcd.operator.cluster import leader_of
 from zetcd.operator.effects.pki import Files
 from zetcd.operator.names import CLIENT_PORT, METRICS_PORT, TLS_FILES, Names
-from zetcd.operator.world import Archive, MemberAnswer, Pod
+from zetcd.operator.world import Archive, MemberReport, Pod
 
-ASK_SECONDS: Final = 2.0
+QUERY_SECONDS: Final = 2.0
 #: The login timeout. It includes time for the member to verify the password with bcrypt.
 _LOG_IN_SECONDS: Final = 5.0
 _ROOT: Final = "root"
@@ -72,20 +72,20 @@ class Members:
         options = ClientOptions(endpoints=(endpoint,), tls=tls, client="zetcd-operator")
         return self._stack.enter_context(closing(AsyncClient(options=options)))
 
-    async def ask(self, pod: Pod, member_id: str) -> MemberAnswer:
+    async def fetch_report(self, pod: Pod, member_id: str) -> MemberReport:
         """Fetch a member's health verdict and status. Neither request requires a quorum.
 
         ``member_id`` is empty if the member's volume claim no longer exists.
         """
         try:
             client = self._connect(pod)
-            verdict = await client.health(timeout=ASK_SECONDS)
+            verdict = await client.health(timeout=QUERY_SECONDS)
         except ZetcdError as error:
-            return MemberAnswer(error=str(error))
+            return MemberReport(error=str(error))
         # After a Kubernetes node restarts, a pod's status may show a stale IP address that now belongs to a member of
         # another cluster.
         if member_id and verdict.seen_by != member_id:
-            return MemberAnswer(
+            return MemberReport(
                 error=f"a different member ({verdict.seen_by}) is responding at {pod.address}"
             )
         self._clients[pod.name] = client
@@ -93,8 +93,8 @@ class Members:
             status = await self._status(client, can_log_in=bool(leader_of(verdict)))
         except ZetcdError as error:
             is_denied = isinstance(error, _DENIALS) and bool(leader_of(verdict))
-            return MemberAnswer(verdict=verdict, error=str(error), is_denied=is_denied)
-        return MemberAnswer(
+            return MemberReport(verdict=verdict, error=str(error), is_denied=is_denied)
+        return MemberReport(
             verdict=verdict,
             revision=status.header.revision,
             raft_index=status.raft_index,
@@ -104,12 +104,12 @@ class Members:
 
     async def _status(self, client: AsyncClient, *, can_log_in: bool) -> StatusResponse:
         try:
-            return await client.status(timeout=ASK_SECONDS)
+            return await client.status(timeout=QUERY_SECONDS)
         except _DENIALS:
             if not (self._password and can_log_in):
                 raise
         await client.authenticate(_ROOT, self._password, timeout=_LOG_IN_SECONDS)
-        return await client.status(timeout=ASK_SECONDS)
+        return await client.status(timeout=QUERY_SECONDS)
 
     async def enable_authentication(self, member: str) -> None:
         """Set the root password and enable authentication. This is safe to retry if it is interrupted."""
@@ -137,7 +137,7 @@ def problem_of_password(password: str) -> str:
 
 
 @contextmanager
-def connected(names: Names, files: Files, password: str = "") -> Iterator[Members]:
+def connect_members(names: Names, files: Files, password: str = "") -> Iterator[Members]:
     """Yield a set of member connections configured with the certificates from the client Secret."""
     with ExitStack() as stack:
         tls = TlsOptions()
@@ -151,20 +151,20 @@ def connected(names: Names, files: Files, password: str = "") -> Iterator[Member
 
 
 async def with_metrics(
-    answer: MemberAnswer, http: httpx2.AsyncClient, address: str
-) -> MemberAnswer:
-    """Scrape a member's metrics and add them to ``answer``.
+    response: MemberReport, http: httpx2.AsyncClient, address: str
+) -> MemberReport:
+    """Scrape a member's metrics and add them to ``response``.
 
     The metrics endpoint does not require a certificate, so this works even if the Secrets have been lost.
     """
     with suppress(httpx2.HTTPError, ValueError):
         url = httpx2.URL(scheme="http", host=address, port=METRICS_PORT, path="/metrics")
-        return read_metrics(answer, (await http.get(url, timeout=ASK_SECONDS)).text)
-    return answer
+        return read_metrics(response, (await http.get(url, timeout=QUERY_SECONDS)).text)
+    return response
 
 
-def read_metrics(answer: MemberAnswer, text: str) -> MemberAnswer:
-    """Update ``answer`` with the archive, scrub, repair and certificate expiry metrics parsed from ``text``."""
+def read_metrics(response: MemberReport, text: str) -> MemberReport:
+    """Update ``response`` with the archive, scrub, repair and certificate expiry metrics parsed from ``text``."""
     samples = [(name, labels, float(value)) for name, labels, value in _SAMPLE.findall(text)]
     values = {name: value for name, _, value in samples}
 
@@ -184,7 +184,7 @@ def read_metrics(answer: MemberAnswer, text: str) -> MemberAnswer:
         window_start=values.get("zetcd_backup_window_start_time_seconds", 0),
     )
     return replace(
-        answer,
+        response,
         archive=archive if "zetcd_archive_lag_seconds" in values else None,
         is_scrubbed=bool(of_store.get("zetcd_scrub_last_round_time_seconds")),
         scrub_progress=of_store.get("zetcd_scrub_progress_ratio"),

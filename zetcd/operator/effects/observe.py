@@ -1,4 +1,4 @@
-"""Builds the `World` for a resource by querying Kubernetes and then the cluster members."""
+"""Builds the `ObservedState` for a resource by querying Kubernetes and then the cluster members."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from zetcd.operator.cluster import leader_of, verdict_of
 from zetcd.operator.effects import facts, pki
 from zetcd.operator.effects.admission import create_member_pod
 from zetcd.operator.effects.kube import Kube, KubeError
-from zetcd.operator.effects.members import ASK_SECONDS, Members, problem_of_password, with_metrics
+from zetcd.operator.effects.members import QUERY_SECONDS, Members, problem_of_password, with_metrics
 from zetcd.operator.manifests import Owner
 from zetcd.operator.member_config import problems_of
 from zetcd.operator.names import CLUSTER_LABEL, MANAGED_BY, NATIVE_FILES, TLS_FILES, Names
@@ -26,13 +26,13 @@ from zetcd.operator.spec import Json, SecretName, Spec, digest_of, template_of
 from zetcd.operator.world import (
     Bundle,
     Claim,
-    MemberAnswer,
+    MemberReport,
     Node,
+    ObservedState,
     Orphan,
     Pod,
     SpecRefusal,
-    Waits,
-    World,
+    Timeouts,
 )
 
 #: Objects of these kinds are cached until they change. Caching them is safe because they never cause the operator to
@@ -48,7 +48,7 @@ class Observer:
         self._cache: dict[str, dict[str, Json]] = {}
         self._changes = 0
 
-    def forget(self) -> None:
+    def invalidate(self) -> None:
         """Invalidate the cache."""
         self._cache.clear()
         self._changes += 1
@@ -79,9 +79,9 @@ class Observer:
         return {name: each for name, each in zip(wanted, found, strict=True) if each is not None}
 
     async def objects(
-        self, resource: Json, spec: Spec, owner: Owner, secrets: dict[str, Json], waits: Waits
-    ) -> World:
-        """Build a `World` from the cluster's Kubernetes objects, using the Secrets passed in ``secrets``."""
+        self, resource: Json, spec: Spec, owner: Owner, secrets: dict[str, Json], waits: Timeouts
+    ) -> ObservedState:
+        """Build a `ObservedState` from the cluster's Kubernetes objects, using the Secrets passed in ``secrets``."""
         names, record = owner.names, facts.record_of(resource)
         # Send the list requests concurrently, because each can take a second on a busy apiserver.
         listed_pods, listed_claims, services, budgets = await asyncio.gather(
@@ -97,7 +97,7 @@ class Observer:
         objects = {("Service", name): each["spec"] for name, each in services.items()}
         objects |= {("PodDisruptionBudget", name): each["spec"] for name, each in budgets.items()}
         is_new = record is None or record.accepted != spec
-        return World(
+        return ObservedState(
             now=int(time.time()),
             name=self._name,
             namespace=self._namespace,
@@ -136,7 +136,7 @@ class Observer:
     async def root_password(self, spec: Spec) -> str:
         """Return the password from ``auth.rootPassword``, or an empty string if it is not set.
 
-        The password is never stored in a `World`.
+        The password is never stored in a `ObservedState`.
         """
         if spec.auth is None:
             return ""
@@ -172,7 +172,7 @@ class Observer:
                 )
         if spec.auth and (problem := problem_of_password(await self.root_password(spec))):
             return SpecRefusal("SecretInvalid", problem)
-        if problem := _problem_of_provided(owner.names, secrets):
+        if problem := _provided_tls_problem(owner.names, secrets):
             return SpecRefusal("CertificateInvalid", problem)
         claim = spec.backup.claim if spec.backup else ""
         if claim and await self._kube.get("PersistentVolumeClaim", self._namespace, claim) is None:
@@ -211,7 +211,7 @@ def _member_bundle(names: Names, secrets: dict[str, Json]) -> Bundle | None:
     return pki.provided_bundle(secrets.get(names.provided.peer), secrets.get(names.provided.server))
 
 
-def _problem_of_provided(names: Names, secrets: dict[str, Json]) -> str:
+def _provided_tls_problem(names: Names, secrets: dict[str, Json]) -> str:
     """Check the user-provided certificates and describe any problem that would break connections to members."""
     if names.provided is None:
         return ""
@@ -258,56 +258,64 @@ def names_of(resource: Json, spec: Spec) -> Names:
     return Names.of(metadata["name"], metadata["namespace"], spec.tls)
 
 
-async def with_answers(world: World, members: Members, http: httpx2.AsyncClient) -> World:
-    """Query the members and add their responses to ``world``."""
-    if world.record is None:
-        return world
-    bundle, ids = world.member_bundle, {each.name: each.member_id for each in world.claims}
-    spec, is_mixed = world.record.accepted, len({each.template for each in world.pods}) > 1
-    is_updating = is_mixed or spec.version != world.record.applied.version
+async def with_reports(
+    observed: ObservedState, members: Members, http: httpx2.AsyncClient
+) -> ObservedState:
+    """Query the members and add their responses to ``observed``."""
+    if observed.record is None:
+        return observed
+    bundle, ids = observed.member_bundle, {each.name: each.member_id for each in observed.claims}
+    spec, is_mixed = observed.record.accepted, len({each.template for each in observed.pods}) > 1
+    is_updating = is_mixed or spec.version != observed.record.applied.version
     needs_metrics = spec.backup or is_updating or (bundle and len(bundle.trusted) > 1)
 
-    async def ask(pod: Pod) -> tuple[str, MemberAnswer]:
-        answer = await members.ask(pod, ids.get(pod.claim, ""))
-        return pod.name, await with_metrics(answer, http, pod.address) if needs_metrics else answer
+    async def ask(pod: Pod) -> tuple[str, MemberReport]:
+        response = await members.fetch_report(pod, ids.get(pod.claim, ""))
+        return pod.name, await with_metrics(
+            response, http, pod.address
+        ) if needs_metrics else response
 
     running = [
         each
-        for each in world.pods
-        if each.incarnation == world.record.incarnation and each.is_running and each.address
+        for each in observed.pods
+        if each.incarnation == observed.record.incarnation and each.is_running and each.address
         if not (
             each.restore
             or each.is_terminating
-            or world.nodes.get(each.node, Node()).unreachable_since
+            or observed.nodes.get(each.node, Node()).unreachable_since
         )
     ]
-    answers = dict(await asyncio.gather(*map(ask, running)))
-    return await _with_members(replace(world, answers=answers), spec, members)
+    responses = dict(await asyncio.gather(*map(ask, running)))
+    return await _with_members(replace(observed, answers=responses), spec, members)
 
 
-async def _with_members(world: World, spec: Spec, members: Members) -> World:
+async def _with_members(observed: ObservedState, spec: Spec, members: Members) -> ObservedState:
     """Add the member list, alarms and auth status, which are available only from a member that has a quorum."""
-    answers, leader = world.answers, leader_of(verdict_of(world.answers.values()))
+    responses, leader = observed.answers, leader_of(verdict_of(observed.answers.values()))
     reached = [
-        name for name, each in answers.items() if leader_of(each.verdict) and not each.is_denied
+        name for name, each in responses.items() if leader_of(each.verdict) and not each.is_denied
     ]
     if not leader or not reached:
-        return world
+        return observed
     via = leader if leader in reached else reached[0]
     try:
-        listed = await members.client(via).member_list(timeout=ASK_SECONDS)
-        verdict = answers[via].verdict
+        listed = await members.client(via).member_list(timeout=QUERY_SECONDS)
+        verdict = responses[via].verdict
         has_alarm = verdict is not None and any(
             e.code.startswith("alarm") for e in verdict.findings
         )
         alarms = (
-            (await members.client(via).alarm_list(timeout=ASK_SECONDS)).alarms if has_alarm else ()
+            (await members.client(via).alarm_list(timeout=QUERY_SECONDS)).alarms
+            if has_alarm
+            else ()
         )
-        auth = await members.client(via).auth_status(timeout=ASK_SECONDS) if spec.auth else None
+        auth = await members.client(via).auth_status(timeout=QUERY_SECONDS) if spec.auth else None
     except ZetcdError as error:
-        return replace(world, answers=answers | {via: replace(answers[via], error=str(error))})
+        return replace(
+            observed, answers=responses | {via: replace(responses[via], error=str(error))}
+        )
     return replace(
-        world,
+        observed,
         members=listed.members,
         alarms=alarms,
         lacks_authentication=auth is not None and not auth.is_enabled,

@@ -13,7 +13,14 @@ from typing import Final
 from cryptography import x509
 
 from zetcd.common.keys import authority as signing
-from zetcd.common.keys.authority import Pair, Subject, certificate_pem, expiry, hosts_of, key_pem
+from zetcd.common.keys.authority import (
+    CertificatePair,
+    Subject,
+    certificate_pem,
+    expiry,
+    hosts_of,
+    key_pem,
+)
 from zetcd.operator.actions import WriteBundle
 from zetcd.operator.effects.facts import number
 from zetcd.operator.names import Names
@@ -34,7 +41,7 @@ def files_of(secret: Json | None) -> Files:
     return {key: base64.b64decode(value) for key, value in (secret or {}).get("data", {}).items()}
 
 
-def encoded(files: Files) -> Json:
+def encode_files(files: Files) -> Json:
     """Encode files for use in a Secret's ``data`` field."""
     return {key: base64.b64encode(value).decode() for key, value in files.items()}
 
@@ -121,9 +128,9 @@ def new_bundle(
     return files
 
 
-def _pair(files: Files, name: str) -> Pair:
+def _pair(files: Files, name: str) -> CertificatePair:
     return signing.load_pair(files[f"{name}.crt"], files[f"{name}.key"])
 
 
-def _files(name: str, pair: Pair) -> Files:
+def _files(name: str, pair: CertificatePair) -> Files:
     return {f"{name}.crt": certificate_pem(pair.certificate), f"{name}.key": key_pem(pair.key)}

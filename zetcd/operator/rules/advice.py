@@ -9,14 +9,14 @@ from zetcd.common.durations import parse_duration
 from zetcd.health.words import timestamp
 from zetcd.operator.actions import State, Step, step
 from zetcd.operator.cluster import Cluster, Replica
-from zetcd.operator.rules.diagnosis import needs_a_person
+from zetcd.operator.rules.diagnosis import needs_intervention
 from zetcd.operator.world import Node, Pod
 
 
-def trouble_of(cluster: Cluster, replica: Replica) -> Step | None:
+def diagnose_member(cluster: Cluster, replica: Replica) -> Step | None:
     """Return a step that explains why a member is not running, based on the information in Kubernetes."""
     name, pod = replica.name, replica.pod
-    if pod is None or replica.counts:
+    if pod is None or replica.is_healthy:
         return None
     if since := replica.node.unreachable_since:
         after = parse_duration(cluster.spec.replace_after)
@@ -28,15 +28,15 @@ def trouble_of(cluster: Cluster, replica: Replica) -> Step | None:
         )
     if pod.obstacle:
         # Ignore short delays, since a pod is briefly blocked while its volume is being provisioned.
-        is_lasting = cluster.has_lasted(pod, cluster.waits.settle)
+        is_lasting = cluster.is_stable_for(pod, cluster.waits.settle)
         return step(State.STUCK, f"{name} cannot start: {pod.obstacle}") if is_lasting else None
-    if pod.exit_code and not (pod.is_ready or replica.answers):
+    if pod.exit_code and not (pod.is_ready or replica.is_reachable):
         text = f"{name} exited with code {pod.exit_code}: {pod.error}"
-        return step(State.STUCK if needs_a_person(pod) else State.DEGRADED, text)
+        return step(State.STUCK if needs_intervention(pod) else State.DEGRADED, text)
     return None
 
 
-def if_unreachable(cluster: Cluster, pods: list[Pod]) -> str:
+def unreachable_advice(cluster: Cluster, pods: list[Pod]) -> str:
     """Return advice for pods on unreachable nodes, or an empty string if all their nodes are reachable."""
     cut_off = [e for e in pods if cluster.world.nodes.get(e.node, Node()).unreachable_since]
     if not cut_off:

@@ -15,7 +15,7 @@ def enable_authentication(cluster: Cluster) -> Step | None:
 
 def denied(cluster: Cluster) -> Step | None:
     """Report that a member rejected the operator's login, and explain which credentials are required."""
-    refusing = next((each for each in cluster.replicas if each.answer.is_denied), None)
+    refusing = next((each for each in cluster.replicas if each.response.is_denied), None)
     if refusing is None:
         return None
     advice = "Set spec.auth.rootPassword to refer to a Secret that contains the root password"
@@ -24,5 +24,5 @@ def denied(cluster: Cluster) -> Step | None:
         advice = f"Store the root password under the key {secret.key} in the Secret {secret.name}"
     return notice(
         State.STUCK,
-        f"{refusing.name} denied the operator access: {refusing.answer.error}. {advice}",
+        f"{refusing.name} denied the operator access: {refusing.response.error}. {advice}",
     )

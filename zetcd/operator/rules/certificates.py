@@ -2,7 +2,7 @@
 
 A CA is rotated in three steps: trust both CAs, issue certificates from the new CA, and stop trusting the old CA. Before
 moving to the next step, the operator waits until all members have loaded the updated files, and gives clients the
-`Waits.overlap` period to do the same.
+`Timeouts.overlap` period to do the same.
 """
 
 from __future__ import annotations
@@ -46,10 +46,10 @@ def renew(cluster: Cluster) -> Step | None:
     )
     if authority is None or (is_due and not is_changing(cluster)):
         return step(State.UPDATING, "create a certificate authority", NewAuthority(generation))
-    return _of_members(cluster, authority) or _of_client(cluster, authority)
+    return _member_bundle_step(cluster, authority) or _client_bundle_step(cluster, authority)
 
 
-def _of_members(cluster: Cluster, authority: Authority) -> Step | None:
+def _member_bundle_step(cluster: Cluster, authority: Authority) -> Step | None:
     bundle, newest = cluster.world.member_bundle, authority.expires
     names = cluster.names.server_names(cluster.spec.tls.extra_names)
 
@@ -92,14 +92,14 @@ def _is_loaded(cluster: Cluster, bundle: Bundle) -> bool:
         and client.issuer >= bundle.issuer
         and cluster.now - max(bundle.changed, client.changed) >= cluster.waits.overlap
         and all(
-            (each.answer.leaf_expires, each.answer.authority_expires) == loaded
+            (each.response.leaf_expires, each.response.authority_expires) == loaded
             for each in cluster.replicas
             if each.pod is not None
         )
     )
 
 
-def _of_client(cluster: Cluster, authority: Authority) -> Step | None:
+def _client_bundle_step(cluster: Cluster, authority: Authority) -> Step | None:
     members, client = cluster.world.member_bundle, cluster.world.client_bundle
     assert members is not None
     issues = client is None or (

@@ -13,7 +13,7 @@ from zetcd.operator.world import Pod
 
 #: The exit code of a container that was killed, for example because it exceeded its memory limit.
 _KILLED: Final = 137
-_OF_ITS_SETTINGS: Final = (
+_CONFIG_FAILURES: Final = (
     ExitCode.USAGE,
     ExitCode.CONFIG,
     ExitCode.DATA_DIR,
@@ -27,21 +27,23 @@ def is_disk_full(pod: Pod) -> bool:
     return pod.exit_code == ExitCode.DISK and "space" in pod.error.lower() and not pod.is_ready
 
 
-def needs_a_person(pod: Pod) -> bool:
+def needs_intervention(pod: Pod) -> bool:
     """Return whether a failure needs manual intervention because replacing the volume or member would not help."""
-    return bool(pod.obstacle) or pod.exit_code in _OF_ITS_SETTINGS or is_disk_full(pod)
+    return bool(pod.obstacle) or pod.exit_code in _CONFIG_FAILURES or is_disk_full(pod)
 
 
-def never_comes_up(cluster: Cluster, replica: Replica) -> bool:
+def is_start_overdue(cluster: Cluster, replica: Replica) -> bool:
     """Return whether a member has been failing to start for too long, with no known cause."""
     pod = replica.pod
-    if pod is None or pod.is_ready or replica.answers or needs_a_person(pod):
+    if pod is None or pod.is_ready or replica.is_reachable or needs_intervention(pod):
         return False
     if version_needed(cluster, replica):
         return False
     # No member is ready while there is no leader, so in that case this member is considered faulty only if it has
     # exited.
-    return bool(cluster.leader or pod.exit_code) and cluster.has_lasted(pod, cluster.waits.patience)
+    return bool(cluster.leader or pod.exit_code) and cluster.is_stable_for(
+        pod, cluster.waits.patience
+    )
 
 
 def corruption_of(cluster: Cluster, replica: Replica) -> list[AlarmMember]:
@@ -69,16 +71,16 @@ def damage_of(cluster: Cluster, replica: Replica) -> str:
     return "writes to its volume are failing" if is_failing else ""
 
 
-def death_of(cluster: Cluster, replica: Replica) -> str:
+def dead_reason(cluster: Cluster, replica: Replica) -> str:
     """Return the reason why a member is considered dead, or an empty string if it is not considered dead."""
     pod, node = replica.pod, replica.node
-    if pod is None or replica.answers:
+    if pod is None or replica.is_reachable:
         return ""
     if pod.is_to_replace:
         return "it is annotated for replacement and is not responding"
     if not node.exists:
         # If the volume could follow its pod to another node, it would have done so by now.
-        is_bound = pod.obstacle and cluster.has_lasted(pod, cluster.waits.settle)
+        is_bound = pod.obstacle and cluster.is_stable_for(pod, cluster.waits.settle)
         return "its node has been deleted" if is_bound else ""
     if node.unreachable_since:
         after = parse_duration(cluster.spec.replace_after)
@@ -86,4 +88,4 @@ def death_of(cluster: Cluster, replica: Replica) -> str:
             "its node is unreachable" if 0 < after <= cluster.now - node.unreachable_since else ""
         )
     is_updated = pod.template != cluster.record.applied.digest
-    return "it is failing to start" if never_comes_up(cluster, replica) and not is_updated else ""
+    return "it is failing to start" if is_start_overdue(cluster, replica) and not is_updated else ""

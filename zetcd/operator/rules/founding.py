@@ -7,7 +7,7 @@ import json
 from zetcd.config.membership_id import cluster_id_of
 from zetcd.operator.actions import CreateCheck, DeletePod, State, Step, step
 from zetcd.operator.cluster import Cluster
-from zetcd.operator.rules.advice import if_unreachable, restore_command
+from zetcd.operator.rules.advice import restore_command, unreachable_advice
 from zetcd.operator.rules.volumes import usable_volumes
 from zetcd.operator.spec import Backup, Point, Restore
 from zetcd.operator.world import Claim, Pod
@@ -74,13 +74,13 @@ def check_archive(cluster: Cluster) -> Step | None:
         return _await(cluster, pod, backup)
     if pod.archived is None:
         text = f"the cluster will not be bootstrapped until the archive {backup.to} can be read: {pod.error}"
-        is_due = cluster.has_lasted(pod, cluster.waits.settle)
+        is_due = cluster.is_stable_for(pod, cluster.waits.settle)
         return _delete(pod) if is_due else step(State.STUCK, text)
     seeds = _seeds(cluster)
     found = {name: time for name, time in pod.archived.items() if not name.startswith(seeds)}
     if found.keys() <= set(cluster.spec.found_beside) or _is_newest(order, backup, found):
         return None
-    is_due = cluster.has_lasted(pod, cluster.waits.patience)
+    is_due = cluster.is_stable_for(pod, cluster.waits.patience)
     return _delete(pod) if is_due else step(State.STUCK, _choices(cluster, backup, found))
 
 
@@ -89,9 +89,9 @@ def _delete(pod: Pod) -> Step:
 
 
 def _await(cluster: Cluster, pod: Pod, backup: Backup) -> Step:
-    if advice := if_unreachable(cluster, [pod]):
+    if advice := unreachable_advice(cluster, [pod]):
         return step(State.STUCK, advice)
-    if pod.obstacle and cluster.has_lasted(pod, cluster.waits.settle):
+    if pod.obstacle and cluster.is_stable_for(pod, cluster.waits.settle):
         return step(State.STUCK, f"{pod.name} cannot start: {pod.obstacle}")
     return step(
         State.CREATING,
@@ -106,7 +106,7 @@ def _seeds(cluster: Cluster) -> tuple[str, ...]:
     """
     incarnation = cluster.record.incarnation
     members = (each.member for each in cluster.world.claims if each.incarnation == incarnation)
-    ids = (int(cluster.founder_id(each, incarnation), 16) for each in members)
+    ids = (int(cluster.bootstrap_member_id(each, incarnation), 16) for each in members)
     return tuple(f"{cluster_id_of([each]):016x}" for each in ids)
 
 

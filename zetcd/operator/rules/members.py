@@ -32,7 +32,7 @@ from zetcd.operator.actions import (
 from zetcd.operator.cluster import Cluster, Replica
 from zetcd.operator.names import number_of
 from zetcd.operator.rules.authentication import denied
-from zetcd.operator.rules.diagnosis import corruption_of, damage_of, death_of
+from zetcd.operator.rules.diagnosis import corruption_of, damage_of, dead_reason
 from zetcd.operator.rules.rollout import before_restart, during_repair
 
 # --- failed members -------------------------------------------------------------------------------
@@ -56,7 +56,7 @@ def refill(cluster: Cluster) -> Step | None:
     waiting = None
     for each in cluster.voters:
         assert each.listed is not None
-        if each.claim is None and each.pod is None and not each.answers:
+        if each.claim is None and each.pod is None and not each.is_reachable:
             disarm = [Disarm(cluster.via(), alarm) for alarm in corruption_of(cluster, each)]
             create = cluster.new_claim(each.name, f"{each.listed.id:x}")
             return step(
@@ -66,14 +66,14 @@ def refill(cluster: Cluster) -> Step | None:
                 create,
             )
         if damage := damage_of(cluster, each):
-            found = _give_up_volume(cluster, each, damage)
+            found = _retire_volume(cluster, each, damage)
             if found.actions:
                 return found
             waiting = found
     return waiting
 
 
-def _give_up_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
+def _retire_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
     """Stop a member before retiring its volume, so that the member can be restarted if needed for quorum."""
     name, pod, claim = replica.name, replica.pod, replica.claim
     if not cluster.can_stop(replica):
@@ -114,7 +114,7 @@ def replace_dead(cluster: Cluster) -> Step | None:
     voters = [each for each in cluster.health.values() if not each.is_learner]
     for each in cluster.voters:
         assert each.health is not None
-        death = death_of(cluster, each)
+        death = dead_reason(cluster, each)
         if death and not refusal_to_replace(each.health, voters) and cluster.can_remove(each):
             removal = _remove(cluster, each, State.REPLACING, death)
             return replace(removal, actions=(*removal.actions, cluster.save(activity="Replacing")))
@@ -132,13 +132,15 @@ def _remove(cluster: Cluster, replica: Replica, state: State, why: str) -> Step:
 # --- scaling up and down --------------------------------------------------------------------------
 
 
-def _lacks_a_voter(cluster: Cluster) -> bool:
+def _needs_voter(cluster: Cluster) -> bool:
     """Return whether a member should be added.
 
     When a running member is being replaced, the new member is added before the old one is removed.
     """
     voters, wanted = len(cluster.voters), cluster.spec.replicas
-    return voters < wanted or (voters == wanted and any(map(cluster.is_leaving, cluster.voters)))
+    return voters < wanted or (
+        voters == wanted and any(map(cluster.needs_replacement, cluster.voters))
+    )
 
 
 def finish_joining(cluster: Cluster) -> Step | None:
@@ -149,8 +151,8 @@ def finish_joining(cluster: Cluster) -> Step | None:
             return step(state, "", MarkClaim(each.claim, {"member_id": f"{each.listed.id:x}"}))
         if each.is_voter:
             continue
-        why = damage_of(cluster, each) or death_of(cluster, each)
-        why = why or ("" if _lacks_a_voter(cluster) else "it is no longer needed")
+        why = damage_of(cluster, each) or dead_reason(cluster, each)
+        why = why or ("" if _needs_voter(cluster) else "it is no longer needed")
         if each.listed is None:
             assert each.claim is not None
             if why:
@@ -164,7 +166,7 @@ def finish_joining(cluster: Cluster) -> Step | None:
             )
         if why:
             return _remove(cluster, each, state, why)
-        if each.health and each.health.state is MemberState.OK and each.answer.verdict:
+        if each.health and each.health.state is MemberState.OK and each.response.verdict:
             return step(state, f"promote {each.name}", Promote(cluster.via(), each.listed.id))
         if each.pod is not None and not each.pod.is_running:
             obstacle = f": {each.pod.obstacle}" if each.pod.obstacle else ""
@@ -176,7 +178,7 @@ def finish_joining(cluster: Cluster) -> Step | None:
 
 def grow(cluster: Cluster) -> Step | None:
     """Create the volume for an additional member."""
-    if not _lacks_a_voter(cluster) or cluster.replicas != cluster.voters:
+    if not _needs_voter(cluster) or cluster.replicas != cluster.voters:
         return None
     state = cluster.activity or State.SCALING
     if not cluster.can_add:
@@ -199,11 +201,11 @@ def shrink(cluster: Cluster) -> Step | None:
     chosen = max(
         cluster.voters,
         key=lambda each: (
-            not each.answers,
+            not each.is_reachable,
             each.claim is None or each.claim.is_lost,
             bool(corruption_of(cluster, each)),
-            cluster.is_leaving(each),
-            not each.counts,
+            cluster.needs_replacement(each),
+            not each.is_healthy,
             zones[each.node.zone],
             number_of(each.name),
         ),
@@ -213,7 +215,11 @@ def shrink(cluster: Cluster) -> Step | None:
         return step(
             state, f"waiting for the other members to stabilize before removing {chosen.name}"
         )
-    why = "it has been replaced" if cluster.is_leaving(chosen) else "there are too many members"
+    why = (
+        "it has been replaced"
+        if cluster.needs_replacement(chosen)
+        else "there are too many members"
+    )
     return _remove(cluster, chosen, state, why)
 
 
@@ -225,7 +231,7 @@ def _outdated(cluster: Cluster) -> list[Replica]:
     return [each for each in cluster.replicas if each.pod and each.pod.template != digest]
 
 
-def _its_turn(cluster: Cluster, replica: Replica) -> list[Action]:
+def _assign_template(cluster: Cluster, replica: Replica) -> list[Action]:
     """Return the action that assigns the new template to a member's next pod."""
     assert replica.claim is not None
     return [MarkClaim(replica.claim, {"template": cluster.template.digest})]
@@ -245,12 +251,12 @@ def update_broken(cluster: Cluster) -> Step | None:
     for each in outdated:
         pod = each.pod
         assert pod is not None
-        is_broken = not pod.is_running or (bool(cluster.leader) and not each.answers)
+        is_broken = not pod.is_running or (bool(cluster.leader) and not each.is_reachable)
         if each.claim is None or each.is_node_down or pod.is_terminating or pod.is_ready:
             continue
-        if is_broken and cluster.has_lasted(pod, cluster.waits.settle):
+        if is_broken and cluster.is_stable_for(pod, cluster.waits.settle):
             text = f"update {each.name}, which is down"
-            return step(State.UPDATING, text, *_its_turn(cluster, each), DeletePod(pod))
+            return step(State.UPDATING, text, *_assign_template(cluster, each), DeletePod(pod))
     return None
 
 
@@ -262,11 +268,11 @@ def _await_others(cluster: Cluster, chosen: Replica | None) -> Step | None:
     for each in cluster.replicas:
         # The member may be denying the operator access because of the new template, so do not roll the template out to
         # the other members.
-        if each.answer.is_denied and each not in _outdated(cluster):
+        if each.response.is_denied and each not in _outdated(cluster):
             return denied(cluster)
         is_next = each is chosen and each.pod is not None and not each.pod.is_terminating
         if not is_next and not cluster.is_steady(each):
-            if not each.counts and cluster.has_lasted(each.pod, cluster.waits.patience):
+            if not each.is_healthy and cluster.is_stable_for(each.pod, cluster.waits.patience):
                 return notice(
                     State.STUCK, f"the update has stopped: {each.name} is not ready{_why(cluster)}"
                 )
@@ -279,7 +285,7 @@ def update(cluster: Cluster) -> Step | None:
     record, outdated = cluster.record, _outdated(cluster)
     if not outdated and record.applied == cluster.template:
         return None
-    chosen = min(outdated, key=lambda e: (e.counts, e.name == cluster.leader), default=None)
+    chosen = min(outdated, key=lambda e: (e.is_healthy, e.name == cluster.leader), default=None)
     if waiting := during_repair(cluster) or _await_others(cluster, chosen):
         return waiting
     if chosen is None:
@@ -300,8 +306,10 @@ def update(cluster: Cluster) -> Step | None:
     begins_upgrade = (
         cluster.template.version != record.applied.version and outdated == cluster.replicas
     )
-    revision = max(each.answer.revision for each in cluster.replicas)
+    revision = max(each.response.revision for each in cluster.replicas)
     note = [cluster.save(upgrade_revision=revision)] if begins_upgrade else []
     pause = "; clients will have to wait because it is the only member" if is_alone else ""
     text = f"restart {chosen.name} with the new spec{pause}"
-    return step(State.UPDATING, text, *note, *_its_turn(cluster, chosen), EvictPod(chosen.pod))
+    return step(
+        State.UPDATING, text, *note, *_assign_template(cluster, chosen), EvictPod(chosen.pod)
+    )

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 
 from zetcd.operator.actions import CreatePod, DeletePod, State, Step, step
 from zetcd.operator.cluster import Cluster
-from zetcd.operator.rules.advice import if_unreachable, trouble_of
-from zetcd.operator.rules.diagnosis import damage_of, never_comes_up
+from zetcd.operator.rules.advice import diagnose_member, unreachable_advice
+from zetcd.operator.rules.diagnosis import damage_of, is_start_overdue
 from zetcd.operator.rules.founding import earlier_claims
 from zetcd.operator.world import Pod
 
@@ -70,7 +70,7 @@ def stop_all(cluster: Cluster, state: State, pods: Iterable[Pod]) -> Step | None
     pods = list(pods)
     if living := [each for each in pods if not each.is_terminating]:
         return step(state, f"stop {_listed(living)}", *map(DeletePod, living))
-    if advice := if_unreachable(cluster, pods):
+    if advice := unreachable_advice(cluster, pods):
         return step(State.STUCK, advice)
     return step(state, f"waiting for {_listed(pods)} to terminate") if pods else None
 
@@ -104,7 +104,7 @@ def seed(cluster: Cluster) -> Step | None:
             cluster.save(founded=True, activity="Creating"),
         )
     assert first.claim is not None, "every replica must have a claim when there is no member list"
-    if first.claim.is_lost or first.is_node_down or never_comes_up(cluster, first):
+    if first.claim.is_lost or first.is_node_down or is_start_overdue(cluster, first):
         return step(State.CREATING, f"abandon {first.name}", cluster.retire(first.claim))
     if cluster.record.applied != cluster.template:
         return step(State.CREATING, "", cluster.save(applied=cluster.template))
@@ -113,14 +113,14 @@ def seed(cluster: Cluster) -> Step | None:
         return step(State.CREATING, f"start {first.name} to bootstrap the cluster", start)
     if first.pod.template != cluster.template.digest:
         return stop_all(cluster, State.CREATING, [first.pod])
-    return trouble_of(cluster, first) or step(
+    return diagnose_member(cluster, first) or step(
         State.CREATING, f"waiting for {first.name} to become the leader"
     )
 
 
 def _seed_volume(cluster: Cluster) -> Step:
     name = f"{cluster.world.name}-{cluster.next_number}"
-    create = cluster.new_claim(name, cluster.founder_id(name, cluster.record.incarnation))
+    create = cluster.new_claim(name, cluster.bootstrap_member_id(name, cluster.record.incarnation))
     return step(State.CREATING, f"create a volume for {name}", create)
 
 

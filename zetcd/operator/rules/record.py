@@ -8,26 +8,26 @@ from msgspec.structs import replace
 
 from zetcd.compat import operator_record
 from zetcd.operator.actions import State, Step, notice, step
-from zetcd.operator.cluster import Cluster, wanted_template
+from zetcd.operator.cluster import Cluster, desired_template
 from zetcd.operator.rules.volumes import (
-    as_last_served,
     claim_in_use,
     incarnation_of,
     survivor_in,
     used_ids,
+    with_recorded_version,
 )
 from zetcd.operator.spec import Restore, digest_of, release_of, version_conflict
-from zetcd.operator.world import Record, SpecRefusal, World
+from zetcd.operator.world import ObservedState, Record, SpecRefusal
 
 drop_annotation: Final = operator_record.drop_annotation
 #: The oldest supported release. Earlier releases do not report a health verdict.
 _OLDEST_RELEASE: Final = (0, 3)
 
 
-def refusal_of(world: World) -> SpecRefusal | None:
+def refusal_of(observed: ObservedState) -> SpecRefusal | None:
     """Return the reason for rejecting the spec, or None if the spec is acceptable."""
-    version, record = world.spec.version, recalled(world)
-    if record is not None and world.spec == record.accepted:
+    version, record = observed.spec.version, stored_record(observed)
+    if record is not None and observed.spec == record.accepted:
         return None
     if release_of(version) < _OLDEST_RELEASE:
         return SpecRefusal(
@@ -35,76 +35,80 @@ def refusal_of(world: World) -> SpecRefusal | None:
         )
     # Ignore pods that cannot start, because they have not changed any data. This allows a mistyped version to be
     # corrected.
-    others = {each.version for each in world.pods if each.is_running and not each.restore}
-    if in_use := record or claim_in_use(world):
-        claims = (e for e in world.claims if e.incarnation == in_use.incarnation)
+    others = {each.version for each in observed.pods if each.is_running and not each.restore}
+    if in_use := record or claim_in_use(observed):
+        claims = (e for e in observed.claims if e.incarnation == in_use.incarnation)
         others |= {each.version for each in claims if each.has_data and not each.is_copy}
     if record is not None and record.founded:
         others.add(record.applied.version)
     text = version_conflict(version, others)
-    return SpecRefusal("VersionNotSupported", text) if text else world.refusal
+    return SpecRefusal("VersionNotSupported", text) if text else observed.refusal
 
 
-def accepted(world: World, refusal: SpecRefusal | None) -> Record | None:
+def with_accepted_spec(observed: ObservedState, refusal: SpecRefusal | None) -> Record | None:
     """Return the record, updated with the effective spec, or None if no spec has ever been accepted."""
-    record = recalled(world)
-    if refusal is not None or (record is not None and world.spec.paused):
+    record = stored_record(observed)
+    if refusal is not None or (record is not None and observed.spec.paused):
         return record
-    record = record or _first_record(world)
-    old, new = record.accepted.restore, world.spec.restore
+    record = record or _first_record(observed)
+    old, new = record.accepted.restore, observed.spec.restore
     if old and new and not record.founded and old.id not in (new.id, *record.restores):
         # The previous restore may have been skipped as stale. Make sure that it does not run if its manifest is
         # reapplied.
         record = replace(record, restores=(old.id, *record.restores), skipped=old.id)
-    return replace(record, accepted=world.spec)
+    return replace(record, accepted=observed.spec)
 
 
-def recalled(world: World) -> Record | None:
+def stored_record(observed: ObservedState) -> Record | None:
     """Return the stored record.
 
     If there is none, use the record written by the 0.3.0 operator, unless the volumes show that it is stale.
     """
-    if world.record is not None or world.annotation is None:
-        return world.record
-    return operator_record.from_annotation(world, world.annotation, _from_volumes(world))
+    if observed.record is not None or observed.annotation is None:
+        return observed.record
+    return operator_record.from_annotation(observed, observed.annotation, _from_volumes(observed))
 
 
-def _from_volumes(world: World) -> Record:
+def _from_volumes(observed: ObservedState) -> Record:
     """Reconstruct the operator's record from the existing claims and pods."""
-    first, in_use = digest_of(world.uid.encode()), claim_in_use(world)
-    template = wanted_template(world, world.spec, in_use.incarnation if in_use else first, None)
-    record = Record(world.uid, first, world.spec, template, restores=used_ids(world.claims))
+    first, in_use = digest_of(observed.uid.encode()), claim_in_use(observed)
+    template = desired_template(
+        observed, observed.spec, in_use.incarnation if in_use else first, None
+    )
+    record = Record(
+        observed.uid, first, observed.spec, template, restores=used_ids(observed.claims)
+    )
     if in_use is not None:
         return replace(
             record,
             incarnation=in_use.incarnation,
-            applied=as_last_served(template, [in_use]),
+            applied=with_recorded_version(template, [in_use]),
             founded=True,
-            survivor=survivor_in(world, in_use.incarnation),
+            survivor=survivor_in(observed, in_use.incarnation),
         )
-    own = [each for each in world.claims if each.owner == world.uid]
+    own = [each for each in observed.claims if each.owner == observed.uid]
     # The cluster must already have been bootstrapped if the Service routes to a pod, or if a volume is waiting for a
     # member id.
     grown = {e.incarnation for e in own if not e.member_id} | {
-        e.incarnation for e in world.pods if e.is_voter
+        e.incarnation for e in observed.pods if e.is_voter
     }
     if first in grown or any(each.served for each in own):
         # The cluster's volumes have been lost. Choose an unused incarnation name so that no member is started on an
         # older volume.
-        lost = digest_of(" ".join([world.uid, *sorted(each.uid for each in own)]).encode())
+        lost = digest_of(" ".join([observed.uid, *sorted(each.uid for each in own)]).encode())
         is_former = any(each.superseded for each in own)
         return replace(record, incarnation=lost if is_former else first, founded=True)
     return record
 
 
-def _first_record(world: World) -> Record:
+def _first_record(observed: ObservedState) -> Record:
     """Return the initial record for a resource that is new or has lost its record."""
-    record, order = _from_volumes(world), world.spec.restore
-    if order is None or order.id in record.restores or _is_new(world, order):
+    record, order = _from_volumes(observed), observed.spec.restore
+    if order is None or order.id in record.restores or _is_new(observed, order):
         return record
     # Running the restore again would discard everything that has been written since it first ran.
     has_run = any(
-        e.member_id and e.incarnation == incarnation_of(e.owner, order) for e in world.claims
+        e.member_id and e.incarnation == incarnation_of(e.owner, order) for e in observed.claims
     )
     is_done = has_run and not order.source.volumes
     return replace(
@@ -112,11 +116,11 @@ def _first_record(world: World) -> Record:
     )
 
 
-def _is_new(world: World, order: Restore) -> bool:
+def _is_new(observed: ObservedState, order: Restore) -> bool:
     """Return whether to run a restore that is in the initial spec but is not recorded on any claim."""
     if order.source.survivor:
         return False  # No member has started yet, so there is no evidence of quorum loss.
-    claims = [each for each in world.claims if each.has_data and not each.superseded]
+    claims = [each for each in observed.claims if each.has_data and not each.superseded]
     if order.source.volumes in {each.incarnation for each in claims}:
         return True
     # Version 0.3.0 of the operator did not record restore ids on the claims.
@@ -142,7 +146,7 @@ def remember(cluster: Cluster) -> Step | None:
     Also clear the recorded activity, such as creating or restoring, if it has finished.
     """
     record, verdict = cluster.record, cluster.verdict
-    is_complete = cluster.is_whole and len(cluster.voters) == cluster.spec.replicas
+    is_complete = cluster.is_healthy and len(cluster.voters) == cluster.spec.replicas
     save = cluster.save(
         next_number=cluster.next_number,
         restores=used_ids(cluster.world.claims, *record.restores),

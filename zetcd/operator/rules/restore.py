@@ -23,10 +23,15 @@ from zetcd.operator.actions import (
     step,
 )
 from zetcd.operator.cluster import Cluster, leader_of
-from zetcd.operator.rules.advice import if_unreachable
+from zetcd.operator.rules.advice import unreachable_advice
 from zetcd.operator.rules.pods import stop_all
 from zetcd.operator.rules.troubles import usable_survivors
-from zetcd.operator.rules.volumes import as_last_served, incarnation_of, survivor_in, usable_volumes
+from zetcd.operator.rules.volumes import (
+    incarnation_of,
+    survivor_in,
+    usable_volumes,
+    with_recorded_version,
+)
 from zetcd.operator.spec import Restore, Source, version_conflict
 from zetcd.operator.world import Claim, Pod
 
@@ -66,14 +71,14 @@ def _switch(cluster: Cluster, order: Restore, text: str, claims: list[Claim]) ->
         order,
         incarnation=incarnation,
         founded=True,
-        applied=as_last_served(cluster.template, claims),
+        applied=with_recorded_version(cluster.template, claims),
         cluster_id="",
         survivor=survivor_in(cluster.world, incarnation),
         copies=tuple(each.uid for each in claims if each.is_copy),
         activity="Restoring",
     )
     if cluster.record.founded and cluster.replicas:
-        revision = max(each.answer.revision for each in cluster.replicas)
+        revision = max(each.response.revision for each in cluster.replicas)
         reached = f" at revision {revision} or later" if revision else ""
         text += f". The current data will be retained{reached} in volume set {cluster.record.incarnation}"
     return step(State.RESTORING, text, switch)
@@ -107,8 +112,8 @@ def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
         )
         return step(State.RESTORING, f"run restore {order.id} on volume {claim.name}", start)
     if job.is_terminating or not job.is_finished or job.exit_code != 0:
-        return _of_job(cluster, job)
-    mark = MarkClaim(claim, {"member_id": cluster.founder_id(claim.member, incarnation)})
+        return _job_status(cluster, job)
+    mark = MarkClaim(claim, {"member_id": cluster.bootstrap_member_id(claim.member, incarnation)})
     return step(State.RESTORING, job.error or f"restore {order.id} has been prepared", mark)
 
 
@@ -118,7 +123,7 @@ def _bump(cluster: Cluster, order: Restore) -> int:
     The restore job can determine the current revision by itself only when restoring from the cluster's own archive.
     """
     is_foreign = order.source.snapshot or order.source.archive
-    revisions = [each.answer.revision for each in cluster.replicas if is_foreign]
+    revisions = [each.response.revision for each in cluster.replicas if is_foreign]
     return BUMP * (1 + (max(revisions, default=0) + BUMP // 2) // BUMP)
 
 
@@ -138,22 +143,24 @@ def _with_own_archive(cluster: Cluster, order: Restore) -> Restore:
     return replace(order, source=filled)
 
 
-def _of_job(cluster: Cluster, job: Pod) -> Step:
+def _job_status(cluster: Cluster, job: Pod) -> Step:
     """Report the status of a restore job that has failed or has not finished yet."""
     if job.is_finished and not job.is_terminating:
         again = cluster.names.kubectl(f"delete pod {job.name}")
         text = f"Either change spec.restore and give it a new id, or remove it. To retry the same restore: {again}"
-        return notice(State.STUCK, f"restore {job.restore} failed: {_in_fields(job.error)}. {text}")
-    if advice := if_unreachable(cluster, [job]):
+        return notice(
+            State.STUCK, f"restore {job.restore} failed: {_flags_to_fields(job.error)}. {text}"
+        )
+    if advice := unreachable_advice(cluster, [job]):
         return notice(State.STUCK, advice)
-    if job.obstacle and cluster.has_lasted(job, cluster.waits.settle):
+    if job.obstacle and cluster.is_stable_for(job, cluster.waits.settle):
         text = "To retry on a new volume, give spec.restore a new id"
         return notice(State.STUCK, f"restore {job.restore} cannot start: {job.obstacle}. {text}")
     logs = cluster.names.kubectl(f"logs {job.name}")
     return notice(State.RESTORING, f"restore {job.restore} is running. To see its progress: {logs}")
 
 
-def _in_fields(error: str) -> str:
+def _flags_to_fields(error: str) -> str:
     """Replace the command-line flags in a job's error message with the matching ``spec.restore`` fields."""
     for flag, field in _FIELDS.items():
         error = error.replace(flag, field)
@@ -202,11 +209,11 @@ def force_survivor(cluster: Cluster) -> Step | None:
         start = CreateJob(claim, cluster.template_for(claim), order)
         return step(State.RESTORING, f"make {record.survivor} the only member", start)
     if job.is_terminating or not job.is_finished:
-        return replace(_of_job(cluster, job), is_notice=False)
+        return replace(_job_status(cluster, job), is_notice=False)
     if job.exit_code != 0:
         if cluster.spec.restore is None:
             return step(State.RESTORING, "the restore was canceled", cluster.save(survivor=""))
-        return replace(_of_job(cluster, job), is_notice=False)
+        return replace(_job_status(cluster, job), is_notice=False)
     others = [cluster.retire(e.claim) for e in cluster.replicas if e.claim and e.claim != claim]
     text = f"{record.survivor} is now the only member"
     return step(State.RESTORING, text, *others, cluster.save(survivor=""))

@@ -24,7 +24,7 @@ def _upgraded(cluster: Cluster) -> list[Replica]:
 
 
 def _intact(cluster: Cluster) -> list[Replica]:
-    return [each for each in _upgraded(cluster) if each.counts and each.answer.is_scrubbed]
+    return [each for each in _upgraded(cluster) if each.is_healthy and each.response.is_scrubbed]
 
 
 def before_restart(cluster: Cluster, replica: Replica) -> Step | None:
@@ -50,9 +50,9 @@ def before_restart(cluster: Cluster, replica: Replica) -> Step | None:
 
 def _await_scrub(cluster: Cluster, replica: Replica) -> Step:
     text = f"the update will continue once {replica.name} has scrubbed its store"
-    if (progress := replica.answer.scrub_progress) is not None:
+    if (progress := replica.response.scrub_progress) is not None:
         return notice(State.UPDATING, f"{text}: {progress:.0%} done")
-    is_lasting = cluster.has_lasted(replica.pod, cluster.waits.patience)
+    is_lasting = cluster.is_stable_for(replica.pod, cluster.waits.patience)
     text += f". Its metrics endpoint is not responding; make sure that the operator can reach port {METRICS_PORT}"
     return notice(State.STUCK if is_lasting else State.UPDATING, text)
 
@@ -66,7 +66,7 @@ def during_repair(cluster: Cluster) -> Step | None:
     if not damaged:
         return None
     first, upgraded = damaged[0], _upgraded(cluster)
-    is_lasting = cluster.has_lasted(first.pod, cluster.waits.patience)
+    is_lasting = cluster.is_stable_for(first.pod, cluster.waits.patience)
     has_old_leader = any(e.name == cluster.leader and e not in upgraded for e in cluster.voters)
     if has_old_leader and first in upgraded:
         if source := next((each for each in _intact(cluster) if each not in damaged), None):
@@ -76,7 +76,7 @@ def during_repair(cluster: Cluster) -> Step | None:
         if candidates := [each for each in upgraded if each not in damaged]:
             return _await_scrub(cluster, candidates[0])
         if is_lasting:
-            return notice(State.STUCK, _without_a_source(cluster, damaged))
+            return notice(State.STUCK, _no_source_advice(cluster, damaged))
     text = f"the update will continue once {first.name} has repaired its damaged files"
     if is_lasting and first.claim is not None:
         refill = cluster.names.kubectl(f"delete pvc {first.claim.name} --wait=false")
@@ -84,7 +84,7 @@ def during_repair(cluster: Cluster) -> Step | None:
     return notice(State.UPDATING, text)
 
 
-def _without_a_source(cluster: Cluster, damaged: list[Replica]) -> str:
+def _no_source_advice(cluster: Cluster, damaged: list[Replica]) -> str:
     """Tell the user what to do when no member can provide a snapshot for a repair.
 
     The operator leaves this step to the user, because the step could put a second member out of service.
@@ -94,7 +94,7 @@ def _without_a_source(cluster: Cluster, damaged: list[Replica]) -> str:
     followers = [e for e in cluster.voters if e not in damaged and e.name != cluster.leader]
     if len(damaged) > 1 or not followers or followers[0].claim is None:
         return f"{text}, and the other members may have the same damage. Follow the steps under {_SHARED_DAMAGE}"
-    if not all(each.counts for each in followers):
+    if not all(each.is_healthy for each in followers):
         return f"{text}. Bring all other members back online first"
     if not repairs_itself(cluster.template.version):
         return f"{text}. Set spec.version back to {running_version(damaged[0])}"

@@ -6,15 +6,15 @@ import shlex
 from typing import Final
 
 from zetcd.errors import ExitCode
-from zetcd.health.survivor import ranked
+from zetcd.health.survivor import rank_survivors
 from zetcd.health.verdict import MemberState, quorum_of
 from zetcd.messages.recovery import Recoverable
 from zetcd.messages.request_text import printable
 from zetcd.operator.actions import State, Step, notice, step
 from zetcd.operator.cluster import Cluster, Replica, leader_of
-from zetcd.operator.names import place_in_pod
-from zetcd.operator.rules.advice import restore_command, trouble_of
-from zetcd.operator.rules.diagnosis import never_comes_up
+from zetcd.operator.names import path_in_pod
+from zetcd.operator.rules.advice import diagnose_member, restore_command
+from zetcd.operator.rules.diagnosis import is_start_overdue
 from zetcd.operator.rules.versions import version_needed
 from zetcd.operator.rules.volumes import usable_volumes
 from zetcd.operator.spec import Backup, Json, release_of
@@ -29,13 +29,13 @@ def survivors(cluster: Cluster) -> list[Replica]:
         each
         for each in cluster.replicas
         if each.claim and each.claim.member_id and not each.is_node_down
-        if each.answers or not each.claim.is_lost
-        if not (each.pod and each.pod.exit_code in _NO_SURVIVOR and not each.answers)
+        if each.is_reachable or not each.claim.is_lost
+        if not (each.pod and each.pod.exit_code in _NO_SURVIVOR and not each.is_reachable)
         if not (
             each.health and (each.health.is_learner or each.health.state is MemberState.RECOVERING)
         )
     ]
-    return sorted(found, key=lambda each: -each.answer.raft_index)
+    return sorted(found, key=lambda each: -each.response.raft_index)
 
 
 def usable_survivors(cluster: Cluster) -> list[Replica]:
@@ -48,13 +48,13 @@ def usable_survivors(cluster: Cluster) -> list[Replica]:
     reported = {name: found for name, each in kept.items() if (found := _recoverable(each))}
     others = [each for each in _intact_survivors(cluster) if each.name not in reported]
     furthest = max((each.index for each in reported.values()), default=0)
-    ahead = [each for each in others if each.answer.raft_index > furthest]
-    return [*ahead, *(kept[name] for name in ranked(reported)), *others[len(ahead) :]]
+    ahead = [each for each in others if each.response.raft_index > furthest]
+    return [*ahead, *(kept[name] for name in rank_survivors(reported)), *others[len(ahead) :]]
 
 
 def _recoverable(replica: Replica) -> Recoverable | None:
     """Return how much data a member can recover, preferring its own health verdict to the cluster's."""
-    verdict = replica.answer.verdict
+    verdict = replica.response.verdict
     own = [each for each in verdict.members if each.id == verdict.seen_by] if verdict else []
     return next((e.recoverable for e in (*own, replica.health) if e and e.recoverable), None)
 
@@ -65,12 +65,12 @@ def _intact_survivors(cluster: Cluster) -> list[Replica]:
         each
         for each in survivors(cluster)
         if each.claim and not each.claim.is_lost and not cluster.is_repairing(each)
-        if each.answers or not (each.pod and each.pod.exit_code == ExitCode.JOIN)
+        if each.is_reachable or not (each.pod and each.pod.exit_code == ExitCode.JOIN)
     ]
 
 
 def _running_count(cluster: Cluster) -> int:
-    running = {each.name for each in survivors(cluster) if not never_comes_up(cluster, each)}
+    running = {each.name for each in survivors(cluster) if not is_start_overdue(cluster, each)}
     return sum(e.name in running or _is_refused(cluster, e) for e in cluster.replicas)
 
 
@@ -161,8 +161,8 @@ def _from_archive(cluster: Cluster, backup: Backup, usable: list[Replica]) -> Js
         "loses": loses,
         "command": restore_command(cluster, {}),
     }
-    if running := [each.name for each in usable if each.answers]:
-        place = shlex.quote(place_in_pod(backup.to, backup.claim))
+    if running := [each.name for each in usable if each.is_reachable]:
+        place = shlex.quote(path_in_pod(backup.to, backup.claim))
         command = cluster.names.kubectl(f"exec {running[0]} -c backup -- zetcd backup list {place}")
         cluster_id = cluster.record.cluster_id or (cluster.verdict and cluster.verdict.cluster_id)
         whose = f" for cluster {cluster_id}" if cluster_id else ""
@@ -171,8 +171,8 @@ def _from_archive(cluster: Cluster, backup: Backup, usable: list[Replica]) -> Js
 
 
 def _from_survivor(cluster: Cluster, survivor: Replica) -> Json:
-    name, answer = survivor.name, survivor.answer
-    known = f"revision {answer.revision}" if answer.revision else "an unknown revision"
+    name, response = survivor.name, survivor.response
+    known = f"revision {response.revision}" if response.revision else "an unknown revision"
     if (found := _recoverable(survivor)) is not None:
         known += f" and can recover log entries up to index {found.index}"
         known += f" ({found.lost_entries} later entries are damaged)" if found.lost_entries else ""
@@ -188,7 +188,7 @@ def _from_survivor(cluster: Cluster, survivor: Replica) -> Json:
 def member_down(cluster: Cluster) -> Step | None:
     """Report a member that is down. If there are several, choose the most urgent case."""
     for each in cluster.replicas:
-        needed = "" if each.answers or each.is_node_down else version_needed(cluster, each)
+        needed = "" if each.is_reachable or each.is_node_down else version_needed(cluster, each)
         if needed and release_of(cluster.template.version) < release_of(needed):
             # Do not show the member's error message, because in older releases it recommends removing the member.
             text = f"the update has stopped: the data on {each.name} requires version {needed}"
@@ -196,7 +196,7 @@ def member_down(cluster: Cluster) -> Step | None:
                 State.STUCK,
                 f"{text}. The member's volume has been retained. Set spec.version to {needed}",
             )
-    found = [(trouble, e) for e in cluster.replicas if (trouble := trouble_of(cluster, e))]
+    found = [(trouble, e) for e in cluster.replicas if (trouble := diagnose_member(cluster, e))]
     if not found:
         return None
     trouble, replica = max(found, key=lambda each: each[0].state is State.STUCK)
@@ -213,7 +213,9 @@ def no_leader(cluster: Cluster) -> Step | None:
     """Wait for a leader to be elected."""
     if cluster.leader:
         return None
-    errors = [f"{each.name}: {each.answer.error}" for each in cluster.replicas if each.answer.error]
+    errors = [
+        f"{each.name}: {each.response.error}" for each in cluster.replicas if each.response.error
+    ]
     if cluster.verdict is not None and not leader_of(cluster.verdict):
         return step(State.NO_LEADER, cluster.verdict.summary)
     if errors:
@@ -238,7 +240,7 @@ def unknown_members(cluster: Cluster) -> Step | None:
         if cluster.is_repairing(replica):
             text = f"{replica.name} is repairing its damaged files"
             return notice(cluster.activity or State.DEGRADED, text)
-        if not replica.counts:
+        if not replica.is_healthy:
             is_filled = replica.health and replica.health.state is MemberState.RECOVERING
             why = ": it is receiving a copy of the store from the leader" if is_filled else ""
             text = f"waiting for {replica.name} to become ready{why}"

@@ -14,8 +14,8 @@ from zetcd.operator.actions import (
     Adopt,
     Defragment,
     DeleteClaim,
+    DisableBootstrap,
     Disarm,
-    ForbidFounding,
     LabelPod,
     MarkClaim,
     OwnClaim,
@@ -75,7 +75,7 @@ def label_pods(cluster: Cluster) -> Step | None:
         if not (each.pod and each.claim and each.claim.served) or each.pod.is_terminating:
             continue
         if each.pod.founds:
-            actions.append(ForbidFounding(each.pod, cluster.template_for(each.claim)))
+            actions.append(DisableBootstrap(each.pod, cluster.template_for(each.claim)))
         if cluster.leader and each.pod.is_voter != each.is_voter:
             actions.append(LabelPod(each.pod, each.is_voter))
     return step(State.UPDATING, "", *actions) if actions else None
@@ -115,19 +115,19 @@ def is_nearly_full(replica: Replica) -> bool:
     """Return whether a member's volume is full or is too small to hold the required copies of the store."""
     if replica.claim is None:
         return False
-    is_small = _LOG_BYTES + _COPIES * replica.answer.file_bytes > replica.claim.size
+    is_small = _LOG_BYTES + _COPIES * replica.response.file_bytes > replica.claim.size
     return is_small or (replica.pod is not None and is_disk_full(replica.pod))
 
 
 def grow_volumes(cluster: Cluster) -> Step | None:
     """Expand a volume to the size in the spec, or by 25% if it is nearly full. Do so at most once an hour."""
-    asked = bytes_of(cluster.spec.storage.size)
+    requested = bytes_of(cluster.spec.storage.size)
     for each in cluster.replicas:
         claim = each.claim
         if claim is None or claim.is_lost or not claim.node:
             continue
-        size = max(asked, claim.size * 5 // 4 // _MIB * _MIB if is_nearly_full(each) else 0)
-        is_due = cluster.now - claim.grown >= _HOUR or asked > claim.grown_to
+        size = max(requested, claim.size * 5 // 4 // _MIB * _MIB if is_nearly_full(each) else 0)
+        is_due = cluster.now - claim.grown >= _HOUR or requested > claim.grown_to
         if size > max(claim.size, claim.growing_to) and is_due:
             # Record the attempt first, so that a rejected expansion is not retried on every reconciliation.
             note = MarkClaim(claim, {"grown": cluster.now, "grown_to": size})
@@ -139,7 +139,7 @@ def grow_volumes(cluster: Cluster) -> Step | None:
 def disarm(cluster: Cluster) -> Step | None:
     """Disarm NOSPACE once there is free space, and CORRUPT once the corrupt member is gone."""
     ids, sizes = {each.id for each in cluster.members}, cluster.health.values()
-    has_room = all(0 < (e.store_bytes or 0) < 0.8 * (e.quota_bytes or 0) for e in sizes)
+    has_capacity = all(0 < (e.store_bytes or 0) < 0.8 * (e.quota_bytes or 0) for e in sizes)
     for alarm in cluster.world.alarms:
         if alarm.alarm is AlarmType.CORRUPT and not alarm.member_id:
             text = (
@@ -147,7 +147,7 @@ def disarm(cluster: Cluster) -> Step | None:
                 'differ" in `zetcd manual troubleshooting`'
             )
             return notice(State.STUCK, text)
-        if has_room if alarm.alarm is AlarmType.NOSPACE else alarm.member_id not in ids:
+        if has_capacity if alarm.alarm is AlarmType.NOSPACE else alarm.member_id not in ids:
             text = f"disarm the {alarm.alarm.name} alarm"
             return step(State.DEGRADED, text, Disarm(cluster.via(), alarm))
     for alarm in cluster.world.alarms:
@@ -163,7 +163,7 @@ def disarm(cluster: Cluster) -> Step | None:
 
 def expire_volumes(cluster: Cluster) -> Step | None:
     """Delete old volumes whose retention period has expired, but only if the cluster has all its members."""
-    if not cluster.is_whole or len(cluster.voters) < cluster.spec.replicas or cluster.restore:
+    if not cluster.is_healthy or len(cluster.voters) < cluster.spec.replicas or cluster.restore:
         return None
     keep, uid = parse_duration(cluster.spec.storage.keep_old_volumes), cluster.world.uid
     own = [e for e in cluster.world.claims if e.owner == uid and not (e.is_lost or e.is_copy)]
@@ -188,9 +188,9 @@ def expire_volumes(cluster: Cluster) -> Step | None:
 
 def defragment(cluster: Cluster) -> Step | None:
     """Defragment one member if free space makes up at least half of its store file."""
-    for each in cluster.voters if cluster.is_whole else ():
-        answer, claim = each.answer, each.claim
-        is_worth = answer.file_bytes >= max(2 * answer.used_bytes, _DEFRAGMENT_BYTES_MIN)
+    for each in cluster.voters if cluster.is_healthy else ():
+        response, claim = each.response, each.claim
+        is_worth = response.file_bytes >= max(2 * response.used_bytes, _DEFRAGMENT_BYTES_MIN)
         if claim is not None and is_worth and cluster.now - claim.defragmented >= _HOUR:
             note = MarkClaim(claim, {"defragmented": cluster.now})
             return step(State.READY, f"defragment {each.name}", note, Defragment(each.name))

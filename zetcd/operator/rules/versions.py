@@ -44,7 +44,9 @@ def cluster_formats(cluster: Cluster) -> int:
 
     A cluster switches to a release's data formats as soon as all of its members are running that release.
     """
-    findings = (f for e in cluster.replicas if e.answer.verdict for f in e.answer.verdict.findings)
+    findings = (
+        f for e in cluster.replicas if e.response.verdict for f in e.response.verdict.findings
+    )
     if any(each.code == READY for each in findings):
         return 0
     members = (each for each in cluster.health.values() if each.version or not each.is_learner)
@@ -62,7 +64,7 @@ def later_version_on(cluster: Cluster, claim: Claim) -> str:
     for each in cluster.replicas:
         if each.claim == claim and each.pod is not None:
             # A member that is serving must be running a version that can read its data.
-            versions = [each.pod.version, *([] if each.counts else versions)]
+            versions = [each.pod.version, *([] if each.is_healthy else versions)]
     latest = _latest(applied, cluster.template_for(claim).version, *versions)
     return "" if latest == applied else latest
 

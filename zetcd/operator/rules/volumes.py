@@ -16,7 +16,7 @@ from zetcd.operator.cluster import Cluster
 from zetcd.operator.names import Names
 from zetcd.operator.rules.versions import later_version_on
 from zetcd.operator.spec import Restore, Template, digest_of, versions_among
-from zetcd.operator.world import Claim, World
+from zetcd.operator.world import Claim, ObservedState
 
 
 def incarnation_of(uid: str, order: Restore) -> str:
@@ -24,34 +24,37 @@ def incarnation_of(uid: str, order: Restore) -> str:
     return order.source.volumes.partition("-")[0] or digest_of(f"{uid}/{order.id}".encode())
 
 
-def claim_in_use(world: World) -> Claim | None:
+def claim_in_use(observed: ObservedState) -> Claim | None:
     """Return a claim from the incarnation that most recently served clients, or None if that is unclear.
 
     Claims created by the 0.3.0 operator cannot be distinguished from copies, so they are trusted only by the resource
     that owns them.
     """
-    names = Names.of(world.name, world.namespace, world.spec.tls)
-    pods = [each for each in world.pods if not (each.restore or each.is_terminating)]
+    names = Names.of(observed.name, observed.namespace, observed.spec.tls)
+    pods = [each for each in observed.pods if not (each.restore or each.is_terminating)]
     mounted = {each.claim for each in pods}
     seeds = {each.claim for each in pods if each.founds and not each.is_voter}
     found = [
         each
-        for each in world.claims
+        for each in observed.claims
         if each.has_data and not (each.superseded or each.is_copy or each.is_moved(names))
-        if each.served or (each.owner == world.uid and not each.peer_url and each.name not in seeds)
+        if each.served
+        or (each.owner == observed.uid and not each.peer_url and each.name not in seeds)
     ]
     # While a restore is switching incarnations, both the old and the new incarnation match. The new one has an
     # additional restore id.
-    return max(found, key=lambda e: (len(e.orders), e.name in mounted, e.created), default=None)
+    return max(
+        found, key=lambda e: (len(e.restore_ids), e.name in mounted, e.created), default=None
+    )
 
 
-def survivor_in(world: World, incarnation: str) -> str:
+def survivor_in(observed: ObservedState, incarnation: str) -> str:
     """Return the survivor chosen for an unfinished forced recovery, or an empty string if there is none."""
-    claims = (e for e in world.claims if e.incarnation == incarnation and e.has_data)
+    claims = (e for e in observed.claims if e.incarnation == incarnation and e.has_data)
     return next((each.member for each in claims if each.survivor), "")
 
 
-def as_last_served(template: Template, claims: Iterable[Claim]) -> Template:
+def with_recorded_version(template: Template, claims: Iterable[Claim]) -> Template:
     """Return the template with its version set to the one recorded on the claims.
 
     A different version might reject the data even though it is intact.
@@ -65,7 +68,11 @@ def used_ids(claims: Iterable[Claim], *later: str) -> tuple[str, ...]:
 
     The result is ordered oldest first and has no duplicates.
     """
-    ids = [each for claim in sorted(claims, key=lambda e: len(e.orders)) for each in claim.orders]
+    ids = [
+        each
+        for claim in sorted(claims, key=lambda e: len(e.restore_ids))
+        for each in claim.restore_ids
+    ]
     return tuple(reversed(dict.fromkeys(reversed([*ids, *later]))))
 
 
@@ -75,15 +82,15 @@ def usable_volumes(cluster: Cluster) -> dict[str, list[Claim]]:
     The name of a set of copied claims is derived from their uids, so a restore request for that set does not match
     later copies of the same backup.
     """
-    world, originals, copies = cluster.world, dict[str, list[Claim]](), dict[str, list[Claim]]()
-    for each in world.claims:
+    observed, originals, copies = cluster.world, dict[str, list[Claim]](), dict[str, list[Claim]]()
+    for each in observed.claims:
         if each.has_data and not each.is_moved(cluster.names):
             group = copies if cluster.is_copy(each) else originals
             group.setdefault(each.incarnation, []).append(each)
     # A copied volume is missing any votes and writes that were later recorded on the original, so copies and originals
     # must never be used together.
-    taken = {e.incarnation for e in world.claims if not (e.retired or cluster.is_copy(e))}
-    taken |= {each.incarnation for each in world.pods if each.is_running}
+    taken = {e.incarnation for e in observed.claims if not (e.retired or cluster.is_copy(e))}
+    taken |= {each.incarnation for each in observed.pods if each.is_running}
     return originals | {
         f"{name}-{digest_of(' '.join(sorted(each.uid for each in claims)).encode())}": claims
         for name, claims in copies.items()

@@ -11,14 +11,14 @@ import msgspec
 from zetcd.common.scalars import Index
 from zetcd.core.archive.hold import HOLD_NAME, NOTHING_ARCHIVED, Hold, decode_hold, encode_hold
 from zetcd.core.archive.memory import MEMORY_DECODER, MEMORY_NAME
-from zetcd.core.archive.summary import SUMMARY_NAME, Summary
+from zetcd.core.archive.summary import SUMMARY_NAME, ArchiveSummary
 from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
-from zetcd.runtime.files.remembered import read_remembered
+from zetcd.runtime.files.remembered import read_persisted
 
 #: The number of bytes to read. This is more than enough for the single line in the hold file.
 _READ_BYTES = 128
-_SUMMARY_DECODER = msgspec.json.Decoder(Summary)
+_SUMMARY_DECODER = msgspec.json.Decoder(ArchiveSummary)
 
 
 def read_hold(path: str) -> Hold | None:
@@ -39,12 +39,12 @@ def read_hold(path: str) -> Hold | None:
 
 def waited_seconds(wal_dir: Path, archived: Index, wall_seconds: float) -> float:
     """Return how long the oldest unarchived entry has waited, based on state saved before the member restarted."""
-    memory = read_remembered(wal_dir / MEMORY_NAME, MEMORY_DECODER)
+    memory = read_persisted(wal_dir / MEMORY_NAME, MEMORY_DECODER)
     is_known = memory.own_index == archived and memory.waits_since
     return max(0.0, wall_seconds - memory.waits_since) if is_known else 0.0
 
 
-def read_summary(wal_dir: Path) -> Summary | None:
+def read_summary(wal_dir: Path) -> ArchiveSummary | None:
     """Return the latest archive summary, or None if there is no archive or the summary cannot be read."""
     try:
         (wal_dir / HOLD_NAME).stat()
@@ -59,7 +59,7 @@ def wanted_checkpoint(wal_dir: Path) -> Index:
     return 0 if summary is None else summary.checkpoint_wanted
 
 
-def write_summary(wal_dir: Path, summary: Summary) -> None:
+def write_summary(wal_dir: Path, summary: ArchiveSummary) -> None:
     """Rewrite the summary file if it has changed.
 
     The file is not synced, because it will be rewritten the next time the archive is listed.
@@ -79,7 +79,7 @@ def update_summary(wal_dir: Path, **changes: object) -> None:
     """Update the given fields of the summary. Do nothing if the log is not being retained for an archive."""
     if (wal_dir / HOLD_NAME).exists():
         write_summary(
-            wal_dir, msgspec.structs.replace(read_summary(wal_dir) or Summary(), **changes)
+            wal_dir, msgspec.structs.replace(read_summary(wal_dir) or ArchiveSummary(), **changes)
         )
 
 

@@ -20,7 +20,7 @@ T = TypeVar("T")
 #: How often certificates and keys are checked for changes.
 POLL_SECONDS: Final = 0.5
 #: How long `LatestResult` waits for a new result. A healthy disk responds much faster.
-_PATIENCE_SECONDS: Final = 0.25
+_TIMEOUT_SECONDS: Final = 0.25
 
 
 def in_background(function: Callable[[], T]) -> Future[T]:
@@ -39,7 +39,7 @@ def in_background(function: Callable[[], T]) -> Future[T]:
 
 
 @contextmanager
-def alongside(function: Callable[[], None]) -> Iterator[None]:
+def run_concurrently(function: Callable[[], None]) -> Iterator[None]:
     """Call ``function`` while a ``with`` block runs, and wait for both. The process may fork afterwards."""
     with ThreadPoolExecutor(1) as thread:
         future = thread.submit(function)
@@ -81,7 +81,7 @@ class LatestResult(Generic[T]):
         call = self._call
         if call is None:
             call = self._call = in_background(self._function)
-            wait([call], _PATIENCE_SECONDS)
+            wait([call], _TIMEOUT_SECONDS)
         if call.done():
             self._call = None
             self._result = call.result()

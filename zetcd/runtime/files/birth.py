@@ -15,7 +15,7 @@ _STATX_BTIME: Final = 0x800
 _STATX: Final = struct.Struct("=I76xqI164x")
 
 
-def birth_mark(path: Path) -> int:
+def file_fingerprint(path: Path) -> int:
     """Return a 64-bit value that distinguishes a file from its copies.
 
     Changing the file's owner, mode or timestamps does not affect the value.

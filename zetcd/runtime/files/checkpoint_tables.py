@@ -95,7 +95,7 @@ class NewStore(Backend, Protocol):
 StoreMaker = Callable[[str, EncryptionKeys | None], NewStore]
 
 
-def described(transaction: ReadTransaction) -> TablesDescription:
+def describe_store(transaction: ReadTransaction) -> TablesDescription:
     """Return a store's log position, current revision and compact revision."""
     state = load_state(transaction)
     conf_state = load_conf_state(transaction)
@@ -126,13 +126,13 @@ class ContentCopy:
         self._store_bytes = source.size().used_bytes
         with source.read() as transaction:
             #: The checkpoint's index and revisions.
-            self.tables = described(transaction)
+            self.tables = describe_store(transaction)
             self.history = HistoryReader(
                 load_state(transaction), is_written=is_written, decompresses=False
             )
             # During a key rotation the store lists two keys, with the new one last.
             noted = [each for each in load_encryption_keys(transaction) if each != CLEAR]
-            self._keys = _using(source.keys, noted[-1] if noted else CLEAR)
+            self._keys = _with_current_key(source.keys, noted[-1] if noted else CLEAR)
             self._blocks = BlockWriter(self.tables.snapshot.index, self._keys)
             encoded: list[bytes] = []
             capture(
@@ -185,12 +185,12 @@ def write_store(
                 offset += len(chunk)
         return
     key_id = content.key_id
-    own = _using(keys, key_id)
+    own = _with_current_key(keys, key_id)
     with closing(make_store(path, None if key_id == CLEAR else own)) as store:
         load(decode_blocks(tables, info.snapshot.index, own), store, key_id)
 
 
-def _using(keys: EncryptionKeys | None, key_id: int) -> EncryptionKeys:
+def _with_current_key(keys: EncryptionKeys | None, key_id: int) -> EncryptionKeys:
     """Return a copy of ``keys`` that uses the given key for encryption."""
     own = (keys or NO_KEYS).copy()
     if error := own.missing((key_id,)):

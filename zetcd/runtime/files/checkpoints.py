@@ -23,10 +23,10 @@ from zetcd.core.checkpoint.checkpoint_format import (
     PAGES_VERSION,
     PARTIAL_SUFFIX,
     TRAILER_BYTES,
+    CheckpointDescription,
     CheckpointInfo,
     CheckpointName,
     Content,
-    Description,
     Trailer,
     decode_description,
     decode_trailer,
@@ -46,7 +46,7 @@ from zetcd.runtime.files.checkpoint_tables import (
     has_content_format,
     write_store,
 )
-from zetcd.runtime.files.disk_errors import no_room
+from zetcd.runtime.files.disk_errors import no_space_error
 from zetcd.runtime.files.durable import File, FileSystem, ReadableFile, ReadFailed
 from zetcd.runtime.lmdb.checkpoint import store_maker
 from zetcd.telemetry.progress import Progress, no_progress
@@ -78,13 +78,13 @@ class CheckpointDraft:
         self._file = files.filesystem.open(self._path, is_new=True)
         self._digest = hashlib.sha256()
         self._tables_bytes = self.flushed_bytes = 0
-        self._description: Description | None = None
+        self._description: CheckpointDescription | None = None
         self._pages: TablesCopy | None = None
         self._content: ContentCopy | None = None
         try:
             if has_pages or not has_content_format(source):
                 self._pages = source.begin_copy()
-                files.require_room(self._pages.bytes_total)
+                files.require_space(self._pages.bytes_total)
                 self._file.preallocate(self._pages.bytes_total)
             else:
                 self._content = ContentCopy(source, self._write_block, is_written=is_written)
@@ -144,7 +144,7 @@ class CheckpointDraft:
             self._describe(self._source.describe(self._path), None)
 
     def _write_block(self, block: bytes) -> None:
-        self._files.require_room(len(block))
+        self._files.require_space(len(block))
         self._write(block)
 
     def _write(self, chunk: bytes) -> None:
@@ -154,9 +154,11 @@ class CheckpointDraft:
 
     def _describe(self, tables: TablesDescription, content: Content | None) -> None:
         files = self._files
-        self._description = Description(files.cluster_id, *tables, files.history_id(), content)
+        self._description = CheckpointDescription(
+            files.cluster_id, *tables, files.history_id(), content
+        )
 
-    def _finish(self, description: Description) -> CheckpointInfo:
+    def _finish(self, description: CheckpointDescription) -> CheckpointInfo:
         packed = encode_description(description)
         self._digest.update(packed)
         version = PAGES_VERSION if description.content is None else FORMAT_VERSION
@@ -165,7 +167,7 @@ class CheckpointDraft:
         self._file.fdatasync()
         self._file.close()
         name = name_of(description.snapshot)
-        self._files.give_name(_DRAFT_NAME, name)
+        self._files.rename_to_final(_DRAFT_NAME, name)
         return CheckpointInfo(name, description, trailer)
 
     def close(self) -> None:
@@ -254,15 +256,15 @@ class CheckpointFiles:
         # A previous process may have crashed after renaming a file but before syncing the directory.
         self.filesystem.sync_directory(self.directory)
 
-    def require_room(self, wanted_bytes: int = 0) -> None:
+    def require_space(self, wanted_bytes: int = 0) -> None:
         """Check that there is enough disk space to copy another ``wanted_bytes``.
 
         Raises:
             OSError: the copy would use space that is reserved for the log and the store.
         """
-        room = self.filesystem.room(self.directory)
-        if room < wanted_bytes:
-            raise no_room(self.directory, wanted_bytes, room)
+        capacity = self.filesystem.free_bytes(self.directory)
+        if capacity < wanted_bytes:
+            raise no_space_error(self.directory, wanted_bytes, capacity)
 
     def path(self, name: str) -> str:
         """Return the path of a file in the directory."""
@@ -354,7 +356,7 @@ class CheckpointFiles:
         if _DRAFT_NAME in self.filesystem.list_names(self.directory):
             self.filesystem.unlink(self.path(_DRAFT_NAME))
 
-    def give_name(self, partial_name: str, name: CheckpointName) -> None:
+    def rename_to_final(self, partial_name: str, name: CheckpointName) -> None:
         """Durably rename a partial file to its final name. The file must already be synced and verified.
 
         Raises:

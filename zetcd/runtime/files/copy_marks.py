@@ -19,7 +19,7 @@ _NAME: Final = re.compile(r"copied-([0-9]+)")
 def mark_copy(files: CheckpointFiles, index: Index) -> None:
     """Record that the snapshot at ``index`` was received.
 
-    The marker file becomes durable when `CheckpointFiles.give_name` syncs the directory.
+    The marker file becomes durable when `CheckpointFiles.rename_to_final` syncs the directory.
     """
     name, earlier = f"copied-{index}", _marks(files)
     if not earlier:

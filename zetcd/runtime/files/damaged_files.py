@@ -18,7 +18,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from zetcd.core.wal.segment import SEGMENT_HEADER_BYTES, decode_segment_header, is_of_later_release
+from zetcd.core.wal.segment import (
+    SEGMENT_HEADER_BYTES,
+    decode_segment_header,
+    is_from_newer_release,
+)
 from zetcd.errors import WalCorruption
 from zetcd.messages.raft import HistoryState
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem, ReadFailed
@@ -83,12 +87,12 @@ def _later_header(files: FileSystem, directory: str) -> tuple[bytes, str] | None
         for name in segment_names(files, directory):
             path = f"{directory}/{name}"
             with suppress(ReadFailed), closing(files.open(path, is_read_only=True)) as file:
-                if is_of_later_release(header := file.pread(SEGMENT_HEADER_BYTES, 0)):
+                if is_from_newer_release(header := file.pread(SEGMENT_HEADER_BYTES, 0)):
                     return header, name
     return None
 
 
-def remove_dispensable(parent: Path, now: float) -> list[Path]:
+def prune_damaged(parent: Path, now: float) -> list[Path]:
     """Clean up the damaged files under ``parent``.
 
     Files are removed if they are superseded, over a week old, or too large for the remaining disk space.
@@ -102,13 +106,13 @@ def remove_dispensable(parent: Path, now: float) -> list[Path]:
     removed = []
     for each in kept:
         is_old = each.stat().st_mtime < now - _KEPT_SECONDS
-        if each not in newest or is_old or not has_room_beside(each):
+        if each not in newest or is_old or not has_space_for_copy(each):
             shutil.rmtree(each)
             removed.append(each)
     return removed
 
 
-def has_room_beside(directory: Path) -> bool:
+def has_space_for_copy(directory: Path) -> bool:
     """Return whether the disk has room for a second copy of the files in ``directory``."""
     size = sum(each.stat().st_blocks * 512 for each in directory.iterdir())
-    return OSFileSystem().room(str(directory)) >= size
+    return OSFileSystem().free_bytes(str(directory)) >= size

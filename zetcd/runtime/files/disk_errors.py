@@ -14,26 +14,26 @@ _ADVICE: Final = {
 }
 
 
-def described(error: OSError) -> str:
+def describe_error(error: OSError) -> str:
     """Return the error message, followed by a suggested fix if one is known."""
     advice = _ADVICE.get(error.errno or 0)
     return f"{error}; {advice}" if advice else str(error)
 
 
-def no_room(path: str, wanted_bytes: int, room_bytes: int) -> OSError:
+def no_space_error(path: str, wanted_bytes: int, free_bytes: int) -> OSError:
     """Return the error to raise when a copy would use disk space that is reserved for the log and the store.
 
     Args:
         path: The destination of the copy.
         wanted_bytes: The space required, or 0 if a copy in progress must be aborted.
-        room_bytes: The space available.
+        free_bytes: The space available.
     """
     reason = (
         f"{os.strerror(errno.ENOSPC)}: the remaining space is reserved for the log and the store"
     )
     if wanted_bytes:
         reason += (
-            f" (the copy requires {wanted_bytes} bytes, but only {max(0, room_bytes)} are available outside the "
+            f" (the copy requires {wanted_bytes} bytes, but only {max(0, free_bytes)} are available outside the "
             "reserved space)"
         )
     return OSError(errno.ENOSPC, reason, path)

@@ -98,7 +98,7 @@ class FileSystem(Protocol):
         """Make the directory entries in ``path`` durable."""
         ...
 
-    def room(self, path: str) -> int:
+    def free_bytes(self, path: str) -> int:
         """Return the number of bytes available for copies on the disk that contains ``path``.
 
         The result is negative if some of the reserved space is already in use.
@@ -114,7 +114,7 @@ class FileSystem(Protocol):
         ...
 
 
-def room_for_copies(disk: os.statvfs_result) -> int:
+def space_for_copies(disk: os.statvfs_result) -> int:
     """Return how much disk space is available for checkpoints, snapshots and defragmentation.
 
     Some space is reserved for the next log segment and for new store pages, because the member stops if it cannot
@@ -229,8 +229,8 @@ class OSFileSystem:
         finally:
             os.close(descriptor)
 
-    def room(self, path: str) -> int:
-        return room_for_copies(os.statvfs(path))
+    def free_bytes(self, path: str) -> int:
+        return space_for_copies(os.statvfs(path))
 
     def lock(self, path: str) -> OSFile:
         """Lock ``path`` exclusively, creating it if necessary. Closing the returned file releases the lock.

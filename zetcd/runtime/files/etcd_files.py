@@ -14,13 +14,13 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from zetcd.config import Config
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.config.membership_id import member_id_of
 from zetcd.config.urls import parse_initial_cluster
 from zetcd.core.etcd_snapshot import buckets
 from zetcd.core.etcd_snapshot.bolt import BoltReader
 from zetcd.core.etcd_snapshot.etcd_log import FILE_NAME, consistent_index
-from zetcd.core.etcd_snapshot.members import EtcdMember, initial_cluster_of, name_in, voters_of
+from zetcd.core.etcd_snapshot.members import EtcdMember, initial_cluster_of, unique_name, voters_of
 from zetcd.errors import CorruptSnapshot, DataDirMismatch
 from zetcd.runtime.files.durable import OSFileSystem
 
@@ -40,7 +40,7 @@ _IMPORTED_INDEX: Final = "etcd-index"
 _Found = TypeVar("_Found")
 
 
-def keep_etcd_out(data_dir: Path, wal_dir: Path) -> None:
+def block_etcd(data_dir: Path, wal_dir: Path) -> None:
     """Make etcd refuse ``data_dir``, unless etcd's own log is there.
 
     The marker file is not synced. If a power loss removes it, the next start creates it again.
@@ -56,18 +56,18 @@ def keep_etcd_out(data_dir: Path, wal_dir: Path) -> None:
         (directory / _MARKER).touch(0o600)
 
 
-def has_store_of_etcd(data_dir: Path) -> bool:
+def has_etcd_store(data_dir: Path) -> bool:
     """Return whether ``data_dir`` contains etcd's store, other than the blank one that a refused etcd leaves."""
     is_blank = _from_store(data_dir, lambda reader: set(reader.names()) <= {buckets.META})
     return (data_dir / _STORE).exists() and not is_blank
 
 
-def has_data_of_etcd(data_dir: Path) -> bool:
+def has_etcd_data(data_dir: Path) -> bool:
     """Return whether ``data_dir`` contains etcd's store or its log."""
-    return has_store_of_etcd(data_dir) or _has_log(data_dir / _LOG)
+    return has_etcd_store(data_dir) or _has_log(data_dir / _LOG)
 
 
-def note_import(destination: Path) -> None:
+def record_import(destination: Path) -> None:
     """If ``destination`` is the `IMPORTED` subdirectory of an etcd data directory, record etcd's progress in it."""
     index = _from_store(destination.absolute().parent, consistent_index)
     if index is not None and destination.name == IMPORTED:
@@ -84,16 +84,16 @@ def is_superseded(data_dir: Path) -> bool:
     return record.exists() and record.read_bytes() == f"{index}\n".encode()
 
 
-def refuse_data_of_etcd(config: Config) -> None:
+def refuse_etcd_data(config: Config) -> None:
     """Refuse to create an empty log in a directory that contains etcd's data.
 
     Raises:
         DataDirMismatch: etcd's files were found. The message includes the command to import them.
     """
     data_dir, wal_dir = Path(config.data_dir), Path(config.wal_dir)
-    if holds_log(config.wal_dir):
+    if contains_log(config.wal_dir):
         return
-    if has_data_of_etcd(data_dir):
+    if has_etcd_data(data_dir):
         raise DataDirMismatch(f"data-dir {data_dir} contains etcd data. {import_advice(config)}")
     if _has_log(wal_dir):
         raise DataDirMismatch(
@@ -119,7 +119,7 @@ def import_advice(config: Config) -> str:
     urls = sorted(config.initial_advertise_peer_urls)
     own = next((each for each in voters if sorted(each.peer_urls) == urls), None)
     if own is not None and len(voters) > 1:
-        name = name_in(own, [each.name for each in voters])
+        name = unique_name(own, [each.name for each in voters])
         return _command(config, name, initial_cluster_of(voters), _token(config, voters))
     if own is None and config.initial_cluster_state == "existing":
         return (

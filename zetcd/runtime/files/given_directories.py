@@ -19,14 +19,14 @@ import structlog
 from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.durable import OSFileSystem
 
-_OTHERS: Final = 0o077
+_GROUP_OTHER_BITS: Final = 0o077
 #: The files and subdirectories that a member creates in its directories.
 _OWN_NAMES: Final = ("incarnation", "lock", "wal", "db", "member")
 #: Additional file names that are ignored when checking whether another program uses the directory.
 _HARMLESS_NAMES: Final = ("history", "run", "fixtures", "authorities.json", "lost+found")
 
 
-def take_directory(path: Path, key: str) -> None:
+def prepare_directory(path: Path, key: str) -> None:
     """Create ``path`` and its parents. If it already exists, check that the current user can store data there.
 
     Args:
@@ -39,7 +39,7 @@ def take_directory(path: Path, key: str) -> None:
     if os.path.lexists(path):
         _check_kind(path, key)
         _check_access(path, key)
-        _keep_others_out(path, key)
+        _restrict_permissions(path, key)
         return
     try:
         OSFileSystem().make_directory(str(path))
@@ -85,16 +85,16 @@ def _own_files(path: Path) -> Iterator[Path]:
             yield from (path / name).rglob("*")
 
 
-def _keep_others_out(path: Path, key: str) -> None:
+def _restrict_permissions(path: Path, key: str) -> None:
     found = path.stat()
     mode = stat.S_IMODE(found.st_mode)
-    if not mode & _OTHERS:
+    if not mode & _GROUP_OTHER_BITS:
         return
     log = structlog.get_logger()
-    if found.st_uid == os.geteuid() and not mode & stat.S_ISVTX and _is_for_a_member(path):
+    if found.st_uid == os.geteuid() and not mode & stat.S_ISVTX and _is_member_directory(path):
         # Some network volumes do not allow permissions to be changed.
         with suppress(OSError):
-            path.chmod(mode & ~_OTHERS)
+            path.chmod(mode & ~_GROUP_OTHER_BITS)
             log.warning(
                 "removed other users' access to a directory",
                 setting=key,
@@ -112,7 +112,7 @@ def _keep_others_out(path: Path, key: str) -> None:
     )
 
 
-def _is_for_a_member(path: Path) -> bool:
+def _is_member_directory(path: Path) -> bool:
     """Return whether a directory is empty or contains only a member's files."""
     known = (*_OWN_NAMES, *_HARMLESS_NAMES)
     return all(each.name in known or each.suffix == ".wal" for each in path.iterdir())

@@ -19,14 +19,14 @@ from collections import deque
 from pathlib import Path
 from typing import Final
 
-from zetcd.runtime.files.durable import OSFileSystem, room_for_copies
+from zetcd.runtime.files.durable import OSFileSystem, space_for_copies
 
 STEP_BYTES: Final = 1024 * 1024
 _PAUSE_SECONDS: Final = 0.02
 #: The maximum number of files that can be queued for truncation. Any additional files are freed immediately.
 FILES_MAX: Final = 16
 #: A file is freed immediately if the available disk space is less than this value plus the file's size.
-_ROOM_BYTES_MIN: Final = 1024 * 1024 * 1024
+_FREE_BYTES_MIN: Final = 1024 * 1024 * 1024
 
 
 class GradualFileSystem(OSFileSystem):
@@ -35,8 +35,8 @@ class GradualFileSystem(OSFileSystem):
     The caller must invoke `advance` once per event loop iteration.
     """
 
-    def __init__(self, room_bytes_min: int = _ROOM_BYTES_MIN) -> None:
-        self._room_bytes_min = room_bytes_min
+    def __init__(self, free_bytes_min: int = _FREE_BYTES_MIN) -> None:
+        self._free_bytes_min = free_bytes_min
         self._descriptors: deque[int] = deque()
         self._next_step = 0.0
 
@@ -80,8 +80,8 @@ class GradualFileSystem(OSFileSystem):
     def _next_size(self, descriptor: int) -> int:
         """Return the size to truncate a file to in the next step."""
         size = os.fstat(descriptor).st_size
-        has_room = room_for_copies(os.fstatvfs(descriptor)) >= self._room_bytes_min + size
-        return max(0, size - STEP_BYTES) if has_room else 0
+        has_capacity = space_for_copies(os.fstatvfs(descriptor)) >= self._free_bytes_min + size
+        return max(0, size - STEP_BYTES) if has_capacity else 0
 
 
 def _is_last_user(descriptor: int) -> bool:

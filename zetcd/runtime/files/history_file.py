@@ -55,12 +55,12 @@ def read_history_file(filesystem: FileSystem, directory: str) -> tuple[int, Hist
     path = f"{directory}/{HISTORY_NAME}"
     failures: list[ReadFailed] = []
     content = _content(filesystem, path, failures)
-    if not _is_whole(content):
+    if not _is_intact(content):
         copy = _content(filesystem, f"{directory}/{_COPY_NAME}", failures)
         if content is None and copy is None:
             return 0, HistoryState()
         content = copy
-    if content is None or not _is_whole(content):
+    if content is None or not _is_intact(content):
         if failures:
             raise failures[0]
         raise WalCorruption(
@@ -90,7 +90,7 @@ def write_history_state(
     for name in filesystem.list_names(directory):
         if name in _DRAFT_NAMES:
             filesystem.unlink(f"{directory}/{name}")
-    content = _framed(encode((log_id, state)))
+    content = _frame(encode((log_id, state)))
     drafts = [f"{directory}/{name}" for name in _DRAFT_NAMES]
     with (
         closing(filesystem.open(drafts[0], is_new=True)) as file,
@@ -136,9 +136,9 @@ def _content(filesystem: FileSystem, path: str, failures: list[ReadFailed]) -> b
         return b""
 
 
-def _is_whole(content: bytes | None) -> bool:
-    return content is not None and content == _framed(content[len(_MAGIC) : -_CRC_BYTES])
+def _is_intact(content: bytes | None) -> bool:
+    return content is not None and content == _frame(content[len(_MAGIC) : -_CRC_BYTES])
 
 
-def _framed(body: bytes) -> bytes:
+def _frame(body: bytes) -> bytes:
     return _MAGIC + body + int(google_crc32c.value(body)).to_bytes(_CRC_BYTES, "big")

@@ -59,5 +59,5 @@ class HistoryWriter:
 
 
 def _differs_in_hints(old: HistoryState, new: HistoryState) -> bool:
-    known = replace(old.known, acknowledged=new.known.acknowledged)
-    return new != old and new == replace(old, known=known)
+    known = replace(old.known_logs, acknowledged=new.known_logs.acknowledged)
+    return new != old and new == replace(old, known_logs=known)

@@ -10,7 +10,7 @@ import re
 from typing import Final
 
 from zetcd.core.checkpoint.checkpoint_format import INCOMING_PREFIX, PARTIAL_SUFFIX, CheckpointName
-from zetcd.core.checkpoint.receiving import NOTHING, Held, Received
+from zetcd.core.checkpoint.receiving import NOTHING, PartialCheckpoint, ReceivedChunk
 from zetcd.errors import CorruptCheckpoint
 from zetcd.runtime.files.checkpoints import CheckpointFiles, Verification, read_info
 from zetcd.runtime.files.durable import File
@@ -61,11 +61,11 @@ class IncomingCheckpoint:
         self._length = self._file.size()
 
     @property
-    def held(self) -> Held:
+    def held(self) -> PartialCheckpoint:
         """The part of the file that has been received so far."""
-        return Held(self._digest, self._length) if self._length else NOTHING
+        return PartialCheckpoint(self._digest, self._length) if self._length else NOTHING
 
-    def append(self, received: Received) -> None:
+    def append(self, received: ReceivedChunk) -> None:
         """Append a chunk to the file.
 
         Raises:
@@ -118,7 +118,7 @@ class IncomingCheckpoint:
         assert self._file is not None, "nothing has been received"
         self._file.fdatasync()
         self.close()
-        self._files.give_name(self._file_name, self.name)
+        self._files.rename_to_final(self._file_name, self.name)
 
     def close(self) -> None:
         """Close the files, but keep the received data for the next attempt."""

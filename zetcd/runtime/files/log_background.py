@@ -39,7 +39,7 @@ _SPARE_SECONDS: Final = 60
 #: A spare segment has at least 1/8 of the configured segment size.
 _SPARE_SHARE_MIN: Final = 8
 #: A spare segment is prepared only if the disk has room for this many segments of the configured size.
-_ROOM_SEGMENTS: Final = 4
+_FREE_SPACE_SEGMENTS: Final = 4
 #: The unused space in a closed segment is freed if it exceeds 1/4 of the segment.
 _UNUSED_SHARE_MAX: Final = 4
 #: The interval between attempts that do not produce a filled segment.
@@ -60,8 +60,8 @@ class LogBackground:
         self.pause_seconds = 0.0
         self._error: Exception | None = None
         self._is_closed = False
-        self._naming: Future[None] = Future()
-        self._naming.set_result(None)
+        self._name_sync: Future[None] = Future()
+        self._name_sync.set_result(None)
         #: The number of zeros in the spare segment. The result is None if the attempt left no file.
         self._spare: Future[int | None] | None = None
         self._spare_bytes = 0
@@ -78,11 +78,11 @@ class LogBackground:
         """Raise the error of any background operation that has failed."""
         if self._error is not None:
             raise self._error
-        for task in (self._naming, self._spare, self._remover):
+        for task in (self._name_sync, self._spare, self._remover):
             if task is not None and task.done():
                 task.result()
 
-    def note_batch(self, size: int, seconds: float, *, needs_spare: bool) -> None:
+    def record_batch(self, size: int, seconds: float, *, needs_spare: bool) -> None:
         """Record how long a batch took to write and sync, and start preparing a segment if the disk is slow."""
         now = time.monotonic()
         self._batches += 1
@@ -105,12 +105,14 @@ class LogBackground:
         self._spare = in_background(lambda: self._prepare(rate))
 
     def _prepare(self, rate: float) -> int | None:
-        self._naming.result()
+        self._name_sync.result()
         files, path, filled = self._files, str(self._spare_path), None
         self._spare_path.unlink(missing_ok=True)
         try:
-            has_room = files.room(self._directory) >= _ROOM_SEGMENTS * self._segment_bytes
-            if has_room and overwrites_in_place(self._directory):
+            has_capacity = (
+                files.free_bytes(self._directory) >= _FREE_SPACE_SEGMENTS * self._segment_bytes
+            )
+            if has_capacity and overwrites_in_place(self._directory):
                 filled = create_spare(path, self._spare_bytes, rate, self._stop_filling)
         except OSError as error:
             # The log works without a spare segment, for example if the disk is full or does not support direct I/O.
@@ -135,7 +137,7 @@ class LogBackground:
     def take_spare(self) -> int | None:
         """Stop filling, and return how many zeros the durable ``next.tmp`` holds, or None if there is no such file."""
         self._stop_filling.set()
-        self._naming.result()
+        self._name_sync.result()
         if self._spare is None:
             return None
         filled, self._spare = self._spare.result(), None
@@ -146,7 +148,7 @@ class LogBackground:
 
     def sync_name(self, replaced: Segment | None) -> None:
         """Start making the active segment's name durable. ``replaced`` is the segment closed for a spare one."""
-        self._naming = in_background(lambda: self._finish_switch(replaced))
+        self._name_sync = in_background(lambda: self._finish_switch(replaced))
 
     def _finish_switch(self, replaced: Segment | None) -> None:
         if replaced is not None:
@@ -178,7 +180,7 @@ class LogBackground:
     def _remove(self, name: str) -> None:
         try:
             if name and self._error is None:
-                self._naming.result()
+                self._name_sync.result()
                 with suppress(FileNotFoundError):
                     self._files.unlink(f"{self._directory}/{name}")
                 self._sync_directory()
@@ -189,7 +191,7 @@ class LogBackground:
 
     def wait(self) -> None:
         """Wait until all renames and deletions are durable or have failed; see `check`."""
-        wait([self._naming])
+        wait([self._name_sync])
         self._removals.join()
 
     def close(self) -> None:
@@ -197,6 +199,6 @@ class LogBackground:
         self._is_closed = True
         self._stop_filling.set()
         self._removals.put("")
-        for task in (self._naming, self._spare, self._remover):
+        for task in (self._name_sync, self._spare, self._remover):
             if task is not None:
                 task.exception()

@@ -36,9 +36,9 @@ class LogOptions:
     #: A function that returns a number distinguishing the locked directory from any copy of it. Members set this to
     #: enable data loss detection (see `SyncedEnd` and `LogStorage.check_files`). Offline tools pass None to accept the
     #: log as is.
-    place: Callable[[], int] | None = None
-    #: Like `place`, but computes the number in the same way as version 0.4.0.
-    former_place: Callable[[], int | None] = lambda: None
+    directory_id: Callable[[], int] | None = None
+    #: Like `directory_id`, but computes the number in the same way as version 0.4.0.
+    legacy_directory_id: Callable[[], int | None] = lambda: None
     #: Whether to accept a log that has a gap, provided that the end of the log is intact. The caller must then check
     #: `LogStorage.recovered`.
     skips_damage: bool = False

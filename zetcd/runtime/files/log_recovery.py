@@ -22,7 +22,7 @@ from zetcd.core.wal.log_index import Location, LogIndex
 from zetcd.core.wal.record import EntriesRecord, HardStateRecord
 from zetcd.core.wal.segment import SEGMENT_HEADER_BYTES, SegmentHeader
 from zetcd.errors import DataDirMismatch, WalCorruption
-from zetcd.messages.raft import HistoryState, Life
+from zetcd.messages.raft import HistoryState, LogIdentity
 from zetcd.runtime.files.history_file import read_history_file
 from zetcd.runtime.files.log_reader import Segment
 from zetcd.runtime.files.log_scan import BatchFound, Gap, LogScan, SegmentBegin, SegmentEnd
@@ -145,7 +145,7 @@ class _Recovery:
     def _begin_index(self, first_index: Index, previous_term: Term) -> None:
         before = self.log.index
         index = self.log.index = LogIndex(first_index=first_index, previous_term=previous_term)
-        index.hard_state, index.life = before.hard_state, before.life
+        index.hard_state, index.log_identity = before.hard_state, before.log_identity
         index.snapshot = before.snapshot
 
     def check_end(self, end: SegmentEnd, synced: SyncedEnd | None) -> None:
@@ -170,17 +170,21 @@ class _Recovery:
             )
 
     def read_history(self, last: SegmentHeader) -> None:
-        log, life = self.log, self.log.index.life
+        log, log_identity = self.log, self.log.index.log_identity
         log_id, state = read_history_file(self._scan.filesystem, self._scan.directory)
         # A format 1 log has no id and always counts toward the quorum.
-        if log.damage and last.format_version > 1 and (life.is_mute or not life.id):
+        if (
+            log.damage
+            and last.format_version > 1
+            and (log_identity.is_recovering or not log_identity.id)
+        ):
             if not state.counts_since:
                 raise WalCorruption(
                     f"{log.damage}; there is no record that the member counted toward the quorum while using this log"
                 )
-            life = log.index.life = Life(life.id or log_id)
+            log_identity = log.index.log_identity = LogIdentity(log_identity.id or log_id)
         # The log id is missing if the history file was already damaged when `set_log_aside` ran.
-        if log_id == life.id or (state.is_outdated and not log_id):
+        if log_id == log_identity.id or (state.is_outdated and not log_id):
             log.history = state
         elif log.damage and log_id:
             raise WalCorruption(

@@ -42,9 +42,9 @@ from zetcd.core.wal.record import (
 from zetcd.core.wal.recovery import Tail
 from zetcd.core.wal.segment import FORMAT_VERSION, SEGMENT_HEADER_BYTES, SegmentHeader, segment_name
 from zetcd.errors import DataDirMismatch, DiskFailed, InvariantViolation, WalCorruption
-from zetcd.messages.raft import HardState, HistoryState, Life, LogEntry, SnapshotMetadata
+from zetcd.messages.raft import HardState, HistoryState, LogEntry, LogIdentity, SnapshotMetadata
 from zetcd.messages.storage import StorageAppend, WalState
-from zetcd.runtime.files.disk_errors import described
+from zetcd.runtime.files.disk_errors import describe_error
 from zetcd.runtime.files.durable import File, FileSystem, ReadFailed
 from zetcd.runtime.files.history_file import (
     has_equal_copies,
@@ -156,9 +156,9 @@ class LogStorage:
         return self._index.hard_state
 
     @property
-    def life(self) -> Life:
+    def log_identity(self) -> LogIdentity:
         """The log's id and whether the log may count toward the quorum."""
-        return self._index.life
+        return self._index.log_identity
 
     @property
     def segments_count(self) -> int:
@@ -197,7 +197,7 @@ class LogStorage:
             tail=self._tail(),
             first_index=first_index,
             previous_term=previous_term,
-            life=index.life,
+            log_identity=index.log_identity,
             history=self.history,
         )
 
@@ -248,7 +248,7 @@ class LogStorage:
             if append.history is not None:
                 self._write_history(append.history)
             is_needed = is_needed or bool(append.entries) or append.snapshot is not None
-            is_needed = is_needed or append.life is not None
+            is_needed = is_needed or append.log_identity is not None
             if append.hard_state is not None:
                 newest = append.hard_state
         is_changed = newest != self._index.hard_state
@@ -268,20 +268,20 @@ class LogStorage:
         self._sync(self._current_file())
         self._is_sync_due = False
         self._check_background()
-        self._note_synced()
+        self._record_synced()
 
-    def note_duration(self, seconds: float) -> None:
+    def record_duration(self, seconds: float) -> None:
         """Record how long the last batch took to write and sync, which decides whether a spare segment is prepared."""
         if self.background is not None:
             segment = self._segments[max(self._segments)]
             size = segment.header.segment_bytes
             is_needed = self._zeroed_end < size or segment.end.offset > size // 4
             try:
-                self.background.note_batch(self._batch_bytes, seconds, needs_spare=is_needed)
+                self.background.record_batch(self._batch_bytes, seconds, needs_spare=is_needed)
             except OSError as error:
                 self._fail(error)
 
-    def _note_synced(self) -> None:
+    def _record_synced(self) -> None:
         if self._synced is not None and not self._options.unsafe_no_fsync:
             segment = self._segments[max(self._segments)]
             try:
@@ -292,7 +292,7 @@ class LogStorage:
     def _write_history(self, state: HistoryState) -> None:
         previous = None if self.background is None else self.history
         try:
-            self._history_writer.write(self.life.id, state, previous)
+            self._history_writer.write(self.log_identity.id, state, previous)
         except OSError as error:
             self._fail(error)
         self.history = state
@@ -398,13 +398,13 @@ class LogStorage:
         self._extend(full, segment, trailer)
         self._sync(full)
         full.close()
-        self._name(following.header, segment if zeroed else None)
+        self._rename_prepared(following.header, segment if zeroed else None)
         self._zeroed_end = zeroed or 0
         return following
 
     def _begin(self, number: int, cursor: Cursor) -> None:
         """Create segment ``number`` without linking to it from an earlier segment's trailer."""
-        self._name(self._prepare(number, cursor, None, has_spare=False).header)
+        self._rename_prepared(self._prepare(number, cursor, None, has_spare=False).header)
 
     def _prepare(
         self, number: int, cursor: Cursor, draft: BatchDraft | None, *, has_spare: bool
@@ -443,7 +443,7 @@ class LogStorage:
         self._segments[number] = segment
         return segment
 
-    def _name(self, header: SegmentHeader, replaced: Segment | None = None) -> None:
+    def _rename_prepared(self, header: SegmentHeader, replaced: Segment | None = None) -> None:
         """Give the prepared segment its final name. Until that is durable, recovery finds it through the trailer."""
         directory = self._directory
         self._filesystem.rename(f"{directory}/{PREPARED_NAME}", f"{directory}/{header.name}")
@@ -457,8 +457,8 @@ class LogStorage:
         if self._index.snapshot.index:
             records.append(CheckpointRecord(self._index.snapshot))
         records.append(HardStateRecord(self._index.hard_state))
-        if self._index.life.id:
-            records.append(LogIdRecord(self._index.life))
+        if self._index.log_identity.id:
+            records.append(LogIdRecord(self._index.log_identity))
         return records
 
     def release(self, index: Index, *, segments_max: int | None = None) -> int:
@@ -471,7 +471,7 @@ class LogStorage:
             "only entries covered by a checkpoint can be released"
         )
         self._refuse_after_failure()
-        dispensable = self._dispensable(index)[:segments_max]
+        dispensable = self._releasable_segments(index)[:segments_max]
         for number in dispensable:
             self._delete(self._segments[number].header.name)
             del self._segments[number]
@@ -494,10 +494,10 @@ class LogStorage:
 
     def bytes_between(self, low: Index, high: Index) -> int:
         """Return the total size of the segments that `release` would delete for ``high`` but not for ``low``."""
-        held = self._dispensable(high)[len(self._dispensable(low)) :]
+        held = self._releasable_segments(high)[len(self._releasable_segments(low)) :]
         return sum(self._segments[number].end.offset for number in held)
 
-    def _dispensable(self, index: Index) -> list[int]:
+    def _releasable_segments(self, index: Index) -> list[int]:
         """Return the oldest segments that have no entries after ``index``, excluding the active segment.
 
         If a segment must be retained, so must all later segments. A later segment can contain lower indexes if entries
@@ -595,7 +595,7 @@ class LogStorage:
             lost = headers[0]
             self._synced.close()
             self._cut_now()
-        self._history_writer.renew(self.life.id, self.history)
+        self._history_writer.renew(self.log_identity.id, self.history)
         return lost
 
     def seal(self, number: int) -> Index | None:
@@ -608,7 +608,7 @@ class LogStorage:
             for a new segment.
         """
         if number >= max(self._segments):
-            if self._filesystem.room(self._directory) < self._options.segment_bytes:
+            if self._filesystem.free_bytes(self._directory) < self._options.segment_bytes:
                 return None
             self._cut_now()
         return self._index.last_index_through(number)
@@ -645,23 +645,25 @@ class LogStorage:
     def resume(self) -> None:
         """Prepare the log for appending. If necessary, create the log or remove a torn final batch."""
         end = self.recovered.end
-        self._settle_prepared(end)
+        self._recover_prepared(end)
         if end is None:
             self._begin_log()
             return
         self._continue(end)
-        self._note_synced()
+        self._record_synced()
         if self._synced is not None and not has_equal_copies(self._filesystem, self._directory):
             # The member must start even if the disk is too full for this write.
             with suppress(OSError):
-                write_history_state(self._filesystem, self._directory, self.life.id, self.history)
+                write_history_state(
+                    self._filesystem, self._directory, self.log_identity.id, self.history
+                )
 
     def _begin_log(self) -> None:
         """Create a new log in the recovering state.
 
         The member may have cast votes or acknowledged entries using an earlier log that has been lost.
         """
-        self._index.life = Life(self._options.salt() or 1, is_mute=True)
+        self._index.log_identity = LogIdentity(self._options.salt() or 1, is_recovering=True)
         before = HistoryState()
         if self._synced is not None:
             _, before = read_history_file(self._filesystem, self._directory)
@@ -674,11 +676,11 @@ class LogStorage:
             remove_history(self._filesystem, self._directory)
         self._begin(0, Cursor(0, 1, 0))
 
-    def _settle_prepared(self, end: SegmentEnd | None) -> None:
+    def _recover_prepared(self, end: SegmentEnd | None) -> None:
         """Finish an interrupted switch to a new segment, or remove a prepared segment that was never used."""
         names = self._filesystem.list_names(self._directory)
         if end is not None and end.header.name not in names:
-            self._name(end.header)
+            self._rename_prepared(end.header)
             return
         if end is not None:
             # The previous process may have left a rename unsynced. The removal below does not have to be durable.
@@ -755,7 +757,7 @@ class LogStorage:
         if isinstance(error, FileNotFoundError):
             raise self._corruption(f"{error.filename} was removed") from error
         raise DiskFailed(
-            f"disk operation failed on the log in {self._directory}: {described(error)}"
+            f"disk operation failed on the log in {self._directory}: {describe_error(error)}"
         ) from error
 
     def close(self) -> None:
@@ -785,8 +787,10 @@ def open_log(filesystem: FileSystem, directory: str, options: LogOptions) -> Log
     opened: File | LogStorage = lock
     try:
         synced = None
-        if options.place is not None:
-            synced = SyncedEnd(filesystem, directory, options.place(), options.former_place())
+        if options.directory_id is not None:
+            synced = SyncedEnd(
+                filesystem, directory, options.directory_id(), options.legacy_directory_id()
+            )
         opened = storage = LogStorage(scan, options, lock, synced)
         storage.resume()
     except BaseException as error:

@@ -27,7 +27,7 @@ from zetcd.runtime.files.log_reader import LogReader, Segment
 from zetcd.runtime.files.log_scan import open_segment, read_padded, segment_names
 
 
-class LogTail:
+class LogTailer:
     """Tails a log as it grows, starting from a given segment.
 
     Unless `forget` is called, memory usage grows at the same rate as the member's own in-memory index of the log.
@@ -95,13 +95,13 @@ class LogTail:
             if scan.stop is Stop.MORE:
                 # Read one batch and the next header, but no further. The pages after the end of the log may not be
                 # cached, and the member's next write would wait while they are read from disk.
-                room = segment.header.segment_bytes - segment.end.offset
-                size = min(scan.needed_bytes + (BATCH_ALIGNMENT_BYTES if window else 0), room)
+                capacity = segment.header.segment_bytes - segment.end.offset
+                size = min(scan.needed_bytes + (BATCH_ALIGNMENT_BYTES if window else 0), capacity)
                 window, base = read_padded(self._file, size, segment.end.offset), segment.end.offset
                 continue
             if scan.batch is None:
                 return False
-            self._take(segment, scan.batch)
+            self._add_batch(segment, scan.batch)
         with suppress(FileNotFoundError):
             file, header = self._opened(self._next_name)
             self._file.close()
@@ -109,7 +109,7 @@ class LogTail:
             return True
         return False
 
-    def _take(self, segment: Segment, batch: Batch) -> None:
+    def _add_batch(self, segment: Segment, batch: Batch) -> None:
         header = batch.header
         records = tuple(decode_records(batch.body, header.record_count))
         location = Location(segment.header.number, header.offset)

@@ -18,7 +18,7 @@ T = TypeVar("T")
 _RETRY_SECONDS: Final = 60.0
 
 
-def read_remembered(path: Path, decoder: msgspec.json.Decoder[T]) -> T:
+def read_persisted(path: Path, decoder: msgspec.json.Decoder[T]) -> T:
     """Read a value from a JSON file. A missing or damaged file is treated as an empty JSON object."""
     try:
         return decoder.decode(path.read_bytes())
@@ -26,7 +26,7 @@ def read_remembered(path: Path, decoder: msgspec.json.Decoder[T]) -> T:
         return decoder.decode(b"{}")
 
 
-class Remembered(Generic[T]):
+class PersistedValue(Generic[T]):
     """An immutable value that is persisted in a file. Only one thread at a time accesses the file."""
 
     def __init__(self, path: Path, decoder: msgspec.json.Decoder[T]) -> None:
@@ -41,7 +41,7 @@ class Remembered(Generic[T]):
         self._has_failed = False
         self._access = in_background(self._read)
 
-    def keep(self, value: T, now: float, pause_seconds: float = 0.0) -> None:
+    def update(self, value: T, now: float, pause_seconds: float = 0.0) -> None:
         """Set the value, writing it to disk at most once every ``pause_seconds``.
 
         Call this method periodically to ensure that deferred writes eventually happen.
@@ -53,7 +53,7 @@ class Remembered(Generic[T]):
             self._access = in_background(lambda: self._write(value))
 
     def _read(self) -> None:
-        self.stored = self.value = read_remembered(self._path, self._decoder)
+        self.stored = self.value = read_persisted(self._path, self._decoder)
 
     def _write(self, value: T) -> None:
         files, draft = OSFileSystem(), self._path.with_suffix(".new")

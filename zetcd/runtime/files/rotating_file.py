@@ -35,7 +35,7 @@ class RotatingFile:
         Raises:
             OSError: the lines could not be written.
         """
-        self.follow()
+        self.close_if_rotated()
         size = self._open()
         if size and size + len(lines) > self._bytes_max:
             self._rotate()
@@ -62,7 +62,7 @@ class RotatingFile:
                 Path(newer).replace(f"{self._path}.{number}")
         self.close()
 
-    def follow(self) -> None:
+    def close_if_rotated(self) -> None:
         """Close the file if it has been renamed or removed."""
         if self._file >= 0 and not self._is_in_place():
             self.close()

@@ -33,7 +33,7 @@ import structlog
 from zetcd.errors import DataDirMismatch, DiskFailed
 from zetcd.runtime.files.background import in_background
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.runtime.files.given_directories import take_directory
+from zetcd.runtime.files.given_directories import prepare_directory
 
 DIRECTORY_MODE: Final = 0o700
 _FILE_MODE: Final = 0o600
@@ -50,7 +50,7 @@ INCARNATION_MAX: Final = (1 << 32) - 1
 #: How many incarnation numbers to reserve per sync, so that restarting an actor does not block on a slow disk.
 INCARNATIONS_RESERVED: Final = 256
 #: How long to wait for the lock. After a supervisor is killed, the kernel takes a moment to terminate its actors.
-LOCK_PATIENCE_SECONDS: Final = 3.0
+LOCK_TIMEOUT_SECONDS: Final = 3.0
 _LOCK_PAUSE_SECONDS: Final = 0.02
 #: The maximum size of the lock file. The file contains the pid of the lock holder.
 _PID_BYTES_MAX: Final = 32
@@ -69,7 +69,7 @@ def socket_directory(wanted: Path, spare: Path | None) -> Path:
     """
     try:
         if spare is not None:
-            _take_back(wanted)
+            _restore_permissions(wanted)
         make_private_directory(wanted, "runtime-dir")
         _try_socket(wanted)
     except DataDirMismatch as error:
@@ -85,7 +85,7 @@ def socket_directory(wanted: Path, spare: Path | None) -> Path:
     return wanted
 
 
-def _take_back(path: Path) -> None:
+def _restore_permissions(path: Path) -> None:
     """Restore private permissions on a directory owned by this user, in case a volume manager relaxed them."""
     with contextlib.suppress(OSError):
         found = path.lstat()
@@ -173,14 +173,14 @@ class DataDirectory:
         self._reserved = 0
         #: The background task that reserves the next range of incarnation numbers. It starts once half of the current
         #: range has been used.
-        self._ahead: Future[int] | None = None
+        self._next_reservation: Future[int] | None = None
 
     @classmethod
     def open(
         cls,
         path: Path,
         *,
-        patience_seconds: float = LOCK_PATIENCE_SECONDS,
+        patience_seconds: float = LOCK_TIMEOUT_SECONDS,
         pause: Callable[[float], None] = time.sleep,
     ) -> DataDirectory:
         """Create the directory if necessary, and lock it.
@@ -193,7 +193,7 @@ class DataDirectory:
         Raises:
             DataDirMismatch: the directory is unusable or is in use by another supervisor.
         """
-        take_directory(path, "data-dir")
+        prepare_directory(path, "data-dir")
         if (path / UNFINISHED_NAME).exists():
             raise DataDirMismatch(
                 f"a restore to data-dir {path} was interrupted; empty the directory and run the restore again"
@@ -222,13 +222,17 @@ class DataDirectory:
         """
         if self._incarnation == self._reserved:
             try:
-                last = self._reserve() if self._ahead is None else self._ahead.result()
+                last = (
+                    self._reserve()
+                    if self._next_reservation is None
+                    else self._next_reservation.result()
+                )
             except OSError as error:
                 raise DiskFailed(f"{self.path / _INCARNATION_NAME}: {error}") from error
             self._incarnation, self._reserved = last, last + INCARNATIONS_RESERVED
         self._incarnation += 1
         if self._reserved - self._incarnation == INCARNATIONS_RESERVED // 2:
-            self._ahead = in_background(self._reserve)
+            self._next_reservation = in_background(self._reserve)
         return self._incarnation
 
     def _reserve(self) -> int:
@@ -264,8 +268,8 @@ class DataDirectory:
 
     def close(self) -> None:
         """Close the counter file and release this process's reference to the lock."""
-        if self._ahead is not None:
-            wait([self._ahead])
+        if self._next_reservation is not None:
+            wait([self._next_reservation])
         os.close(self._counter)
         os.close(self._lock)
 

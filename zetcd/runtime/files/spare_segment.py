@@ -32,7 +32,7 @@ _OVERWRITING_TYPES: Final = (0xEF53, 0x58465342, 0x794C7630)
 _PUNCH_HOLE: Final = 0x01 | 0x02
 
 
-class FillPace:
+class FillPacer:
     """Sizes the writes of zeros so that a sync of the log waits behind one for about one request's latency at most."""
 
     def __init__(self, latency: float, log_bytes_per_second: float) -> None:
@@ -42,11 +42,11 @@ class FillPace:
         self.step_bytes = _step_near(latency * _INITIAL_BYTES_PER_SECOND)
 
     @property
-    def lacks_bandwidth(self) -> bool:
+    def is_bandwidth_low(self) -> bool:
         """Whether the zeros would take bandwidth that the log needs."""
         return self._lagging_steps >= _LAGGING_STEPS_MAX
 
-    def wrote(self, seconds: float) -> float:
+    def record_write(self, seconds: float) -> float:
         """Record the duration of one step, and return how long to leave the disk to the log."""
         size, transfer_seconds = self.step_bytes, max(0.0, seconds - self._latency)
         if transfer_seconds < self._latency / 4:
@@ -94,11 +94,11 @@ def create_spare(
             latency = _latency(descriptor, stop, is_synced=True)
         if latency < SLOW_SECONDS:
             return None
-        pace, filled, pause = FillPace(latency, log_bytes_per_second), 0, 0.0
-        while filled < size and not pace.lacks_bandwidth and not stop.wait(pause):
+        pace, filled, pause = FillPacer(latency, log_bytes_per_second), 0, 0.0
+        while filled < size and not pace.is_bandwidth_low and not stop.wait(pause):
             began = time.monotonic()
             filled += _write_zeros(descriptor, min(pace.step_bytes, size - filled), filled)
-            pause = pace.wrote(time.monotonic() - began)
+            pause = pace.record_write(time.monotonic() - began)
         return filled
     finally:
         os.close(descriptor)

@@ -33,10 +33,10 @@ from typing import Final, NamedTuple
 import msgspec
 import structlog
 
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.runtime.files.etcd_files import has_store_of_etcd, keep_etcd_out
+from zetcd.runtime.files.etcd_files import block_etcd, has_etcd_store
 from zetcd.runtime.files.history_file import HISTORY_NAME
 
 
@@ -51,7 +51,7 @@ class Stamp(msgspec.Struct, frozen=True):
     #: A checksum of the other fields, or 0 if the stamp was written by an older release.
     checksum: int = 0
 
-    def summed(self) -> Stamp:
+    def with_checksum(self) -> Stamp:
         """Return the stamp with its checksum filled in."""
         text = f"{self.id} {self.number} {self.origin}"
         return msgspec.structs.replace(self, checksum=zlib.crc32(text.encode()))
@@ -71,7 +71,7 @@ _STAMP_BYTES: Final = 256
 _NAMED_STAMPS: Final = "stamp-*-*"
 
 
-class Parts(NamedTuple):
+class MemberDirectories(NamedTuple):
     """The directories that contain a member's data."""
 
     data_dir: Path
@@ -109,7 +109,7 @@ class Parts(NamedTuple):
 # --- checking ---------------------------------------------------------------------------------------
 
 
-def refuse_mixed_parts(parts: Parts) -> None:
+def refuse_mixed_directories(parts: MemberDirectories) -> None:
     """Check that the log, the store and ``member/`` belong together. No files are modified.
 
     Raises:
@@ -117,9 +117,9 @@ def refuse_mixed_parts(parts: Parts) -> None:
             it.
     """
     log, member = _read(parts.log_stamp), _read(parts.member_stamp)
-    if _DAMAGED in (log, member) or _has_lost_a_stamp(parts, log, member):
+    if _DAMAGED in (log, member) or _is_stamp_missing(parts, log, member):
         return
-    check = _problem_with_log if holds_log(str(parts.wal_dir)) else _problem_without_log
+    check = _problem_with_log if contains_log(str(parts.wal_dir)) else _problem_without_log
     if problem := check(parts, log, member):
         raise DataDirMismatch(
             f"{problem}. Nothing was changed. Unlike etcd, zetcd stores its data in three directories that must "
@@ -127,23 +127,23 @@ def refuse_mixed_parts(parts: Parts) -> None:
         )
 
 
-def _has_lost_a_stamp(parts: Parts, log: Stamp | None, member: Stamp | None) -> bool:
+def _is_stamp_missing(parts: MemberDirectories, log: Stamp | None, member: Stamp | None) -> bool:
     """Return whether a stamp file is missing even though its marker file matches the other directory's stamp."""
     if log is None and member is not None:
-        return _named(parts.wal_dir, member).exists()
+        return _marker_path(parts.wal_dir, member).exists()
     return (
         log is not None
         and member is None
-        and not has_store_of_etcd(parts.data_dir)
-        and _named(parts.member_dir, log).exists()
+        and not has_etcd_store(parts.data_dir)
+        and _marker_path(parts.member_dir, log).exists()
     )
 
 
-def _named(directory: Path, stamp: Stamp) -> Path:
+def _marker_path(directory: Path, stamp: Stamp) -> Path:
     return directory / f"stamp-{stamp.id}-{stamp.number}"
 
 
-def is_overwritten(parts: Parts) -> bool:
+def is_overwritten(parts: MemberDirectories) -> bool:
     """Return whether the log's directory was overwritten with an older copy of itself."""
     log = _read(parts.log_stamp)
     if log is None:
@@ -154,7 +154,7 @@ def is_overwritten(parts: Parts) -> bool:
     )
 
 
-def _problem_without_log(parts: Parts, log: Stamp | None, member: Stamp | None) -> str:
+def _problem_without_log(parts: MemberDirectories, log: Stamp | None, member: Stamp | None) -> str:
     """Describe any mismatch between the directories when the log has no segments.
 
     A stamp with no accompanying data is accepted, because it can be left behind if the first startup is interrupted.
@@ -177,7 +177,7 @@ def _problem_without_log(parts: Parts, log: Stamp | None, member: Stamp | None) 
     )
 
 
-def _problem_with_log(parts: Parts, log: Stamp | None, member: Stamp | None) -> str:
+def _problem_with_log(parts: MemberDirectories, log: Stamp | None, member: Stamp | None) -> str:
     if member is None:
         is_expected = not parts.member_dir.is_dir() or (log is not None and log.number > 0)
         return _missing_member(parts, log) if is_expected else ""
@@ -206,9 +206,9 @@ def _problem_with_log(parts: Parts, log: Stamp | None, member: Stamp | None) -> 
     return ""
 
 
-def _missing_member(parts: Parts, log: Stamp | None) -> str:
+def _missing_member(parts: MemberDirectories, log: Stamp | None) -> str:
     still = f"the log in {parts.wal_dir} belongs to {log or 'a member that has run'}"
-    if has_store_of_etcd(parts.data_dir):
+    if has_etcd_store(parts.data_dir):
         source = shlex.quote(str(parts.data_dir))
         return (
             f"{parts.member_dir} contains etcd data, but {still}. To use the etcd data, import it into a new "
@@ -241,13 +241,15 @@ def _read(path: Path) -> Stamp | None:
         return None
     except (OSError, msgspec.DecodeError, UnicodeDecodeError):
         return _DAMAGED
-    return stamp.summed() if stamp.checksum in (0, stamp.summed().checksum) else _DAMAGED
+    return (
+        stamp.with_checksum() if stamp.checksum in (0, stamp.with_checksum().checksum) else _DAMAGED
+    )
 
 
 # --- stamping ---------------------------------------------------------------------------------------
 
 
-def stamp_new(parts: Parts, how: str) -> None:
+def stamp_new(parts: MemberDirectories, how: str) -> None:
     """Stamp the directories with a new id. ``how`` describes the data's origin, such as "restored".
 
     Raises:
@@ -263,10 +265,10 @@ def stamp_new(parts: Parts, how: str) -> None:
     _advance(parts, first)
 
 
-def stamp_start(parts: Parts) -> None:
-    """Update the stamps at startup, after `refuse_mixed_parts`. A full disk does not prevent startup."""
+def stamp_start(parts: MemberDirectories) -> None:
+    """Update the stamps at startup, after `refuse_mixed_directories`. A full disk does not prevent startup."""
     log, member = _read(parts.log_stamp), _read(parts.member_stamp)
-    has_log = holds_log(str(parts.wal_dir))
+    has_log = contains_log(str(parts.wal_dir))
     try:
         if log is None or _DAMAGED in (log, member) or not has_log:
             stamp_new(parts, "upgraded" if has_log else "first started")
@@ -276,7 +278,7 @@ def stamp_start(parts: Parts) -> None:
         _warn(error)
 
 
-def stamp_stop(parts: Parts) -> None:
+def stamp_stop(parts: MemberDirectories) -> None:
     """Update the stamps at shutdown, so that a copy taken from the running member is recognized as older."""
     log, member = _read(parts.log_stamp), _read(parts.member_stamp)
     if log is None or log == _DAMAGED or log != member or is_overwritten(parts):
@@ -288,13 +290,13 @@ def stamp_stop(parts: Parts) -> None:
         if parts.store_dir.is_dir() and _read(parts.store_stamp) in (None, _DAMAGED):
             with suppress(OSError):
                 parts.store_stamp.touch(0o600)
-                parts.store_stamp.write_bytes(_encoded(log))
+                parts.store_stamp.write_bytes(_encode(log))
         _advance(parts, log)
     except OSError as error:
         _warn(error)
 
 
-def _advance(parts: Parts, log: Stamp) -> None:
+def _advance(parts: MemberDirectories, log: Stamp) -> None:
     # After a kill or a failed sync, ``log`` may exist only in the page cache, and another sync would prove nothing.
     # Write it again, because ``member/`` must never get two steps ahead of the log's stamp on disk.
     _write(parts.log_stamp, log)
@@ -302,20 +304,20 @@ def _advance(parts: Parts, log: Stamp) -> None:
     _write(parts.member_stamp, stamp)
     _write(parts.log_stamp, stamp)
     for directory in (parts.member_dir, parts.wal_dir):
-        earlier, named = set(directory.glob(_NAMED_STAMPS)), _named(directory, stamp)
+        earlier, named = set(directory.glob(_NAMED_STAMPS)), _marker_path(directory, stamp)
         named.touch(0o600)
         for each in earlier - {named}:
             each.unlink()
-    keep_etcd_out(parts.data_dir, parts.wal_dir)
+    block_etcd(parts.data_dir, parts.wal_dir)
 
 
-def _encoded(stamp: Stamp) -> bytes:
-    return msgspec.json.encode(stamp.summed()).ljust(_STAMP_BYTES - 1) + b"\n"
+def _encode(stamp: Stamp) -> bytes:
+    return msgspec.json.encode(stamp.with_checksum()).ljust(_STAMP_BYTES - 1) + b"\n"
 
 
 def _write(path: Path, stamp: Stamp) -> None:
     """Write a stamp durably, in place if possible."""
-    files, content = OSFileSystem(), _encoded(stamp)
+    files, content = OSFileSystem(), _encode(stamp)
     is_new = not _can_overwrite(path, len(content))
     written = path.with_name(f"{path.name}.new") if is_new else path
     if is_new:

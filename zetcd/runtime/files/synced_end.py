@@ -19,45 +19,55 @@ from zetcd.runtime.files.durable import File, FileSystem, ReadFailed
 
 SYNCED_NAME: Final = "synced"
 #: The file format consists of the offset and a check value. The check value is the XOR of the offset, the segment's
-#: seed and the directory's ``place``.
-_NOTE: Final = struct.Struct(">QQ")
+#: seed and the directory's ``directory_id``.
+_RECORD: Final = struct.Struct(">QQ")
 
 
 class SyncedEnd:
     """The file that records how far a log has been synced. It is ignored if it is missing or damaged."""
 
     def __init__(
-        self, filesystem: FileSystem, directory: str, place: int, former_place: int | None = None
+        self,
+        filesystem: FileSystem,
+        directory: str,
+        directory_id: int,
+        legacy_directory_id: int | None = None,
     ) -> None:
         """Store the settings without accessing the file.
 
-        ``place`` is a number that distinguishes the directory from any copy of it.
+        ``directory_id`` is a number that distinguishes the directory from any copy of it.
 
-        A file whose check value was computed with ``former_place`` is also accepted.
+        A file whose check value was computed with ``legacy_directory_id`` is also accepted.
         """
         self.path = f"{directory}/{SYNCED_NAME}"
         self._filesystem = filesystem
-        self._place = place
-        self._former_place = former_place
+        self._directory_id = directory_id
+        self._legacy_directory_id = legacy_directory_id
         self._file: File | None = None
 
     def read(self, seed: int) -> int:
         """Return the offset up to which the segment with ``seed`` is durable, or 0 if it is unknown."""
         try:
             with closing(self._filesystem.open(self.path, is_read_only=True)) as file:
-                offset, mixed = _NOTE.unpack(file.pread(_NOTE.size, 0))
+                offset, mixed = _RECORD.unpack(file.pread(_RECORD.size, 0))
         except (FileNotFoundError, struct.error):
             return 0
         except ReadFailed:
             # Remove the unreadable file, because a partial write to the bad page would also fail.
             self._filesystem.unlink(self.path)
             return 0
-        return int(offset) if mixed ^ offset ^ seed in (self._place, self._former_place) else 0
+        return (
+            int(offset)
+            if mixed ^ offset ^ seed in (self._directory_id, self._legacy_directory_id)
+            else 0
+        )
 
     def write(self, seed: int, offset: int) -> None:
         """Record that the segment with ``seed`` is durable up to ``offset``."""
         try:
-            (self._file or self._open()).pwrite(_NOTE.pack(offset, offset ^ seed ^ self._place), 0)
+            (self._file or self._open()).pwrite(
+                _RECORD.pack(offset, offset ^ seed ^ self._directory_id), 0
+            )
         except OSError as error:
             # Ignore disk-full errors, because the previous record is still valid and the member must be able to start.
             if error.errno not in (errno.ENOSPC, errno.EDQUOT):

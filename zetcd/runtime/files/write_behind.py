@@ -34,18 +34,18 @@ class WriteBehind:
         self._file = file
         self._bytes_per_second = bytes_per_second
         #: The number of bytes submitted for writeback so far.
-        self.handed_bytes = 0
+        self.submitted_bytes = 0
         #: The time of the most recent writeback step.
-        self._handed_at = now
+        self._submitted_at = now
 
     def advance(self, now: float) -> None:
         """Submit as many bytes for writeback as the rate limit allows, without waiting for the disk."""
-        allowed = int((now - self._handed_at) * self._bytes_per_second)
-        size = min(allowed, STEP_BYTES_MAX, self._file.size() - self.handed_bytes)
+        allowed = int((now - self._submitted_at) * self._bytes_per_second)
+        size = min(allowed, STEP_BYTES_MAX, self._file.size() - self.submitted_bytes)
         if size >= STEP_BYTES_MIN:
-            self._file.drop_cache(self.handed_bytes, size)
-            self.handed_bytes += size
-            self._handed_at = now
+            self._file.drop_cache(self.submitted_bytes, size)
+            self.submitted_bytes += size
+            self._submitted_at = now
 
 
 class Sweep:

@@ -3,7 +3,7 @@
 LMDB cannot write past the end of its map. The quota counts only the pages in use, but the file can grow larger than
 that because large values require contiguous pages. Unused address space consumes neither memory nor disk space, so the
 map is made very large. If address space is restricted (by ``ulimit -v``, ``LimitAS=`` or a CPU with few address bits),
-the largest possible map is used, and the member relies on `BackendSize.room_bytes` to reject writes before the map
+the largest possible map is used, and the member relies on `BackendSize.free_bytes` to reject writes before the map
 fills up.
 """
 
@@ -84,7 +84,9 @@ def _require_engine() -> None:
         ) from error
 
 
-def room_bytes(environment: lmdb.Environment, page_bytes: int, *, is_for_copy: bool = False) -> int:
+def free_map_bytes(
+    environment: lmdb.Environment, page_bytes: int, *, is_for_copy: bool = False
+) -> int:
     """Return how many bytes the file can grow before writes are rejected.
 
     The result is negative if writes are already being rejected.

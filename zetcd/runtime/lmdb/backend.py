@@ -33,12 +33,12 @@ from zetcd.core.mvcc.backend import (
 )
 from zetcd.core.mvcc.state import STATE_KEY
 from zetcd.errors import InvariantViolation, NotCapable
-from zetcd.runtime.lmdb.address_space import open_mapped, room_bytes
+from zetcd.runtime.lmdb.address_space import free_map_bytes, open_mapped
 from zetcd.runtime.lmdb.encoded_table import (
     ENCRYPTED_TABLES,
     check_unmarked,
-    delete_own_rows,
-    encoded,
+    delete_internal_rows,
+    encoded_table,
 )
 from zetcd.runtime.lmdb.failures import damage, disk_failure
 from zetcd.runtime.lmdb.pages import free_pages
@@ -112,7 +112,7 @@ class LmdbBackend:
                 max_spare_txns=_SPARE_TRANSACTIONS,
             )
         except lmdb.Error as error:
-            raise self._not_opened(error, has_writer=has_writer) from error
+            raise self._open_error(error, has_writer=has_writer) from error
         try:
             self._databases = self._open_tables(may_be_old=readonly and not has_writer)
             # Keep the file open so that a gateway still works if client connections exhaust its file descriptors.
@@ -135,7 +135,7 @@ class LmdbBackend:
             self.close()
             raise NotCapable("the store has just been replaced")
 
-    def _not_opened(self, error: lmdb.Error, *, has_writer: bool) -> Exception:
+    def _open_error(self, error: lmdb.Error, *, has_writer: bool) -> Exception:
         """Translate an error that LMDB raised while opening the file."""
         # Check the error code instead of testing whether the file exists. The writer may have created the file in the
         # meantime.
@@ -188,7 +188,7 @@ class LmdbBackend:
         return BackendSize(
             os.fstat(self._descriptor).st_size,
             (pages - free) * self._page_bytes,
-            room_bytes(self._environment, self._page_bytes),
+            free_map_bytes(self._environment, self._page_bytes),
         )
 
     @property
@@ -399,7 +399,7 @@ class LmdbReadTransaction:
         rows = LmdbReadTable(self._transaction, self._databases[table], self._read_ahead, table)
         if not _is_encoded(table, self._keys, self._has_checksums):
             return rows
-        return encoded(rows, table, self, self._keys, self._has_checksums)
+        return encoded_table(rows, table, self, self._keys, self._has_checksums)
 
     def __enter__(self) -> Self:
         return self
@@ -461,7 +461,7 @@ class LmdbWriteTransaction:
         rows = self.stored(table)
         if not _is_encoded(table, self.keys, has_checksums):
             return rows
-        return encoded(rows, table, self, self.keys, has_checksums)
+        return encoded_table(rows, table, self, self.keys, has_checksums)
 
     def convert(self, *, has_checksums: bool) -> None:
         """Rewrite all values to add or remove checksums. Use this only on a small or empty store.
@@ -472,7 +472,7 @@ class LmdbWriteTransaction:
         rows = [(table, row) for table in plain for row in self.table(table).scan(b"", None)]
         for table, (key, _) in rows:
             self.table(table).delete(key)
-        delete_own_rows(self.stored(Table.META))
+        delete_internal_rows(self.stored(Table.META))
         self._tables.clear()
         self._has_checksums = has_checksums
         if has_checksums:
@@ -498,13 +498,13 @@ class LmdbWriteTransaction:
         if error is not None:
             self.transaction.abort()
             if isinstance(error, lmdb.Error):
-                _raise_named(error, self.file)
+                _raise_write_error(error, self.file)
             return
         began = time.monotonic()
         try:
             self.transaction.commit()
         except lmdb.Error as failure:
-            _raise_named(failure, self.file)
+            _raise_write_error(failure, self.file)
         if self._observe_commit is not None:
             self._observe_commit(time.monotonic() - began)
 
@@ -527,7 +527,7 @@ def _is_encoded(table: Table, keys: EncryptionKeys | None, has_checksums: bool) 
     return keys is not None and table in ENCRYPTED_TABLES
 
 
-def _raise_named(error: lmdb.Error, file: Path) -> NoReturn:
+def _raise_write_error(error: lmdb.Error, file: Path) -> NoReturn:
     """Raise the appropriate exception for a failed write transaction. Failed disk writes are never retried."""
     failure = disk_failure(error, file)
     if failure is None:

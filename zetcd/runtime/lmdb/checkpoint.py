@@ -9,7 +9,7 @@ from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.compat.page_copy import LmdbCopy
 from zetcd.config.tree import MAP_BYTES_MIN
 from zetcd.core.mvcc.backend import BackendSize
-from zetcd.runtime.files.checkpoint_tables import StoreMaker, TablesDescription, described
+from zetcd.runtime.files.checkpoint_tables import StoreMaker, TablesDescription, describe_store
 from zetcd.runtime.lmdb.backend import LmdbBackend, LmdbReadTransaction
 
 
@@ -47,7 +47,7 @@ def describe_tables(path: str, *, map_bytes: int) -> TablesDescription:
         has_values=False,
     )
     with closing(backend), backend.read() as transaction:
-        return described(transaction)
+        return describe_store(transaction)
 
 
 def store_maker(map_bytes: int = MAP_BYTES_MIN) -> StoreMaker:

@@ -34,11 +34,11 @@ import lmdb
 from zetcd.core.apply.tables import mark_schema
 from zetcd.core.mvcc.backend import MULTI_VALUE_TABLES, BackendSize, Table, WriteTable
 from zetcd.errors import DiskFailed
-from zetcd.runtime.files.disk_errors import no_room
-from zetcd.runtime.files.durable import room_for_copies
+from zetcd.runtime.files.disk_errors import no_space_error
+from zetcd.runtime.files.durable import space_for_copies
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend, LmdbReadTransaction, LmdbWriteTransaction
-from zetcd.runtime.lmdb.encoded_table import encoded
+from zetcd.runtime.lmdb.encoded_table import encoded_table
 from zetcd.runtime.lmdb.failures import damage
 from zetcd.runtime.lmdb.placement import Placement
 from zetcd.runtime.lmdb.table import LmdbWriteTable, Pair
@@ -72,9 +72,9 @@ class Defragmentation:
         Raises:
             OSError, lmdb.Error: there is not enough space. A partial copy may be left behind.
         """
-        wanted, room = source.size().used_bytes, _room_beside(directory)
-        if room < wanted:
-            raise no_room(str(directory.parent), wanted, room)
+        wanted, capacity = source.size().used_bytes, _space_for_copy(directory)
+        if capacity < wanted:
+            raise no_space_error(str(directory.parent), wanted, capacity)
         directory.mkdir(mode=0o700)
         self.directory = directory
         self.copy = LmdbBackend(directory, map_bytes=map_bytes, keys=source.keys)
@@ -101,13 +101,13 @@ class Defragmentation:
         """
         if self.failure or self.is_complete:
             return
-        pairs = self._following(pairs_max)
+        pairs = self._next_pairs(pairs_max)
         if pairs:
             if self._last is not None and pairs[-1] <= self._last:
                 raise damage(f"table {self._table.name.lower()}: the rows are out of order")
             try:
-                if (room := _room_beside(self.directory)) < 0:
-                    raise no_room(str(self.directory), 0, room)
+                if (capacity := _space_for_copy(self.directory)) < 0:
+                    raise no_space_error(str(self.directory), 0, capacity)
                 self._append(pairs)
             except (DiskFailed, lmdb.Error, OSError) as error:
                 self.fail(error)
@@ -115,7 +115,7 @@ class Defragmentation:
             self._last = pairs[-1]
             # Check for the end of the table in the same step. Otherwise, continuous writes could prevent the copy from
             # ever finishing.
-            if self._following(1):
+            if self._next_pairs(1):
                 return
         self._check_count()
         if self._table == max(Table):
@@ -139,7 +139,7 @@ class Defragmentation:
         """Whether the values of ``table`` are re-encoded, rather than copied as raw rows."""
         return self._converts and table not in MULTI_VALUE_TABLES
 
-    def _following(self, pairs_max: int) -> list[Pair]:
+    def _next_pairs(self, pairs_max: int) -> list[Pair]:
         """Return the next key-value pairs to copy from the store."""
         last = self._last
         if not self.converts(self._table):
@@ -191,9 +191,9 @@ class Defragmentation:
         return self._last is not None and pair <= self._last
 
 
-def _room_beside(directory: Path) -> int:
+def _space_for_copy(directory: Path) -> int:
     """Return the space available for a copy in ``directory``. The directory does not have to exist yet."""
-    return room_for_copies(os.statvfs(directory.parent))
+    return space_for_copies(os.statvfs(directory.parent))
 
 
 class _MirroredTable(LmdbWriteTable):
@@ -273,7 +273,7 @@ class _MirroredTransaction(LmdbWriteTransaction):
     def _open(self, table: Table, has_checksums: bool) -> WriteTable:
         if not self._defragmentation.converts(table):
             return super()._open(table, has_checksums)
-        opened = encoded(self.stored(table), table, self, self.keys, has_checksums)
+        opened = encoded_table(self.stored(table), table, self, self.keys, has_checksums)
         opened.mirror = partial(self._mirror_value, table)
         return opened
 
@@ -384,7 +384,7 @@ class DefragmentableStore:
     def close(self) -> None:
         """Close the store, aborting any copy in progress."""
         if self._defragmentation is not None:
-            self._give_up(self._defragmentation)
+            self._abort(self._defragmentation)
         self._backend.close()
 
     # --- replacing the file -----------------------------------------------------------------------
@@ -429,7 +429,7 @@ class DefragmentableStore:
         assert running is not None
         running.step(pairs_max or self._slice_pairs_max)
         if running.failure:
-            self._give_up(running)
+            self._abort(running)
             return running.failure
         if not running.is_complete:
             return None
@@ -437,7 +437,7 @@ class DefragmentableStore:
             lmdb_trust.mark_open(running.directory)
             old = self.placement.exchange(running.directory)
         except OSError as error:
-            self._give_up(running)
+            self._abort(running)
             return str(error)
         self._switch(running, old)
         return ""
@@ -472,7 +472,7 @@ class DefragmentableStore:
         if self._observe_commit is not None:
             self._backend.observe_commits(self._observe_commit)
 
-    def _give_up(self, running: Defragmentation) -> None:
+    def _abort(self, running: Defragmentation) -> None:
         self._defragmentation = None
         running.copy.close()
         shutil.rmtree(running.directory, ignore_errors=True)

@@ -24,7 +24,7 @@ from zetcd.core.apply.tables import (
     load_encryption_keys,
 )
 from zetcd.core.mvcc.backend import ReadTable, ReadTransaction, Table, WriteTable, WriteTransaction
-from zetcd.core.mvcc.compression import compressed, decompressed
+from zetcd.core.mvcc.compression import compress_record, decompress_record
 from zetcd.core.mvcc.state import STATE_BYTES, STATE_KEY
 from zetcd.errors import DamagedCiphertext
 from zetcd.runtime.lmdb.failures import damage
@@ -42,13 +42,13 @@ from zetcd.runtime.lmdb.value_format import (
 #: The tables that contain client data and password hashes.
 ENCRYPTED_TABLES: Final = (Table.REV, Table.AUTH)
 #: The prefix of the META keys that are private to this module. Scans skip these keys.
-_OWN: Final = b"\0"
-_OWN_STOP: Final = b"\1"
+_INTERNAL: Final = b"\0"
+_INTERNAL_STOP: Final = b"\1"
 #: The META key that stores the number of continuation rows used by split records in the REV table.
-_PARTS_KEY: Final = _OWN + b"parts"
+_PARTS_KEY: Final = _INTERNAL + b"parts"
 #: The rows that must remain readable by older releases so that those releases know to reject the store. Each of these
 #: rows has a separate copy that carries the checksum.
-_LEGIBLE_KEYS: Final = frozenset({IDENTITY_KEY, ENCRYPTION_KEY, FORMER_KEYS_KEY})
+_LEGACY_READABLE_KEYS: Final = frozenset({IDENTITY_KEY, ENCRYPTION_KEY, FORMER_KEYS_KEY})
 #: The suffixes that are appended to a record's key to form the keys of its continuation rows.
 _PART_SUFFIXES: Final = tuple([bytes([number + 1]) for number in range(PARTS_MAX)])
 _RECORD_KEY_BYTES: Final = 16
@@ -70,7 +70,7 @@ def check_unmarked(state: bytes | None) -> None:
         raise damage("table meta: the store has checksums, but the checksum marker is missing")
 
 
-def encoded(
+def encoded_table(
     rows: LmdbReadTable,
     table: Table,
     transaction: ReadTransaction | WriteTransaction,
@@ -120,7 +120,7 @@ class EncodedTable:
         return None if stored is None else self._value(key, self._verified(key, stored))
 
     def count_keys(self, keys_max: int) -> int:
-        own = self._own_rows_count()
+        own = self._internal_rows_count()
         return max(0, self._rows.count_keys(keys_max + own) - own)
 
     def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
@@ -149,7 +149,7 @@ class EncodedTable:
         return [] if value is None else [value]
 
     def count(self) -> int:
-        return self._rows.count() - self._own_rows_count()
+        return self._rows.count() - self._internal_rows_count()
 
     def left_compressed(self) -> ReadTable:
         return self
@@ -172,7 +172,9 @@ class EncodedTable:
             self.mirror(key, None)
         return self._delete(key)
 
-    def renew(self, start: bytes, *, records_max: int, bytes_max: int) -> tuple[int, bytes | None]:
+    def reencrypt(
+        self, start: bytes, *, records_max: int, bytes_max: int
+    ) -> tuple[int, bytes | None]:
         """Re-encrypt any values that do not use the current encryption key, beginning at ``start``.
 
         Returns:
@@ -209,7 +211,7 @@ class EncodedTable:
             if self._is_listed(key):
                 yield key, content
 
-    def _own_rows_count(self) -> int:
+    def _internal_rows_count(self) -> int:
         """Return the number of internal rows, which scans skip."""
         return 0
 
@@ -302,9 +304,9 @@ class EncodedTable:
         raise NotImplementedError
 
 
-def delete_own_rows(meta: WriteTable) -> None:
+def delete_internal_rows(meta: WriteTable) -> None:
     """Delete the internal META rows that exist only in a store with checksums."""
-    for key, _ in list(meta.scan(_OWN, _OWN_STOP)):
+    for key, _ in list(meta.scan(_INTERNAL, _INTERNAL_STOP)):
         meta.delete(key)
 
 
@@ -318,13 +320,13 @@ class _History(EncodedTable):
     def left_compressed(self) -> ReadTable:
         return _CompressedHistory(self._rows, _REV, self._transaction, self._keys, True)
 
-    def _own_rows_count(self) -> int:
+    def _internal_rows_count(self) -> int:
         return int(self._transaction.table(Table.META).get(_PARTS_KEY) or b"0")
 
     def _count_parts(self, change: int) -> None:
         if change:
             meta = cast(WriteTable, self._transaction.table(Table.META))
-            meta.put(_PARTS_KEY, b"%d" % (self._own_rows_count() + change))
+            meta.put(_PARTS_KEY, b"%d" % (self._internal_rows_count() + change))
 
     def _is_part(self, key: bytes) -> bool:
         return len(key) == _RECORD_KEY_BYTES + 1 and 0 < key[-1] <= PARTS_MAX
@@ -343,7 +345,7 @@ class _History(EncodedTable):
     def _value(self, key: bytes, content: bytes) -> bytes:
         if self._keys is not None:
             content = self._decrypted(self._keys, key, content)
-        record = decompressed(content)
+        record = decompress_record(content)
         if record is None:
             raise self._damage_of(key, "cannot be decompressed")
         return record
@@ -360,7 +362,7 @@ class _History(EncodedTable):
 
     def _write(self, write: Callable[[bytes, bytes], None], key: bytes, value: bytes) -> None:
         is_large = len(value) > _SMALL_BYTES_MAX
-        stored = self._stored(key, compressed(value) if is_large else value)
+        stored = self._stored(key, compress_record(value) if is_large else value)
         if len(stored) <= SHARED_BYTES_MAX or len(key) != _RECORD_KEY_BYTES:
             write(key, stored)
             return
@@ -391,29 +393,29 @@ class _CompressedHistory(_History):
 class _Meta(EncodedTable):
     """The META table in a store with checksums."""
 
-    def _own_rows_count(self) -> int:
-        return len(list(self._rows.scan(_OWN, _OWN_STOP)))
+    def _internal_rows_count(self) -> int:
+        return len(list(self._rows.scan(_INTERNAL, _INTERNAL_STOP)))
 
     def _is_listed(self, key: bytes) -> bool:
-        return key >= _OWN_STOP
+        return key >= _INTERNAL_STOP
 
     def _verified(self, key: bytes, stored: bytes) -> bytes:
-        if key not in _LEGIBLE_KEYS:
+        if key not in _LEGACY_READABLE_KEYS:
             return super()._verified(key, stored)
-        if self._rows.get(_OWN + key) != self._stored(_OWN + key, stored):
+        if self._rows.get(_INTERNAL + key) != self._stored(_INTERNAL + key, stored):
             raise self._damage_of(key, "does not match its checksummed copy")
         return stored
 
     def _put(self, key: bytes, value: bytes) -> None:
-        if key in _LEGIBLE_KEYS:
+        if key in _LEGACY_READABLE_KEYS:
             self._writable.put(key, value)
-            key = _OWN + key
+            key = _INTERNAL + key
         self._writable.put(key, with_checksum(_META, key, value))
 
     def _append(self, key: bytes, value: bytes) -> None:
         self._put(key, value)
 
     def _delete(self, key: bytes) -> bool:
-        if key in _LEGIBLE_KEYS:
-            self._writable.delete(_OWN + key)
+        if key in _LEGACY_READABLE_KEYS:
+            self._writable.delete(_INTERNAL + key)
         return self._writable.delete(key)

@@ -17,7 +17,7 @@ from typing import Final
 import lmdb
 
 from zetcd.errors import DiskFailed
-from zetcd.runtime.files.disk_errors import described
+from zetcd.runtime.files.disk_errors import describe_error
 
 #: LMDB errors that do not indicate a damaged file. MDB_BAD_TXN is excluded, because LMDB returns it after finding a
 #: damaged page while opening a cursor.
@@ -35,7 +35,7 @@ _HARMLESS: Final = (
 #: The value of LMDB's MDB_CORRUPTED error code.
 _CORRUPTED: Final = -30796
 #: Operating system errors that indicate a problem with this process rather than with the disk.
-_OF_THE_PROCESS: Final = frozenset(
+_PROCESS_ERRORS: Final = frozenset(
     {errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.EAGAIN, errno.EINVAL}
 )
 
@@ -57,13 +57,13 @@ def is_damage(error: lmdb.Error) -> bool:
 
 def disk_failure(error: lmdb.Error, file: Path) -> DiskFailed | None:
     """Return a `DiskFailed` exception if the error was a failed disk write to ``file``, and None otherwise."""
-    if error.code <= 0 or error.code in _OF_THE_PROCESS:
+    if error.code <= 0 or error.code in _PROCESS_ERRORS:
         return None
-    number = (_refusal(file) if error.code == errno.EIO else 0) or error.code
-    return DiskFailed(described(OSError(number, os.strerror(number), str(file))))
+    number = (_test_write_errno(file) if error.code == errno.EIO else 0) or error.code
+    return DiskFailed(describe_error(OSError(number, os.strerror(number), str(file))))
 
 
-def _refusal(file: Path) -> int:
+def _test_write_errno(file: Path) -> int:
     """Attempt a test write at the end of ``file``. Return the errno, or 0 on success.
 
     LMDB reports any short write as EIO, so another write is needed to get the real error from the operating system.

@@ -23,7 +23,7 @@ _SMALL_STORE_SHARE: Final = 8
 _DELETE_GROWTH: Final = 6
 
 
-class Budget(NamedTuple):
+class MemoryBudget(NamedTuple):
     """The soft and hard size limits for an in-memory store."""
 
     #: If the store exceeds this size, it is moved to disk incrementally while the member continues to serve requests.
@@ -34,7 +34,7 @@ class Budget(NamedTuple):
     #: Whether the store uses part of the reserve, and must therefore give way quickly if the member needs the memory.
     uses_reserve: bool = False
 
-    def admits_copy(self, copy_bytes: int, held_bytes: int) -> bool:
+    def fits_copy(self, copy_bytes: int, held_bytes: int) -> bool:
         """Return whether a copy fits in the budget on top of ``held_bytes``.
 
         A copy that is alone in memory has the same budget as a store at startup. A second copy needs room to grow.
@@ -59,7 +59,7 @@ def reserve_bytes(config: Config) -> int:
     return backlog + config.gateway.read_memory_bytes_max
 
 
-def usable_room(tmpfs_bytes: int, index_bytes: int) -> int:
+def usable_space(tmpfs_bytes: int, index_bytes: int) -> int:
     """Return how much of the room on a tmpfs counts toward the budget.
 
     A store cannot move in the middle of a transaction. Its budget normally lets it double, but deleting many small keys
@@ -69,11 +69,11 @@ def usable_room(tmpfs_bytes: int, index_bytes: int) -> int:
     return min(tmpfs_bytes, 2 * (tmpfs_bytes - growth))
 
 
-def budget_of(*, free_bytes: int, reserved_bytes: int, tmpfs_bytes: int) -> Budget:
+def budget_of(*, free_bytes: int, reserved_bytes: int, tmpfs_bytes: int) -> MemoryBudget:
     """Compute the budget from the free memory and tmpfs space, counting the store's own usage as free."""
     spare = max(0, free_bytes - reserved_bytes)
     small = min(SMALL_STORE_BYTES, max(0, free_bytes) // _SMALL_STORE_SHARE)
-    return Budget(
+    return MemoryBudget(
         min(max(spare // 3, small), tmpfs_bytes // 2),
         min(max(spare // 2, 2 * small), tmpfs_bytes * 3 // 4),
         uses_reserve=small > spare // 3,

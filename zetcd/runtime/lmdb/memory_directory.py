@@ -24,7 +24,7 @@ import structlog
 
 from zetcd.config import Config
 from zetcd.errors import ConfigError, Problem
-from zetcd.runtime.lmdb.places import Places
+from zetcd.runtime.lmdb.places import StoreDirectories
 from zetcd.runtime.lmdb.trust import is_tmpfs
 
 _PREFIX: Final = "zetcd-store-"
@@ -58,7 +58,7 @@ def with_memory_directory(config: Config) -> Iterator[Config]:
         try:
             yield replace(config, memory_dir=str(directory))
         finally:
-            if not Places(directory, disk, Path(config.wal_dir)).is_in_memory():
+            if not StoreDirectories(directory, disk, Path(config.wal_dir)).is_in_memory():
                 shutil.rmtree(directory, ignore_errors=True)
 
 
@@ -67,7 +67,7 @@ def _take_over(config: Config, base: Path | None, locks: ExitStack) -> Path | No
 
     If the store was left on a different tmpfs, it is saved to disk instead of being reused.
     """
-    left = Places.left_by_kill(Path(config.disk_store_dir()), Path(config.wal_dir))
+    left = StoreDirectories.left_by_kill(Path(config.disk_store_dir()), Path(config.wal_dir))
     if left is None:
         return None
     with suppress(FileNotFoundError):
@@ -85,11 +85,11 @@ def _take_over(config: Config, base: Path | None, locks: ExitStack) -> Path | No
 
 def save_store(config: Config) -> None:
     """Move a member's store to disk after its actors have exited. If this fails, leave the store in memory."""
-    places, log = Places.of(config), structlog.get_logger()
+    places, log = StoreDirectories.of(config), structlog.get_logger()
     if places is None or not places.is_in_memory():
         return
     try:
-        if not places.is_tied():
+        if not places.is_bound():
             log.warning("the store is not saved: its directory was replaced", path=str(places.disk))
             places.clear_memory()
             return
@@ -133,7 +133,7 @@ def remove_orphans(bases: Sequence[Path] | None = None, *, abandoned: Path | Non
     for directory, disk in memory_directories(default_bases() if bases is None else bases):
         with suppress(OSError), _locked(directory, fcntl.LOCK_EX | fcntl.LOCK_NB):
             is_abandoned = abandoned is not None and disk.is_relative_to(abandoned)
-            if is_abandoned or not Places(directory, disk, disk).is_tied():
+            if is_abandoned or not StoreDirectories(directory, disk, disk).is_bound():
                 shutil.rmtree(directory)
 
 

@@ -24,8 +24,8 @@ from zetcd.errors import DiskFailed
 from zetcd.messages.health import Shortage
 from zetcd.runtime.files.runtime_directory import make_private_directory
 from zetcd.runtime.lmdb import trust as lmdb_trust
-from zetcd.runtime.lmdb.memory_budget import Budget, budget_of, reserve_bytes, usable_room
-from zetcd.runtime.lmdb.places import TABLES_NAME, Places, remove, reserve_lock
+from zetcd.runtime.lmdb.memory_budget import MemoryBudget, budget_of, reserve_bytes, usable_space
+from zetcd.runtime.lmdb.places import TABLES_NAME, StoreDirectories, remove, reserve_lock
 from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME
 from zetcd.runtime.processes.memory import Memory
 
@@ -44,10 +44,10 @@ _CONTAINER_DEFAULT_BYTES: Final = 64 * 1024 * 1024
 
 def replaced_stores(directory: Path) -> list[Path]:
     """Return the obsolete store directories that defragmentation has left next to ``directory``."""
-    return _beside(directory, _OLD_INFIX)
+    return _siblings(directory, _OLD_INFIX)
 
 
-def _beside(directory: Path, infix: str) -> list[Path]:
+def _siblings(directory: Path, infix: str) -> list[Path]:
     return sorted(directory.parent.glob(f"{directory.name}{infix}*"))
 
 
@@ -60,13 +60,13 @@ class Placement:
 
     def remove_leftovers(self) -> None:
         """Remove any copies of the store that were left behind by a crash."""
-        for left in (*_beside(self._disk, _COPY_INFIX), *replaced_stores(self._disk)):
+        for left in (*_siblings(self._disk, _COPY_INFIX), *replaced_stores(self._disk)):
             shutil.rmtree(left)
 
     def copy_directory(self, copy_bytes: int) -> Path:
         """Return an unused directory path for a new copy of the store."""
         self._copies_count += 1
-        return self._named(_COPY_INFIX)
+        return self._sibling_path(_COPY_INFIX)
 
     def exchange(self, copy: Path) -> Path | None:
         """Replace the store with a copy, and return the old on-disk directory for the caller to remove.
@@ -74,7 +74,7 @@ class Placement:
         Raises:
             OSError: the replacement failed, and the store is unchanged.
         """
-        old = self._named(_OLD_INFIX)
+        old = self._sibling_path(_OLD_INFIX)
         self._disk.rename(old)
         try:
             copy.rename(self._disk)
@@ -86,25 +86,27 @@ class Placement:
     def prepare_opening(self) -> None:
         """Prepare the store to be opened. It must not already be open in this process."""
 
-    def _named(self, infix: str) -> Path:
+    def _sibling_path(self, infix: str) -> Path:
         return self._disk.with_name(f"{self._disk.name}{infix}{os.getpid()}-{self._copies_count}")
 
 
 class MemoryPlacement(Placement):
     """A placement policy that keeps the store in memory as long as it fits."""
 
-    def __init__(self, config: Config, places: Places, memory: Memory | None = None) -> None:
+    def __init__(
+        self, config: Config, directories: StoreDirectories, memory: Memory | None = None
+    ) -> None:
         """Create the policy without accessing the store. ``memory`` provides this process's memory limits."""
-        super().__init__(places.disk)
-        self.places = places
+        super().__init__(directories.disk)
+        self.directories = directories
         self.prefers_memory = config.apply.store_location != "disk"
         self._reserved_bytes = reserve_bytes(config)
         self._memory = memory or Memory()
-        self._copy = places.memory_dir / "db.copy"
+        self._copy = directories.memory_dir / "db.copy"
         #: The size of the store's index, or 0 until the store has been opened.
         self.index_bytes = 0
-        self._refused = places.memory_dir / _REFUSED_NAME
-        self._tables = str(places.memory / TABLES_NAME)
+        self._refused = directories.memory_dir / _REFUSED_NAME
+        self._tables = str(directories.memory / TABLES_NAME)
 
     def was_refused(self) -> bool:
         """Return whether the store left memory because a write to the tmpfs failed."""
@@ -119,23 +121,23 @@ class MemoryPlacement(Placement):
 
     def held_bytes(self) -> int:
         """Return the amount of memory used by the store and its copy."""
-        own = _file_bytes(self.places.memory) if self.places.is_in_memory() else 0
+        own = _file_bytes(self.directories.memory) if self.directories.is_in_memory() else 0
         return own + _file_bytes(self._copy)
 
-    def budget(self, held_bytes: int) -> Budget:
+    def budget(self, held_bytes: int) -> MemoryBudget:
         """Return the current memory budget."""
         if not self.prefers_memory:
-            return Budget(0, 0)
+            return MemoryBudget(0, 0)
         return self._budget(self._memory.free_bytes(held_bytes), self._tmpfs(held_bytes)[1])
 
-    def _budget(self, free: int = sys.maxsize, room: int = sys.maxsize) -> Budget:
-        room = usable_room(room, self.index_bytes)
+    def _budget(self, free: int = sys.maxsize, room: int = sys.maxsize) -> MemoryBudget:
+        room = usable_space(room, self.index_bytes)
         return budget_of(free_bytes=free, reserved_bytes=self._reserved_bytes, tmpfs_bytes=room)
 
     def _tmpfs(self, held_bytes: int) -> tuple[int, int]:
         """Return the size of the tmpfs, and how much of it is available to the store."""
         try:
-            tmpfs = os.statvfs(self.places.memory_dir)
+            tmpfs = os.statvfs(self.directories.memory_dir)
         except FileNotFoundError:
             return 0, 0
         if not tmpfs.f_blocks:
@@ -144,9 +146,9 @@ class MemoryPlacement(Placement):
 
     def shortages(self, needed_bytes: int) -> tuple[str, ...]:
         """Return each `Shortage` that keeps the budget of an on-disk store below ``needed_bytes``."""
-        size, room = self._tmpfs(0)
+        size, capacity = self._tmpfs(0)
         found = []
-        if self._budget(room=room).soft_bytes < needed_bytes:
+        if self._budget(room=capacity).soft_bytes < needed_bytes:
             is_default = size == _CONTAINER_DEFAULT_BYTES
             found.append(Shortage.CONTAINER_TMPFS if is_default else Shortage.TMPFS)
         if self._budget(free=self._memory.machine_free_bytes()).soft_bytes < needed_bytes:
@@ -167,12 +169,12 @@ class MemoryPlacement(Placement):
             os.fsync(file.fileno())
         return time.monotonic() - began
 
-    def admits_copy(self, copy_bytes: int) -> bool:
+    def fits_copy(self, copy_bytes: int) -> bool:
         """Return whether a copy of the given size would be created in memory."""
         held = self.held_bytes()
-        return self.budget(held).admits_copy(max(copy_bytes, STORE_BYTES_MIN), held)
+        return self.budget(held).fits_copy(max(copy_bytes, STORE_BYTES_MIN), held)
 
-    def settle(self, rebuilt_bytes: Callable[[], int]) -> None:
+    def choose_location(self, rebuilt_bytes: Callable[[], int]) -> None:
         """Before the apply actor opens the store, move the store to memory if it fits, or to disk if not.
 
         Args:
@@ -182,13 +184,13 @@ class MemoryPlacement(Placement):
             lmdb.CorruptedError: the saved file is damaged.
             OSError: a disk operation failed.
         """
-        places = self.places
+        places = self.directories
         make_private_directory(places.memory_dir, "apply.store-location")
         for left in places.memory_dir.glob("db.*"):
             remove(left)
-        self._drop_untied()
-        home = places.home()
-        is_usable = lmdb_trust.is_usable(home, lmdb_trust.witness(home))
+        self._drop_unbound()
+        home = places.active_dir()
+        is_usable = lmdb_trust.is_usable(home, lmdb_trust.trust_token(home))
         if not is_usable:
             (home / TABLES_NAME).unlink(missing_ok=True)
         size = max(_file_bytes(home) if is_usable else rebuilt_bytes(), STORE_BYTES_MIN)
@@ -206,40 +208,40 @@ class MemoryPlacement(Placement):
 
     def _load(self, *, is_usable: bool) -> None:
         try:
-            self.places.load(is_usable=is_usable)
+            self.directories.load(is_usable=is_usable)
         except OSError as error:
             if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                 raise
             structlog.get_logger().warning("keeping the store on disk", reason=str(error))
-            self._drop_untied()
+            self._drop_unbound()
 
-    def _drop_untied(self) -> None:
-        if self.places.is_in_memory() and not self.places.is_tied():
-            self.places.clear_memory()
+    def _drop_unbound(self) -> None:
+        if self.directories.is_in_memory() and not self.directories.is_bound():
+            self.directories.clear_memory()
 
     def move_to_disk(self) -> None:
         """Move the store to disk in a single step. The store must be closed."""
-        if not self.places.is_tied():
+        if not self.directories.is_bound():
             raise DiskFailed(f"{self._disk} was removed or replaced while the member was running")
-        self.places.save()
+        self.directories.save()
         # Create the link before any other disk operation. Otherwise, a disk stall would make the supervisor assume that
         # the store had been removed.
-        self.places.link_to_disk()
+        self.directories.link_to_disk()
         (self._disk / CHECKSUM_NAME).unlink(missing_ok=True)
         if not lmdb_trust.is_distrusted(self._disk):
-            lmdb_trust.open_directory(self._disk, lmdb_trust.witness(self._disk))
+            lmdb_trust.open_directory(self._disk, lmdb_trust.trust_token(self._disk))
 
     def copy_directory(self, copy_bytes: int) -> Path:
         on_disk = super().copy_directory(copy_bytes)
-        return self._copy if self.admits_copy(copy_bytes) else on_disk
+        return self._copy if self.fits_copy(copy_bytes) else on_disk
 
     def exchange(self, copy: Path) -> Path | None:
-        places = self.places
+        places = self.directories
         if copy == self._copy:
             leaves_disk = not places.is_in_memory()
             if leaves_disk:
                 self._refused.unlink(missing_ok=True)
-                places.tie()
+                places.bind()
             places.put_in_memory(copy)
             return self._set_file_aside() if leaves_disk else None
         if places.is_in_memory():
@@ -252,34 +254,34 @@ class MemoryPlacement(Placement):
             return super().exchange(copy)
 
     def _set_file_aside(self) -> Path:
-        old = self._named(_OLD_INFIX)
+        old = self._sibling_path(_OLD_INFIX)
         with suppress(OSError):
             old.mkdir(mode=0o700)
             (self._disk / TABLES_NAME).rename(old / TABLES_NAME)
-        self.places.clear_disk()
+        self.directories.clear_disk()
         return old
 
     def prepare_opening(self) -> None:
-        if self.places.is_in_memory():
-            reserve_lock(self.places.memory)
+        if self.directories.is_in_memory():
+            reserve_lock(self.directories.memory)
         else:
-            self.places.link_to_disk()
+            self.directories.link_to_disk()
 
 
 def placement_of(config: Config) -> Placement:
     """Return the placement policy for a running member's store."""
-    places = Places.of(config)
+    places = StoreDirectories.of(config)
     return (
         Placement(Path(config.store_dir())) if places is None else MemoryPlacement(config, places)
     )
 
 
-def note_refusal(config: Config) -> bool:
+def record_tmpfs_failure(config: Config) -> bool:
     """Make the next apply process put the store on disk.
 
     Return False if this would not help or has already been tried.
     """
-    places = Places.of(config)
+    places = StoreDirectories.of(config)
     if places is None or not places.is_in_memory():
         return False
     try:

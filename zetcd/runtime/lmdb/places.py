@@ -38,13 +38,13 @@ from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME, DRAFT_NAME, load_file, 
 
 TABLES_NAME: Final = "data.mdb"
 _LOCK_NAME: Final = "lock.mdb"
-_TIE_NAME: Final = "tie"
+_BINDING_NAME: Final = "tie"
 #: The space to preallocate for the lock file. LMDB memory-maps the lock file, so without preallocation, a full tmpfs
 #: could crash a reader.
 _LOCK_BYTES: Final = 36 * 1024
 
 
-class _Tie(msgspec.Struct, frozen=True):
+class _Binding(msgspec.Struct, frozen=True):
     """The identity that the data directory had when the store was moved into memory."""
 
     identity: str
@@ -55,7 +55,7 @@ class _Tie(msgspec.Struct, frozen=True):
     fork_index: int
 
 
-class Places(NamedTuple):
+class StoreDirectories(NamedTuple):
     """The memory, disk and log directories of a member that uses a tmpfs."""
 
     memory_dir: Path
@@ -63,19 +63,19 @@ class Places(NamedTuple):
     wal_dir: Path
 
     @classmethod
-    def of(cls, config: Config) -> Places | None:
+    def of(cls, config: Config) -> StoreDirectories | None:
         """Return the directories of a running member, or None if it has no memory directory."""
         if not config.memory_dir:
             return None
         return cls(Path(config.memory_dir), Path(config.disk_store_dir()), Path(config.wal_dir))
 
     @classmethod
-    def left_by_kill(cls, disk: Path, wal_dir: Path) -> Places | None:
+    def left_by_kill(cls, disk: Path, wal_dir: Path) -> StoreDirectories | None:
         """Return a killed member's directories if its store is still in memory and matches its log."""
         with suppress(OSError):
             if (memory_dir := lmdb_trust.memory_dir_of(disk)) is not None:
                 found = cls(memory_dir, disk, wal_dir)
-                if found.is_in_memory() and found._stored_tie() == found._current_tie():
+                if found.is_in_memory() and found._stored_binding() == found._current_binding():
                     return None if _is_log_restored(wal_dir) else found
         return None
 
@@ -89,35 +89,37 @@ class Places(NamedTuple):
         is_link = self.memory.is_symlink() or (self.memory / TABLES_NAME).is_symlink()
         return not is_link and self.memory.is_dir()
 
-    def home(self) -> Path:
+    def active_dir(self) -> Path:
         """Return the directory that contains the store's data file and marker."""
         return self.memory if self.is_in_memory() else self.disk
 
     # --- tying the memory directory to the disk directory -------------------------------------------
 
-    def is_tied(self) -> bool:
+    def is_bound(self) -> bool:
         """Return whether the disk directory is still the one that this memory directory was tied to."""
         if lmdb_trust.memory_dir_of(self.disk) != self.memory_dir:
             return False
-        tie = self._stored_tie()
+        tie = self._stored_binding()
         return tie is not None and tie.identity == lmdb_trust.identity(self.disk)
 
-    def tie(self) -> None:
+    def bind(self) -> None:
         """Durably record that the in-memory store is authoritative."""
         lmdb_trust.make_sentinel(self.disk)
-        (self.memory_dir / _TIE_NAME).write_bytes(msgspec.json.encode(self._current_tie()))
+        (self.memory_dir / _BINDING_NAME).write_bytes(msgspec.json.encode(self._current_binding()))
         lmdb_trust.mark_in_memory(self.disk, self.memory_dir)
 
-    def _current_tie(self) -> _Tie:
+    def _current_binding(self) -> _Binding:
         try:
             fork_index = read_history(OSFileSystem(), str(self.wal_dir)).fork_index
         except (WalCorruption, ReadFailed):
             fork_index = 0
-        return _Tie(lmdb_trust.identity(self.disk), lmdb_trust.mount_of(self.disk), fork_index)
+        return _Binding(lmdb_trust.identity(self.disk), lmdb_trust.mount_of(self.disk), fork_index)
 
-    def _stored_tie(self) -> _Tie | None:
+    def _stored_binding(self) -> _Binding | None:
         try:
-            return msgspec.json.decode((self.memory_dir / _TIE_NAME).read_bytes(), type=_Tie)
+            return msgspec.json.decode(
+                (self.memory_dir / _BINDING_NAME).read_bytes(), type=_Binding
+            )
         except (OSError, msgspec.DecodeError):
             return None
 
@@ -137,11 +139,11 @@ class Places(NamedTuple):
                 load_file(self.disk / TABLES_NAME, draft / TABLES_NAME)
                 lmdb_trust.mark_open(draft)
             else:
-                lmdb_trust.demand_checkpoint(draft, lmdb_trust.required_index(self.disk))
+                lmdb_trust.require_checkpoint(draft, lmdb_trust.required_index(self.disk))
             self.put_in_memory(draft)
         finally:
             shutil.rmtree(draft, ignore_errors=True)
-        self.tie()
+        self.bind()
 
     def save(self) -> None:
         """Durably move the store to disk. An untrusted store remains untrusted.
@@ -220,10 +222,10 @@ def _is_log_restored(wal_dir: Path) -> bool:
     return found.st_mtime_ns != found.st_ctime_ns
 
 
-def home_of(config: Config) -> Path:
+def active_dir_of(config: Config) -> Path:
     """Return the directory that contains a running member's store file and marker."""
-    places = Places.of(config)
-    return Path(config.disk_store_dir()) if places is None else places.home()
+    places = StoreDirectories.of(config)
+    return Path(config.disk_store_dir()) if places is None else places.active_dir()
 
 
 def remove(path: Path) -> None:

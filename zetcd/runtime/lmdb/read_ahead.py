@@ -43,32 +43,32 @@ class ReadAhead:
         """Disable read-ahead at the start of a new transaction."""
         self._rows_count = self._bytes = 0
         if self.is_on:
-            self._turn(is_on=False)
+            self._set_enabled(is_on=False)
 
     def begin_scan(self) -> None:
         """Turn read-ahead on."""
         if not self.is_on:
-            self._turn(is_on=True)
+            self._set_enabled(is_on=True)
 
-    def note(self, rows_count: int, size: int = 0) -> None:
+    def record_read(self, rows_count: int, size: int = 0) -> None:
         """Count the rows and bytes read, and enable read-ahead once either reaches the scan threshold."""
         self._rows_count += rows_count
         self._bytes += size
         if self._rows_count >= _SCAN_ROWS_MIN or self._bytes >= _SCAN_BYTES_MIN:
             self.begin_scan()
 
-    def during(self, rows: Iterator[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
+    def track(self, rows: Iterator[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
         """Return an iterator over ``rows`` that counts the rows as they are read."""
-        return rows if self.is_on else chain(self._noted(rows), rows)
+        return rows if self.is_on else chain(self._count_rows(rows), rows)
 
-    def _noted(self, rows: Iterator[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
+    def _count_rows(self, rows: Iterator[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
         for row in rows:
-            self.note(1, len(row[1]))
+            self.record_read(1, len(row[1]))
             yield row
             if self.is_on:
                 return
 
-    def _turn(self, *, is_on: bool) -> None:
+    def _set_enabled(self, *, is_on: bool) -> None:
         """Switch read-ahead on or off. A failure affects only performance."""
         self.is_on = is_on
         for start, size in self._maps:

@@ -49,8 +49,8 @@ def save_file(source: Path, target: Path) -> None:
     """
     copy = target.with_name(DRAFT_NAME)
     try:
-        with _created(copy) as tables, _created(target.with_name(CHECKSUM_NAME)) as checksum:
-            checksum.write(msgspec.json.encode(_described(copy, _copy(source, tables))))
+        with _create(copy) as tables, _create(target.with_name(CHECKSUM_NAME)) as checksum:
+            checksum.write(msgspec.json.encode(_checksum_of(copy, _copy(source, tables))))
             checksum.flush()
             # This starts the writeback without waiting for it.
             OSFile(checksum.fileno()).drop_cache()
@@ -70,8 +70,8 @@ def load_file(source: Path, target: Path) -> None:
         lmdb.CorruptedError: the file does not match its saved checksum or has a bad sector.
         OSError: the disk failed, or the tmpfs is full.
     """
-    with _created(target) as tables:
-        found = _described(source, _copy(source, tables))
+    with _create(target) as tables:
+        found = _checksum_of(source, _copy(source, tables))
     with suppress(OSError, msgspec.DecodeError, UnicodeDecodeError):
         saved = msgspec.json.decode(source.with_name(CHECKSUM_NAME).read_bytes(), type=_Checksum)
         holds = saved.head_crc32c == found.head_crc32c or saved.modified_ns == found.modified_ns
@@ -106,13 +106,13 @@ def _read_chunk(file: BinaryIO, offset: int) -> bytes:
     raise damage(f"{file.name} cannot be read from offset {offset}: {os.strerror(errno.EIO)}")
 
 
-def _described(path: Path, crc: int) -> _Checksum:
+def _checksum_of(path: Path, crc: int) -> _Checksum:
     with path.open("rb") as file:
         head = file.read(2 * mmap.PAGESIZE)
     return _Checksum(crc, google_crc32c.value(head), path.stat().st_mtime_ns)
 
 
-def _created(path: Path) -> BinaryIO:
+def _create(path: Path) -> BinaryIO:
     return os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb")
 
 

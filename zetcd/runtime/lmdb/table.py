@@ -106,7 +106,7 @@ class LmdbReadTable:
         return len(list(islice(self._cursor.iternext_nodup(True, False), keys_max)))
 
     def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
-        self._read_ahead.note(len(keys))
+        self._read_ahead.record_read(len(keys))
         found = self._cursor.getmulti(keys)
         if len(found) != len(keys):
             raise damage("an index entry refers to a missing record")
@@ -118,7 +118,7 @@ class LmdbReadTable:
         if not cursor.set_range(start):
             return iter(())
         # In a table without duplicate keys, iternext_nodup is equivalent to iternext.
-        items = self._read_ahead.during(cursor.iternext_nodup(True, True))
+        items = self._read_ahead.track(cursor.iternext_nodup(True, True))
         return items if stop is None else _until(items, stop)
 
     def first_values(
@@ -209,7 +209,7 @@ class LmdbReadTable:
         key, value = first
         if not (cursor.set_range_dup(key, value or b"\0") or cursor.set_range(key + b"\0")):
             return []
-        self._read_ahead.note(pairs_max)
+        self._read_ahead.record_read(pairs_max)
         pairs = list(islice(cursor.iternext(True, True), pairs_max))
         return pairs if stop is None else pairs[: bisect_left(pairs, (stop, b""))]
 

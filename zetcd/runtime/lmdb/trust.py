@@ -6,7 +6,7 @@ crashed, if it comes from a copy of the disk, or if the disk was unmounted befor
 records whether the LMDB file can be trusted:
 
     "clean"                The file was synced and closed, and is always trusted.
-    a `witness` token      The file was left open. It is trusted in the same boot, directory and mount, provided
+    a `trust_token` token      The file was left open. It is trusted in the same boot, directory and mount, provided
                            that it can still be synced.
     "restore <index>"      The file is damaged, or lacks entries that the log no longer holds. It must be rebuilt
                            from a checkpoint at that index or above.
@@ -65,7 +65,7 @@ _STATFS_BYTES: Final = 256
 _TMPFS_MAGIC: Final = 0x01021994
 
 
-def witness(directory: Path) -> str:
+def trust_token(directory: Path) -> str:
     """Return a token that identifies this process's view of ``directory``.
 
     Processes that get the same token can see every page written to the store since it was opened.
@@ -138,7 +138,7 @@ def add_sentinel(directory: Path) -> None:
     """Add the sentinel file used to detect an overwritten directory. Call this after `open_directory`."""
     if not (directory / _SENTINEL).exists() and not is_distrusted(directory):
         (directory / _SENTINEL).touch(0o600)
-        _write(directory, witness(directory), _OS_FILES)
+        _write(directory, trust_token(directory), _OS_FILES)
 
 
 def open_directory(
@@ -151,7 +151,7 @@ def open_directory(
 
     Args:
         directory: The directory that contains the LMDB file.
-        here: The current `witness` token.
+        here: The current `trust_token` token.
         restore: A function that restores a checkpoint, if one exists, to the emptied directory. It is passed the
             minimum checkpoint index, or 0 if there is no minimum.
         files: The file system that contains the directory.
@@ -173,7 +173,7 @@ def open_directory(
     return trusted
 
 
-def demand_checkpoint(directory: Path, index: Index, files: FileSystem = _OS_FILES) -> None:
+def require_checkpoint(directory: Path, index: Index, files: FileSystem = _OS_FILES) -> None:
     """Durably record that the next startup must rebuild the store from a checkpoint at ``index`` or later."""
     _write(directory, f"{_RESTORE} {index}", files)
 
@@ -224,7 +224,7 @@ def marking_copy(source: Path, directory: Path) -> Iterator[None]:
 
     The copy of an untrusted store remains untrusted.
     """
-    is_clean = is_usable(source, witness(source)) and not is_distrusted(directory)
+    is_clean = is_usable(source, trust_token(source)) and not is_distrusted(directory)
     index = max(required_index(source), required_index(directory))
     text = _CLEAN if is_clean else f"{_RESTORE} {index}"
     with _replacing(directory, text, _OS_FILES, _DRAFT) as marker:
@@ -239,7 +239,7 @@ def mark_open(directory: Path) -> None:
     The marker is not synced, because the store file is not trusted after an operating system crash anyway.
     """
     (directory / _SENTINEL).touch(0o600)
-    (directory / _MARKER).write_text(witness(directory), encoding="ascii")
+    (directory / _MARKER).write_text(trust_token(directory), encoding="ascii")
 
 
 def _is_on_disk(directory: Path, files: FileSystem) -> bool:
@@ -326,10 +326,10 @@ def mount_of(path: Path) -> str:
 
 def is_tmpfs(path: Path) -> bool:
     """Return whether ``path`` exists on a tmpfs."""
-    answer = ctypes.create_string_buffer(_STATFS_BYTES)
-    if _LIBC.statfs(os.fsencode(path), answer):
+    response = ctypes.create_string_buffer(_STATFS_BYTES)
+    if _LIBC.statfs(os.fsencode(path), response):
         return False
-    return ctypes.c_long.from_buffer(answer).value == _TMPFS_MAGIC
+    return ctypes.c_long.from_buffer(response).value == _TMPFS_MAGIC
 
 
 def _file_system(path: Path) -> str:
@@ -349,10 +349,12 @@ def _file_system(path: Path) -> str:
 
 def _unique_mount(path: Path) -> str:
     """Return the unique mount id. This requires Linux 6.8 or later."""
-    answer = ctypes.create_string_buffer(_STATX_BYTES)
+    response = ctypes.create_string_buffer(_STATX_BYTES)
     name = os.fsencode(path)
-    if not hasattr(_LIBC, "statx") or _LIBC.statx(_AT_FDCWD, name, 0, _STATX_MNT_ID_UNIQUE, answer):
+    if not hasattr(_LIBC, "statx") or _LIBC.statx(
+        _AT_FDCWD, name, 0, _STATX_MNT_ID_UNIQUE, response
+    ):
         return ""
-    mask = int.from_bytes(answer.raw[_STATX_MASK], "little")
-    number = int.from_bytes(answer.raw[_STATX_MNT_ID], "little")
+    mask = int.from_bytes(response.raw[_STATX_MASK], "little")
+    number = int.from_bytes(response.raw[_STATX_MNT_ID], "little")
     return f"mount-{number}" if mask & _STATX_MNT_ID_UNIQUE else ""

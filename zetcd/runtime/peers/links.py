@@ -57,7 +57,7 @@ _URGENT_FRAMES_MAX: Final = 4_096
 #: window.
 _ENTRIES_FRAMES_MAX: Final = 1_024
 #: The maximum number of open connections to non-members. The least recently used connection is closed first.
-_STRANGERS_MAX: Final = 16
+_NON_MEMBERS_MAX: Final = 16
 _POLLOUT: Final = int(zmq.POLLOUT)
 #: The maximum number of distinct rejection reasons to retain for logging.
 _REJECTIONS_MAX: Final = 16
@@ -255,7 +255,7 @@ def peer_inbox(
     socket.setsockopt(zmq.RCVHWM, UNREAD_FRAMES_MAX)
     socket.setsockopt(zmq.MAXMSGSIZE, frame_bytes_max)
     socket.setsockopt(zmq.LINGER, 0)
-    routes.limit_waits(socket)
+    routes.set_timeouts(socket)
     return socket
 
 
@@ -286,7 +286,7 @@ def peer_lane(
     socket.setsockopt(zmq.HEARTBEAT_IVL, 1_000)
     socket.setsockopt(zmq.HEARTBEAT_TIMEOUT, int(seconds * 1000))
     socket.setsockopt(zmq.LINGER, 0)
-    routes.limit_waits(socket)
+    routes.set_timeouts(socket)
     # Connect to only one URL. A PUSH socket with multiple URLs would distribute frames among them, so they could arrive
     # out of order.
     routes.connect(socket, urls)
@@ -317,7 +317,7 @@ class ZmqPeerSender:
         self._peers: dict[NodeID, _Peer] = {}
         self._headers: dict[tuple[NodeID, int], bytes] = {}
         #: The connections opened by `send_once`, with their expiry times. They are keyed by URL and ordered by expiry.
-        self._strangers: dict[str, tuple[zmq.Socket[bytes], float]] = {}
+        self._non_members: dict[str, tuple[zmq.Socket[bytes], float]] = {}
 
     def set_peers(self, peers: dict[NodeID, tuple[str, ...]]) -> None:
         for node_id in self._peers.keys() - {each for each, urls in peers.items() if urls}:
@@ -364,33 +364,33 @@ class ZmqPeerSender:
         for url in self._routes.usable(urls):
             # The send fails if the URL is invalid, or if earlier frames are still queued.
             with contextlib.suppress(ValueError, zmq.ZMQError):
-                self._lane_to_stranger(url).send(frame, zmq.NOBLOCK)
-        self._close_strangers(time.monotonic())
+                self._lane_to_non_member(url).send(frame, zmq.NOBLOCK)
+        self._close_non_members(time.monotonic())
 
-    def _lane_to_stranger(self, url: str) -> zmq.Socket[bytes]:
+    def _lane_to_non_member(self, url: str) -> zmq.Socket[bytes]:
         """Return a connection to a non-member.
 
         The connection remains open as long as it is being used, so that a slow handshake has time to complete.
         """
         parse_url(url, PEER_SCHEMES)
-        if url in self._strangers:
-            lane = self._strangers.pop(url)[0]
+        if url in self._non_members:
+            lane = self._non_members.pop(url)[0]
         else:
             lane = peer_lane(self._context, (url,), 2, is_immediate=False, routes=self._routes)
-        self._strangers[url] = (lane, time.monotonic() + self._routes.times.stall)
+        self._non_members[url] = (lane, time.monotonic() + self._routes.times.stall)
         return lane
 
-    def _close_strangers(self, now: float) -> None:
-        for url, (lane, until) in list(self._strangers.items()):
-            if now >= until or len(self._strangers) > _STRANGERS_MAX:
-                del self._strangers[url]
+    def _close_non_members(self, now: float) -> None:
+        for url, (lane, until) in list(self._non_members.items()):
+            if now >= until or len(self._non_members) > _NON_MEMBERS_MAX:
+                del self._non_members[url]
                 lane.close(0)
 
     def close(self) -> None:
         """Close all sockets, waiting briefly for pending frames such as a leadership transfer to be sent."""
         for peer in self._peers.values():
             peer.close(200)
-        self._close_strangers(float("inf"))
+        self._close_non_members(float("inf"))
 
 
 class ZmqPeerLinks(ZmqPeerSender):
@@ -434,12 +434,12 @@ class ZmqPeerLinks(ZmqPeerSender):
 
     def receive(self, limit: int) -> list[PeerFrame]:
         """Return up to ``limit`` frames without blocking."""
-        if self._strangers:
-            self._close_strangers(time.monotonic())
+        if self._non_members:
+            self._close_non_members(time.monotonic())
         frames: list[PeerFrame] = []
         messages = self.inlet.take(limit)
         if len(messages) == limit or self._gate.frames:
-            self._gate.note_read(len(messages), limit)
+            self._gate.record_read(len(messages), limit)
         for parts in messages:
             frame = self._check(parts)
             if frame is not None:

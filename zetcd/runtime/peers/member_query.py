@@ -17,11 +17,17 @@ import zmq
 
 from zetcd.common.name_lookup import NameLookups
 from zetcd.common.scalars import NodeID
-from zetcd.core.membership import AddressBook, Found, Joining, identify, names_in
+from zetcd.core.membership import AddressBook, JoinConfig, JoinIdentity, identify, names_in
 from zetcd.errors import CannotJoin
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
-from zetcd.messages.node import MembersAnswer, MembersQuery, PeerControl, PeerIntroduction, PeerJoin
+from zetcd.messages.node import (
+    MembersQuery,
+    MembersResponse,
+    PeerControl,
+    PeerIntroduction,
+    PeerJoin,
+)
 from zetcd.runtime.peers.links import (
     KIND_CONTROL,
     KIND_JOIN,
@@ -43,7 +49,7 @@ _FOUNDER_INTERVAL_SECONDS: Final = 0.05
 _CONNECTED_FACTOR: Final = 9
 #: The timeout for resolving host names when comparing URLs. etcd uses the same value.
 _LOOKUP_SECONDS: Final = 30.0
-_ASK_INTERVAL_SECONDS: Final = 0.3
+_QUERY_INTERVAL_SECONDS: Final = 0.3
 _FRAME_BYTES_MAX: Final = 1 << 20
 #: etcd's error text for an unreachable cluster.
 _UNREACHABLE: Final = (
@@ -52,13 +58,13 @@ _UNREACHABLE: Final = (
 )
 
 
-def ask_who_i_am(
-    joining: Joining,
+def query_identity(
+    joining: JoinConfig,
     listen_urls: Sequence[str],
     *,
     patience_seconds: float = 0.0,
     routes: PeerRoutes = DIRECT,
-) -> Found:
+) -> JoinIdentity:
     """Query a running cluster to determine the identity of this joining node.
 
     Args:
@@ -71,18 +77,18 @@ def ask_who_i_am(
         CannotJoin: no member responded, or the responses do not match the configuration.
         PortInUse: another process is already listening on one of the URLs.
     """
-    with _listening(joining, listen_urls, routes) as questions:
-        return questions.ask(patience_seconds or routes.times.exchange)
+    with _listening(joining, listen_urls, routes) as queries:
+        return queries.query(patience_seconds or routes.times.exchange)
 
 
 def find_cluster(
-    joining: Joining,
+    joining: JoinConfig,
     listen_urls: Sequence[str],
-    is_own: Callable[[MembersAnswer], bool],
+    is_own: Callable[[MembersResponse], bool],
     *,
     seconds: float,
     routes: PeerRoutes = DIRECT,
-) -> Found | None:
+) -> JoinIdentity | None:
     """Check whether this node's cluster is already running, and if so, return the node's identity.
 
     This function is used by initial members that start without a log. It returns None if no member responds.
@@ -97,44 +103,46 @@ def find_cluster(
     Raises:
         PortInUse: another process is already listening on one of the URLs.
     """
-    with _listening(joining, listen_urls, routes) as questions:
-        return questions.poll(is_own, seconds)
+    with _listening(joining, listen_urls, routes) as queries:
+        return queries.poll(is_own, seconds)
 
 
 @contextmanager
-def _listening(joining: Joining, urls: Sequence[str], routes: PeerRoutes) -> Iterator[_Questions]:
+def _listening(
+    joining: JoinConfig, urls: Sequence[str], routes: PeerRoutes
+) -> Iterator[_MemberQueries]:
     context = zmq.Context(io_threads=1)
-    questions = _Questions(context, joining, routes)
+    queries = _MemberQueries(context, joining, routes)
     try:
-        questions.listen(urls)
-        yield questions
+        queries.listen(urls)
+        yield queries
     finally:
-        questions.close()
+        queries.close()
         context.term()
 
 
-class _Questions:
+class _MemberQueries:
     """Sends member list queries for a joining node and collects the responses."""
 
     def __init__(
-        self, context: zmq.Context[zmq.Socket[bytes]], joining: Joining, routes: PeerRoutes
+        self, context: zmq.Context[zmq.Socket[bytes]], joining: JoinConfig, routes: PeerRoutes
     ) -> None:
         self._joining = joining
         self._routes = routes
         self._inbox = peer_inbox(context, _FRAME_BYTES_MAX, routes)
         self._links = ZmqPeerSender(context, cluster_id=0, node_id=0, routes=routes)
         #: The URLs to query. They are keyed by a locally assigned number because the member ids are not known yet.
-        self._asked = {number: (url,) for number, url in enumerate(joining.asked_urls, 1)}
+        self._query_urls = {number: (url,) for number, url in enumerate(joining.query_urls, 1)}
         self._names = NameLookups()
         #: The lookup error for each host name that could not be resolved.
         self._name_errors: dict[str, str] = {}
         self._addresses = AddressBook()
-        self._addresses.keep(joining.asked_urls)
-        self._answers: dict[NodeID, MembersAnswer] = {}
+        self._addresses.track_members(joining.query_urls)
+        self._responses: dict[NodeID, MembersResponse] = {}
         #: The members of an existing cluster that already have this node in their member list.
         self._introduced: set[NodeID] = set()
         #: The peer URLs of other nodes that are also querying for the member list.
-        self._askers: set[tuple[str, ...]] = set()
+        self._requesters: set[tuple[str, ...]] = set()
 
     def listen(self, urls: Sequence[str]) -> None:
         """Start listening for responses."""
@@ -146,35 +154,37 @@ class _Questions:
         self._links.close()
         self._names.close()
 
-    def ask(self, patience_seconds: float) -> Found:
+    def query(self, timeout_seconds: float) -> JoinIdentity:
         """Repeat the query until this node's identity can be determined from the responses."""
         started = answered = time.monotonic()
         while True:
-            if not self._answers:
+            if not self._responses:
                 answered = time.monotonic()
-            self._ask_all(_ASK_INTERVAL_SECONDS)
+            self._query_all(_QUERY_INTERVAL_SECONDS)
             elapsed = time.monotonic() - started
             found = self._decide(time.monotonic() - answered)
             if found is not None:
                 return found
-            seconds = patience_seconds * (_CONNECTED_FACTOR if self._may_await_names() else 1)
-            if not self._answers and elapsed >= seconds:
-                raise CannotJoin(f"{_UNREACHABLE}: {self._silence(seconds)}")
+            seconds = timeout_seconds * (_CONNECTED_FACTOR if self._may_await_names() else 1)
+            if not self._responses and elapsed >= seconds:
+                raise CannotJoin(f"{_UNREACHABLE}: {self._timeout_message(seconds)}")
 
     def _connected_urls(self) -> list[str]:
-        return [urls[0] for number, urls in self._asked.items() if self._links.is_connected(number)]
+        return [
+            urls[0] for number, urls in self._query_urls.items() if self._links.is_connected(number)
+        ]
 
     def _may_await_names(self) -> bool:
         """Return whether a connected member may need to resolve this node's host name before it can respond."""
         return bool(self._connected_urls() and names_in(self._joining.peer_urls))
 
-    def _silence(self, seconds: float) -> str:
+    def _timeout_message(self, seconds: float) -> str:
         """Return a message listing the members that did not respond and the possible causes."""
-        if not self._asked:
+        if not self._query_urls:
             setting = "join" if self._joining.initial_cluster is None else "initial-cluster"
             return f"{setting} does not list any other members"
-        asked = ", ".join(urls[0] for urls in self._asked.values())
-        parts = [f"no response from {asked} within {seconds:g} s"]
+        requested = ", ".join(urls[0] for urls in self._query_urls.values())
+        parts = [f"no response from {requested} within {seconds:g} s"]
         parts += (f"{name}: {error}" for name, error in self._name_errors.items())
         if self._joining.former_id:
             parts.append(
@@ -188,57 +198,62 @@ class _Questions:
             )
         return "; ".join(parts)
 
-    def poll(self, is_own: Callable[[MembersAnswer], bool], seconds: float) -> Found | None:
+    def poll(
+        self, is_own: Callable[[MembersResponse], bool], seconds: float
+    ) -> JoinIdentity | None:
         """Query the cluster for ``seconds``, extending the wait if a reachable member has not responded yet."""
         until = time.monotonic() + seconds
         while True:
-            self._ask_all(_FOUNDER_INTERVAL_SECONDS)
-            answers = [each for each in self._answers.values() if is_own(each)]
-            if answers:
+            self._query_all(_FOUNDER_INTERVAL_SECONDS)
+            responses = [each for each in self._responses.values() if is_own(each)]
+            if responses:
                 try:
-                    return identify(answers, self._joining, self._names.known)
+                    return identify(responses, self._joining, self._names.known)
                 except CannotJoin:
                     self._look_up_names()
-            if time.monotonic() >= until + self._overtime(has_answers=bool(answers)):
+            if time.monotonic() >= until + self._extra_wait_seconds(has_answers=bool(responses)):
                 return None
 
-    def _overtime(self, *, has_answers: bool) -> float:
+    def _extra_wait_seconds(self, *, has_answers: bool) -> float:
         """Return the extra time that a bootstrapping member waits when the cluster seems to be running already."""
-        if self._introduced - self._answers.keys():
+        if self._introduced - self._responses.keys():
             return self._routes.times.exchange
-        return self._routes.times.contact if has_answers or self._is_unanswered() else 0.0
+        return self._routes.times.contact if has_answers or self._is_response_pending() else 0.0
 
-    def _is_unanswered(self) -> bool:
+    def _is_response_pending(self) -> bool:
         """Return whether any connected node has sent neither a response nor a query of its own."""
         cluster = self._joining.initial_cluster or {}
         owners = {url: name for name, urls in cluster.items() for url in urls}
         connected = {owners.get(url, url) for url in self._connected_urls()}
-        return len(connected) > len(self._answers) + len(self._askers)
+        return len(connected) > len(self._responses) + len(self._requesters)
 
-    def _ask_all(self, seconds: float) -> None:
-        self._follow_names(time.monotonic())
+    def _query_all(self, seconds: float) -> None:
+        self._connect_resolved(time.monotonic())
         query = encode(MembersQuery(self._joining.peer_urls))
-        for number in self._asked:
+        for number in self._query_urls:
             self._links.send(number, query, kind=KIND_JOIN)
-        self._take_answers(seconds)
+        self._receive_responses(seconds)
 
-    def _follow_names(self, now: float) -> None:
+    def _connect_resolved(self, now: float) -> None:
         """Connect to the addresses that the host names currently resolve to."""
-        for answer in self._names.answers():
-            self._name_errors.pop(answer.name, None)
-            if answer.error:
-                self._name_errors[answer.name] = answer.error
-            self._addresses.answer(answer.name, answer.addresses)
-        for number, urls in self._asked.items():
+        for response in self._names.results():
+            self._name_errors.pop(response.name, None)
+            if response.error:
+                self._name_errors[response.name] = response.error
+            self._addresses.record_lookup(response.name, response.addresses)
+        for number, urls in self._query_urls.items():
             is_connected = self._links.is_connected(number)
             self._addresses.observe(urls, now, is_connected=is_connected)
         for name in self._addresses.due(now):
             self._names.start(name)
         self._links.set_peers(
-            {number: self._addresses.numeric(urls) for number, urls in self._asked.items()}
+            {
+                number: self._addresses.resolved_urls(urls)
+                for number, urls in self._query_urls.items()
+            }
         )
 
-    def _take_answers(self, seconds: float) -> None:
+    def _receive_responses(self, seconds: float) -> None:
         until = time.monotonic() + seconds
         while (left := until - time.monotonic()) > 0 and self._inbox.poll(int(left * 1000) + 1):
             frame = unpack_frame(self._inbox.recv_multipart())
@@ -246,30 +261,30 @@ class _Questions:
             # the leader will resend them.
             with suppress(*DECODE_ERRORS):
                 if frame is not None and frame.kind == KIND_JOIN:
-                    self._take(_DECODER.decode(frame.body))
+                    self._handle_message(_DECODER.decode(frame.body))
                 elif frame is not None and frame.kind == KIND_CONTROL:
-                    self._take(_CONTROL_DECODER.decode(frame.body))
+                    self._handle_message(_CONTROL_DECODER.decode(frame.body))
 
-    def _take(self, message: Message) -> None:
-        if isinstance(message, MembersAnswer):
+    def _handle_message(self, message: Message) -> None:
+        if isinstance(message, MembersResponse):
             if all(each.id != self._joining.former_id for each in message.members):
-                self._answers[message.sender] = message
-        elif isinstance(message, MembersQuery) and len(self._askers) < _INTRODUCED_MAX:
-            self._askers.add(message.peer_urls)
+                self._responses[message.sender] = message
+        elif isinstance(message, MembersQuery) and len(self._requesters) < _INTRODUCED_MAX:
+            self._requesters.add(message.peer_urls)
         elif isinstance(message, PeerIntroduction) and message.peer_urls:
             has_begun = message.greeting is None or message.greeting.has_begun
             if has_begun and len(self._introduced) < _INTRODUCED_MAX:
                 self._introduced.add(message.sender)
-                self._ask_too((*message.peer_urls, *message.logged_urls))
+                self._add_query_target((*message.peer_urls, *message.logged_urls))
 
-    def _ask_too(self, urls: Sequence[str]) -> None:
+    def _add_query_target(self, urls: Sequence[str]) -> None:
         for url in urls:
-            is_new = (url,) not in self._asked.values()
-            if is_new and len(self._asked) < len(self._joining.asked_urls) + _INTRODUCED_MAX:
-                self._asked[len(self._asked) + 1] = (url,)
-        self._addresses.keep(each[0] for each in self._asked.values())
+            is_new = (url,) not in self._query_urls.values()
+            if is_new and len(self._query_urls) < len(self._joining.query_urls) + _INTRODUCED_MAX:
+                self._query_urls[len(self._query_urls) + 1] = (url,)
+        self._addresses.track_members(each[0] for each in self._query_urls.values())
 
-    def _decide(self, elapsed: float) -> Found | None:
+    def _decide(self, elapsed: float) -> JoinIdentity | None:
         """Return this node's identity, or None to keep waiting.
 
         ``elapsed`` is the time since the first response arrived.
@@ -282,13 +297,15 @@ class _Questions:
         """
         cluster = self._joining.initial_cluster
         others_count = (
-            len(self._asked) if cluster is None else max(len(cluster) - 1, len(self._introduced))
+            len(self._query_urls)
+            if cluster is None
+            else max(len(cluster) - 1, len(self._introduced))
         )
-        is_complete = len(self._answers) >= others_count
-        if not self._answers or not (is_complete or elapsed >= self._routes.times.unit):
+        is_complete = len(self._responses) >= others_count
+        if not self._responses or not (is_complete or elapsed >= self._routes.times.unit):
             return None
         try:
-            return identify(tuple(self._answers.values()), self._joining, self._names.known)
+            return identify(tuple(self._responses.values()), self._joining, self._names.known)
         except CannotJoin:
             # The URLs may still be equivalent, if one uses a host name where the other uses an IP address.
             unknown = self._look_up_names()
@@ -304,7 +321,7 @@ class _Questions:
         return unknown
 
     def _names_to_compare(self) -> tuple[str, ...]:
-        answered = [each for answer in self._answers.values() for each in answer.members]
+        answered = [each for response in self._responses.values() for each in response.members]
         configured = (self._joining.initial_cluster or {}).values()
         urls = [*self._joining.peer_urls, *(url for each in answered for url in each.peer_urls)]
         return names_in([*urls, *(url for each in configured for url in each)])

@@ -10,13 +10,13 @@ import asyncio
 import socket
 from typing import Final
 
-from zetcd.common.name_lookup import NameAnswer, NameLookups, Resolve, is_address, look_up
+from zetcd.common.name_lookup import LookupResult, NameLookups, Resolve, is_address, look_up
 from zetcd.runtime.tls.contexts import PeerCertificate, alternative_names, is_for_host
 
 #: The timeout for a DNS lookup.
 _LOOKUP_SECONDS: Final = 2.0
 #: How long to wait for a lookup before falling back to the cached result, if there is one.
-_PATIENCE_SECONDS: Final = 0.5
+_FALLBACK_SECONDS: Final = 0.5
 
 
 class NameCache:
@@ -33,7 +33,7 @@ class NameCache:
     def __init__(self, resolve: Resolve = look_up) -> None:
         """Start with an empty cache. The event loop is not used until the first lookup."""
         self._lookups = NameLookups(resolve)
-        self._waiting: dict[str, list[asyncio.Future[NameAnswer]]] = {}
+        self._waiting: dict[str, list[asyncio.Future[LookupResult]]] = {}
         self._is_listening = False
 
     async def find(self, name: str) -> tuple[str, ...]:
@@ -44,45 +44,45 @@ class NameCache:
         """
         if is_address(name):
             return (name,)
-        return await self.ask(name)
+        return await self.lookup(name)
 
-    def known(self, name: str) -> tuple[str, ...]:
+    def cached(self, name: str) -> tuple[str, ...]:
         """Return the cached result for a name without performing a lookup."""
         return self._lookups.known.get(name, ())
 
-    async def ask(self, question: str) -> tuple[str, ...]:
+    async def lookup(self, query: str) -> tuple[str, ...]:
         """Run a forward or reverse lookup with the configured resolver. Raise the same errors as `find`."""
         loop = asyncio.get_running_loop()
         if not self._is_listening:
             self._is_listening = True
-            loop.add_reader(self._lookups.fileno(), self._take_answers)
-        future: asyncio.Future[NameAnswer] = loop.create_future()
-        self._waiting.setdefault(question, []).append(future)
-        self._lookups.start(question)
-        known = self.known(question)
+            loop.add_reader(self._lookups.fileno(), self._receive_results)
+        future: asyncio.Future[LookupResult] = loop.create_future()
+        self._waiting.setdefault(query, []).append(future)
+        self._lookups.start(query)
+        known = self.cached(query)
         try:
-            async with asyncio.timeout(_PATIENCE_SECONDS if known else None):
-                answer = await future
+            async with asyncio.timeout(_FALLBACK_SECONDS if known else None):
+                response = await future
         except TimeoutError:
             return known
         finally:
-            self._forget(question, future)
-        if not answer.addresses and not known:
-            raise OSError(f"lookup {question}: {answer.error}")
-        return answer.addresses or known
+            self._forget(query, future)
+        if not response.addresses and not known:
+            raise OSError(f"lookup {query}: {response.error}")
+        return response.addresses or known
 
-    def _forget(self, question: str, future: asyncio.Future[NameAnswer]) -> None:
-        waiting = self._waiting.get(question, [])
+    def _forget(self, query: str, future: asyncio.Future[LookupResult]) -> None:
+        waiting = self._waiting.get(query, [])
         if future in waiting:
             waiting.remove(future)
         if not waiting:
-            self._waiting.pop(question, None)
+            self._waiting.pop(query, None)
 
-    def _take_answers(self) -> None:
-        for answer in self._lookups.answers():
-            for future in self._waiting.pop(answer.name, ()):
+    def _receive_results(self) -> None:
+        for response in self._lookups.results():
+            for future in self._waiting.pop(response.name, ()):
                 if not future.done():
-                    future.set_result(answer)
+                    future.set_result(response)
 
     def close(self) -> None:
         """Stop waiting for lookup results."""
@@ -119,23 +119,23 @@ class PeerNames:
             return f"x509: certificate is valid for {', '.join(addresses)}, not {address}"
         try:
             async with asyncio.timeout(_LOOKUP_SECONDS):
-                if await self._is_any(certificate, names, address):
+                if await self._matches_any(certificate, names, address):
                     return ""
         except TimeoutError:
             pass
         quoted = " ".join(f'"{name}"' for name in names)
         return f'tls: "{address}" does not match any of DNSNames [{quoted}]'
 
-    async def _is_any(
+    async def _matches_any(
         self, certificate: PeerCertificate, names: tuple[str, ...], address: str
     ) -> bool:
         """Return whether any of the names matches the address. Forward and reverse lookups run concurrently."""
-        questions = [self._has_name(certificate, address)]
-        questions += [self._leads_to(name, address) for name in names]
-        tasks = [asyncio.ensure_future(each) for each in questions]
+        queries = [self._has_name(certificate, address)]
+        queries += [self._resolves_to(name, address) for name in names]
+        tasks = [asyncio.ensure_future(each) for each in queries]
         try:
-            for answer in asyncio.as_completed(tasks):
-                if await answer:
+            for response in asyncio.as_completed(tasks):
+                if await response:
                     return True
         finally:
             for task in tasks:
@@ -144,12 +144,12 @@ class PeerNames:
 
     async def _has_name(self, certificate: PeerCertificate, address: str) -> bool:
         try:
-            found = await self._addresses.ask(address)
+            found = await self._addresses.lookup(address)
         except OSError:
             return False
         return any(is_for_host(certificate, name) for name in found)
 
-    async def _leads_to(self, name: str, address: str) -> bool:
+    async def _resolves_to(self, name: str, address: str) -> bool:
         try:
             return address in await self._names.find(name)
         except OSError:

@@ -20,7 +20,7 @@ _CLOSED_SECONDS_MAX: Final = 0.2
 _DESTINATIONS_MAX: Final = 256
 
 
-class PeerPace:
+class ReconnectBackoff:
     """Tracks the reconnect back-off for each destination."""
 
     def __init__(self) -> None:
@@ -31,12 +31,14 @@ class PeerPace:
         """Wait until the back-off for the destination has elapsed."""
         not_before, _ = self._pauses.get(destination, (0.0, 0.0))
         loop = asyncio.get_running_loop()
-        # Sleep again if the timer fires early. Otherwise, `lost` would assume that another connection had set the
-        # current back-off.
+        # Sleep again if the timer fires early. Otherwise, `record_disconnect` would assume that another connection had
+        # set the current back-off.
         while (seconds := not_before - loop.time()) > 0:  # noqa: ASYNC110 - no event, but a time
             await asyncio.sleep(min(seconds, _PAUSE_SECONDS_MAX))
 
-    def lost(self, destination: Destination, *, is_refusal: bool, is_closed: bool = False) -> None:
+    def record_disconnect(
+        self, destination: Destination, *, is_refusal: bool, is_closed: bool = False
+    ) -> None:
         """Update the back-off after a connection closes or fails.
 
         ``is_refusal`` means that the connection could not be established or was rejected by the peer.

@@ -13,7 +13,7 @@ from typing import Final, cast
 #: When one connection's write buffer reaches this size, reading from the other connection is paused.
 _WRITE_BUFFER_BYTES: Final = 256 * 1024
 #: How long to keep flushing buffered data after the other end has closed.
-_FAREWELL_SECONDS: Final = 5.0
+_LINGER_SECONDS: Final = 5.0
 
 
 class PipedEnd(asyncio.Protocol):
@@ -149,8 +149,8 @@ class PipedEnd(asyncio.Protocol):
             return
         self.is_finishing = True
         self.transport.close()
-        asyncio.get_running_loop().call_later(_FAREWELL_SECONDS, self._give_up)
+        asyncio.get_running_loop().call_later(_LINGER_SECONDS, self._abort)
 
-    def _give_up(self) -> None:
+    def _abort(self) -> None:
         if not self._is_lost:
             self.transport.abort()

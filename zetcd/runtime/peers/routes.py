@@ -33,7 +33,7 @@ from zetcd.config.urls import PEER_SCHEMES, is_secure, parse_url, peer_endpoint
 from zetcd.errors import PortInUse
 from zetcd.runtime.keep_alive import IDLE_SECONDS, PROBES
 from zetcd.runtime.listening import listening_endpoint
-from zetcd.runtime.peers.times import PeerTimes
+from zetcd.runtime.peers.times import PeerTimeouts
 from zetcd.runtime.sockets.binding import bind
 
 #: The maximum length of a host name in a SOCKS5 request.
@@ -41,7 +41,7 @@ _NAME_BYTES_MAX: Final = 255
 #: The maximum number of URLs to use per member. The limit is necessary because URL lists can come from untrusted
 #: senders.
 _URLS_MAX: Final = 8
-_DEFAULT_TIMES: Final = PeerTimes()
+_DEFAULT_TIMES: Final = PeerTimeouts()
 
 
 class Channel(Enum):
@@ -81,14 +81,14 @@ class PeerRoutes:
 
     tunnel: PeerTunnel | None = None
     runtime_dir: str = ""
-    times: PeerTimes = _DEFAULT_TIMES
+    times: PeerTimeouts = _DEFAULT_TIMES
 
     @classmethod
     def of(cls, config: Config) -> PeerRoutes:
         """Build the routes from a node's configuration."""
-        return cls(config.peer_tunnel, config.pipe_dir(), PeerTimes.of(config))
+        return cls(config.peer_tunnel, config.pipe_dir(), PeerTimeouts.of(config))
 
-    def limit_waits(self, socket: zmq.Socket[bytes]) -> None:
+    def set_timeouts(self, socket: zmq.Socket[bytes]) -> None:
         """Configure a socket to drop stalled connections while tolerating slow ones."""
         stall_ms = int(self.times.stall * 1000)
         socket.setsockopt(zmq.CONNECT_TIMEOUT, int(self.times.dial * 1000))

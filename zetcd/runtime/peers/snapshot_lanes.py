@@ -24,27 +24,27 @@ from zetcd.messages.snapshot import SnapshotChunk, SnapshotFrame, SnapshotRefuse
 from zetcd.runtime.peers.links import KIND_SNAPSHOT, pack_frame, peer_lane
 from zetcd.runtime.peers.routes import DIRECT, PeerRoutes
 from zetcd.runtime.peers.snapshot_socket import (
-    Asked,
-    SnapshotAnswer,
+    IncomingRequest,
     SnapshotFetcher,
     SnapshotListener,
+    SnapshotReply,
 )
 
 _Body = SnapshotRequest | SnapshotChunk | SnapshotRefused
 _DECODER: Final = UnionDecoder(_Body)
-_TRY: Final = struct.Struct(">I")
+_ATTEMPT: Final = struct.Struct(">I")
 #: A receiver id consists of a member id and an attempt number. It cannot be confused with the routing ids that ZeroMQ
 #: generates, which are shorter.
 _RECEIVER: Final = struct.Struct(">QI")
 #: The maximum number of queued frames per connection. If frames are dropped, the receiver requests them again.
 _FRAMES_MAX: Final = 64
 #: At most this many frames from the raft actor can be queued for the next event loop iteration.
-_ARRIVED_MAX: Final = 256
+_QUEUED_MAX: Final = 256
 #: The scheme for URLs that contain a member id instead of an address.
 _MEMBER_SCHEME: Final = "member://"
 
 
-def names_member(url: str) -> bool:
+def is_member_url(url: str) -> bool:
     """Return whether a URL refers to a member's peer port by member id, rather than by address."""
     return url.startswith(_MEMBER_SCHEME)
 
@@ -68,10 +68,10 @@ class SnapshotLanes:
         self._urls: dict[NodeID, tuple[str, ...]] = {}
         self._lanes: dict[NodeID, zmq.Socket[bytes]] = {}
         #: The attempt number of each member's latest request.
-        self._tries: dict[NodeID, int] = {}
+        self._attempts: dict[NodeID, int] = {}
         #: Incoming frames, queued separately for the listener (requests) and the fetcher (responses).
-        self.asked: deque[Asked] = deque(maxlen=_ARRIVED_MAX)
-        self.answers: deque[tuple[int, SnapshotAnswer]] = deque(maxlen=_ARRIVED_MAX)
+        self.requests: deque[IncomingRequest] = deque(maxlen=_QUEUED_MAX)
+        self.responses: deque[tuple[int, SnapshotReply]] = deque(maxlen=_QUEUED_MAX)
 
     def set_members(self, table: MemberTable) -> None:
         """Update the member addresses, and close any connections to addresses that are no longer current."""
@@ -80,28 +80,28 @@ class SnapshotLanes:
             self.disconnect(member)
         self._urls = urls
 
-    def arrived(self, frame: SnapshotFrame) -> None:
+    def enqueue(self, frame: SnapshotFrame) -> None:
         """Queue a frame received on the peer port. Malformed frames are dropped and requested again later."""
-        if len(frame.body) < _TRY.size:
+        if len(frame.body) < _ATTEMPT.size:
             return
-        (number,) = _TRY.unpack_from(frame.body)
+        (number,) = _ATTEMPT.unpack_from(frame.body)
         try:
-            message = _DECODER.decode(memoryview(frame.body)[_TRY.size :])
+            message = _DECODER.decode(memoryview(frame.body)[_ATTEMPT.size :])
         except DECODE_ERRORS:
             return
         if isinstance(message, SnapshotRequest):
-            self._note_try(frame.sender, number)
-            self.asked.append(Asked(_RECEIVER.pack(frame.sender, number), message))
+            self._record_attempt(frame.sender, number)
+            self.requests.append(IncomingRequest(_RECEIVER.pack(frame.sender, number), message))
         elif isinstance(message, SnapshotChunk | SnapshotRefused):
-            self.answers.append((number, message))
+            self.responses.append((number, message))
 
-    def _note_try(self, member: NodeID, number: int) -> None:
+    def _record_attempt(self, member: NodeID, number: int) -> None:
         """Reset the connection to a member when it starts a new transfer attempt.
 
         The old connection may be dead or clogged with chunks that are no longer needed.
         """
-        if member in self._urls and self._tries.get(member) != number:
-            self._tries[member] = number
+        if member in self._urls and self._attempts.get(member) != number:
+            self._attempts[member] = number
             self.disconnect(member)
 
     def send(self, to: NodeID, number: int, message: _Body) -> bool:
@@ -119,7 +119,7 @@ class SnapshotLanes:
                 is_bulk=True,
                 routes=self._routes,
             )
-        body = _TRY.pack(number) + encode(message)
+        body = _ATTEMPT.pack(number) + encode(message)
         try:
             lane.send(
                 pack_frame(KIND_SNAPSHOT, self._cluster_id, self.node_id, to, body), zmq.NOBLOCK
@@ -162,16 +162,16 @@ class LaneListener:
             return self._others.urls
         return (*self._others.urls, f"{_MEMBER_SCHEME}{self._lanes.node_id:x}")
 
-    def receive(self, limit: int) -> list[Asked]:
-        asked = self._lanes.asked
-        found = [asked.popleft() for _ in range(min(limit, len(asked)))]
+    def receive(self, limit: int) -> list[IncomingRequest]:
+        requested = self._lanes.requests
+        found = [requested.popleft() for _ in range(min(limit, len(requested)))]
         return found + self._others.receive(limit - len(found))
 
-    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
+    def send(self, receiver: bytes, response: SnapshotReply) -> bool:
         if len(receiver) != _RECEIVER.size:
-            return self._others.send(receiver, answer)
+            return self._others.send(receiver, response)
         member, number = _RECEIVER.unpack(receiver)
-        return self._lanes.send(member, number, answer)
+        return self._lanes.send(member, number, response)
 
     def close(self) -> None:
         self._others.close()
@@ -190,7 +190,7 @@ class LaneFetcher:
 
     def connect(self, url: str) -> None:
         self.close()
-        if names_member(url):
+        if is_member_url(url):
             self._member = int(url.removeprefix(_MEMBER_SCHEME), 16)
         else:
             self._others.connect(url)
@@ -200,10 +200,10 @@ class LaneFetcher:
             return self._others.send(request)
         return self._lanes.send(self._member, self._number, request)
 
-    def receive(self, limit: int) -> list[SnapshotAnswer]:
-        answers = self._lanes.answers
-        taken = [answers.popleft() for _ in range(min(limit, len(answers)))]
-        found = [answer for number, answer in taken if self._member and number == self._number]
+    def receive(self, limit: int) -> list[SnapshotReply]:
+        responses = self._lanes.responses
+        taken = [responses.popleft() for _ in range(min(limit, len(responses)))]
+        found = [response for number, response in taken if self._member and number == self._number]
         return found + self._others.receive(limit)
 
     def close(self) -> None:

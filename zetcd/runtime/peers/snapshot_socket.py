@@ -25,13 +25,13 @@ _CHUNK_OVERHEAD_BYTES: Final = 1024
 _FRAMES_MAX: Final = 256
 
 
-SnapshotAnswer = SnapshotChunk | SnapshotRefused
+SnapshotReply = SnapshotChunk | SnapshotRefused
 
 _decode_request: Final = decoder_of(SnapshotRequest).decode
-_ANSWERS: Final = UnionDecoder(SnapshotAnswer)
+_REPLY_DECODER: Final = UnionDecoder(SnapshotReply)
 
 
-class Asked(NamedTuple):
+class IncomingRequest(NamedTuple):
     """A snapshot request, together with the id of the requester."""
 
     #: The routing id of the requester's connection.
@@ -47,11 +47,11 @@ class SnapshotListener(Protocol):
         """The URLs that the socket is listening on, including any ports assigned by the operating system."""
         ...
 
-    def receive(self, limit: int) -> list[Asked]:
+    def receive(self, limit: int) -> list[IncomingRequest]:
         """Return up to ``limit`` requests without blocking."""
         ...
 
-    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
+    def send(self, receiver: bytes, response: SnapshotReply) -> bool:
         """Send a response without blocking. Return False if the receiver has disconnected or is not reading."""
         ...
 
@@ -71,7 +71,7 @@ class SnapshotFetcher(Protocol):
         """Send a request without blocking. Return False if the queue is full or there is no connection."""
         ...
 
-    def receive(self, limit: int) -> list[SnapshotAnswer]:
+    def receive(self, limit: int) -> list[SnapshotReply]:
         """Return up to ``limit`` responses without blocking."""
         ...
 
@@ -98,7 +98,7 @@ class ZmqSnapshotListener:
         self._socket = context.socket(zmq.ROUTER)
         self._socket.setsockopt(zmq.ROUTER_MANDATORY, 1)
         self._socket.setsockopt(zmq.MAXMSGSIZE, _REQUEST_BYTES_MAX)
-        routes.limit_waits(self._socket)
+        routes.set_timeouts(self._socket)
         self._socket.set_hwm(_FRAMES_MAX)
         self._socket.setsockopt(zmq.LINGER, 0)
         self._urls: list[str] = []
@@ -121,8 +121,8 @@ class ZmqSnapshotListener:
     def urls(self) -> tuple[str, ...]:
         return tuple(self._urls)
 
-    def receive(self, limit: int) -> list[Asked]:
-        asked: list[Asked] = []
+    def receive(self, limit: int) -> list[IncomingRequest]:
+        requested: list[IncomingRequest] = []
         for _ in range(limit):
             if not has_input(self._socket):
                 break
@@ -130,14 +130,14 @@ class ZmqSnapshotListener:
             if len(parts) != 2:
                 continue
             try:
-                asked.append(Asked(parts[0], _decode_request(parts[1])))
+                requested.append(IncomingRequest(parts[0], _decode_request(parts[1])))
             except DECODE_ERRORS:
                 continue
-        return asked
+        return requested
 
-    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
+    def send(self, receiver: bytes, response: SnapshotReply) -> bool:
         try:
-            self._socket.send_multipart((receiver, encode(answer)), zmq.NOBLOCK)
+            self._socket.send_multipart((receiver, encode(response)), zmq.NOBLOCK)
         except zmq.Again:
             return False
         except zmq.ZMQError as error:
@@ -165,7 +165,7 @@ class ZmqSnapshotFetcher:
         self._socket = context.socket(zmq.DEALER)
         # Requests are queued per connection, so any pending ones are discarded when `connect` replaces the connection.
         self._socket.setsockopt(zmq.MAXMSGSIZE, chunk_bytes_max + _CHUNK_OVERHEAD_BYTES)
-        routes.limit_waits(self._socket)
+        routes.set_timeouts(self._socket)
         self._socket.setsockopt(zmq.RECONNECT_IVL, 100)
         self._socket.setsockopt(zmq.RECONNECT_IVL_MAX, 1_000)
         self._socket.set_hwm(_FRAMES_MAX)
@@ -197,19 +197,19 @@ class ZmqSnapshotFetcher:
             return False
         return True
 
-    def receive(self, limit: int) -> list[SnapshotAnswer]:
-        answers: list[SnapshotAnswer] = []
+    def receive(self, limit: int) -> list[SnapshotReply]:
+        responses: list[SnapshotReply] = []
         for _ in range(limit):
             if not has_input(self._socket):
                 break
             parts = self._socket.recv_multipart(zmq.NOBLOCK)
             try:
-                answer = _ANSWERS.decode(parts[0])
+                response = _REPLY_DECODER.decode(parts[0])
             except DECODE_ERRORS:
                 continue
-            assert isinstance(answer, SnapshotChunk | SnapshotRefused)
-            answers.append(answer)
-        return answers
+            assert isinstance(response, SnapshotChunk | SnapshotRefused)
+            responses.append(response)
+        return responses
 
     def close(self) -> None:
         """Drop the connection. The socket itself remains open for the lifetime of the ZeroMQ context."""

@@ -16,7 +16,7 @@ _BYTES_PER_SECOND_MIN: Final = 32 * 1024
 
 
 @dataclass(frozen=True, slots=True)
-class PeerTimes:
+class PeerTimeouts:
     """Peer connection timeouts, in seconds."""
 
     #: The base unit for all timeouts. It equals the election timeout, but is never less than one second, because TCP
@@ -24,7 +24,7 @@ class PeerTimes:
     unit: float = 1.0
 
     @classmethod
-    def of(cls, config: Config) -> PeerTimes:
+    def of(cls, config: Config) -> PeerTimeouts:
         """Derive the timeouts from a member's configuration."""
         return cls(max(1.0, config.election_timeout / 1000))
 
@@ -34,7 +34,7 @@ class PeerTimes:
         return 1 + self.unit
 
     @property
-    def silence(self) -> float:
+    def response(self) -> float:
         """How long to wait for a response on an established connection."""
         return 2 * self.unit
 

@@ -48,7 +48,7 @@ def with_tunnel(config: Config) -> Iterator[Config]:
         yield replace(config, peer_tunnel=tunnel)
 
 
-def carry_in_thread(config: Config) -> None:
+def relay_in_thread(config: Config) -> None:
     """Start a relay in a thread, for a short-lived process that has no peer-tls actor.
 
     Raises:

@@ -80,7 +80,7 @@ def raise_priority(nice: int) -> None:
         structlog.get_logger().debug("keeping the default scheduling priority", nice=nice)
 
 
-def let_others_go_first() -> None:
+def use_batch_scheduling() -> None:
     """Prevent this process from preempting others when it wakes up. See SCHED_BATCH in sched(7).
 
     Threads started later inherit the scheduling policy. If an administrator has already set a different policy for this

@@ -203,7 +203,7 @@ class _Server:
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
         signal.set_wakeup_fd(self._wake_writer, warn_on_full_buffer=False)
-        signal.signal(signal.SIGCHLD, _note_child)
+        signal.signal(signal.SIGCHLD, _on_sigchld)
         poll = select.poll()
         poll.register(self._link, select.POLLIN)
         poll.register(self._wake, select.POLLIN)
@@ -269,5 +269,5 @@ class _Server:
         self._link.send(_EVENT.pack(kind, key, value))
 
 
-def _note_child(_signal: int, _frame: object) -> None:
+def _on_sigchld(_signal: int, _frame: object) -> None:
     """Do nothing, because Python has already written the signal to the wakeup file descriptor."""

@@ -34,7 +34,7 @@ def stop_signals(*, ignores_interrupt: bool = False) -> Iterator[int]:
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
     previous_writer = signal.set_wakeup_fd(writer, warn_on_full_buffer=False)
     for number in stopping:
-        signal.signal(number, _note_signal)
+        signal.signal(number, _on_signal)
     if ignores_interrupt:
         signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:
@@ -48,7 +48,7 @@ def stop_signals(*, ignores_interrupt: bool = False) -> Iterator[int]:
         os.close(writer)
 
 
-def arrived(descriptor: int) -> tuple[signal.Signals, ...]:
+def received_signals(descriptor: int) -> tuple[signal.Signals, ...]:
     """Return the stop signals received since the last call, without blocking."""
     try:
         numbers = os.read(descriptor, _SIGNALS_MAX)
@@ -69,5 +69,5 @@ def has_terminal() -> bool:
     return True
 
 
-def _note_signal(_signal: int, _frame: object) -> None:
+def _on_signal(_signal: int, _frame: object) -> None:
     """Do nothing, because Python has already written the signal number to the wakeup pipe."""

@@ -13,7 +13,7 @@ import structlog
 
 from zetcd.config import TransportSecurity
 from zetcd.config.rules import key_of
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.messages.state import CertificateFile, Chain
 from zetcd.telemetry.metrics import sample
 
@@ -27,7 +27,7 @@ _RSA_BITS_MIN: Final = 2048
 _LISTED_MAX: Final = 16
 
 
-class Summary(NamedTuple):
+class CertificateSummary(NamedTuple):
     """The details of one certificate."""
 
     subject: bytes
@@ -39,7 +39,7 @@ class Summary(NamedTuple):
     certificate: Certificate
 
 
-def summaries(content: bytes) -> list[Summary]:
+def summaries(content: bytes) -> list[CertificateSummary]:
     """Summarize each certificate in a PEM file, skipping any that only OpenSSL can parse."""
     # Import lazily, so that only members with certificates load the cryptography package.
     from cryptography import x509  # noqa: PLC0415
@@ -47,7 +47,7 @@ def summaries(content: bytes) -> list[Summary]:
     from cryptography.hazmat.primitives import hashes  # noqa: PLC0415
     from cryptography.hazmat.primitives.asymmetric import rsa  # noqa: PLC0415
 
-    found: list[Summary] = []
+    found: list[CertificateSummary] = []
     for block in _PEM.findall(content):
         with (
             suppress(ValueError, TypeError, KeyError, x509.InvalidVersion, UnsupportedAlgorithm),
@@ -60,7 +60,7 @@ def summaries(content: bytes) -> list[Summary]:
             expires_at = certificate.not_valid_after_utc.timestamp()
             digest = certificate.fingerprint(hashes.SHA256()).hex()
             subject = certificate.subject.public_bytes()
-            found.append(Summary(subject, expires_at, is_weak, digest, certificate))
+            found.append(CertificateSummary(subject, expires_at, is_weak, digest, certificate))
     return found
 
 
@@ -86,7 +86,7 @@ def certificate_files(security: TransportSecurity, listener: str) -> tuple[Certi
     )
 
 
-def _chain(shown: list[Summary], trusted: list[Summary]) -> Chain | None:
+def _chain(shown: list[CertificateSummary], trusted: list[CertificateSummary]) -> Chain | None:
     from zetcd.runtime.tls.chains import chain_of  # noqa: PLC0415 - loads cryptography
 
     try:
@@ -96,9 +96,9 @@ def _chain(shown: list[Summary], trusted: list[Summary]) -> Chain | None:
         return None  # Only OpenSSL can parse this certificate.
 
 
-def certificate_metrics(files: Iterable[CertificateFile]) -> tuple[Figure, ...]:
+def certificate_metrics(files: Iterable[CertificateFile]) -> tuple[MetricSample, ...]:
     """Return metrics describing each certificate file's expiry time, digests and chain."""
-    samples: list[Figure] = []
+    samples: list[MetricSample] = []
     for file in files:
         use = (file.listener, file.setting)
         samples.append(sample("zetcd_certificate_expiry_time_seconds", file.expires, *use))
@@ -125,7 +125,7 @@ def warn_of_weak_keys(security: TransportSecurity) -> None:
             )
 
 
-def _files(security: TransportSecurity) -> Iterator[tuple[str, str, list[Summary]]]:
+def _files(security: TransportSecurity) -> Iterator[tuple[str, str, list[CertificateSummary]]]:
     for attribute in _FILES:
         if path := getattr(security, attribute):
             try:

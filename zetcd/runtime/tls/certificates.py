@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 import structlog
 
 from zetcd.config import Config, TransportSecurity
-from zetcd.config.urls import is_secure, names_file
+from zetcd.config.urls import is_secure, is_unix_socket
 from zetcd.runtime.tls.certificate_files import warn_of_weak_keys
 from zetcd.runtime.tls.contexts import check_files, files_of
 
@@ -55,7 +55,7 @@ def _with_client_certificates(config: Config) -> Config:
     check_files(config, security, "client-transport-security")
     warn_of_weak_keys(security)
     is_needed = security.client_cert_auth or bool(security.trusted_ca_file)
-    has_port = config.gateway.native_processes and not names_file(
+    has_port = config.gateway.native_processes and not is_unix_socket(
         config.listen_native_client_urls[0]
     )
     if is_needed and has_port and not config.native_client_keys_file:
@@ -118,7 +118,7 @@ def _self_signed(
 ) -> TransportSecurity:
     from zetcd.runtime.tls.self_signed import self_signed  # noqa: PLC0415 - loads cryptography
 
-    hosts = [urlsplit(url).hostname or "localhost" for url in urls if not names_file(url)]
+    hosts = [urlsplit(url).hostname or "localhost" for url in urls if not is_unix_socket(url)]
     directory = Path(config.data_dir) / "fixtures" / whose
     certificate, key = self_signed(
         directory, hosts or ["localhost"], config.self_signed_cert_validity

@@ -23,7 +23,7 @@ from typing import Final, NoReturn, cast
 
 from zetcd.config import Config, TransportSecurity
 from zetcd.config.cipher_suites import openssl_ciphers
-from zetcd.config.rules import shown
+from zetcd.config.rules import format_value
 from zetcd.errors import ConfigError, Problem
 from zetcd.runtime.tls.handshakes import Handshake, failure_of
 from zetcd.runtime.tls.openssl import (
@@ -34,7 +34,7 @@ from zetcd.runtime.tls.openssl import (
     choose_issuers_by_signature,
     key_usages,
 )
-from zetcd.runtime.tls.unusable_files import UnusableFile, naming, revoked_serials
+from zetcd.runtime.tls.unusable_files import UnusableFile, file_errors, revoked_serials
 
 _VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
 #: ALPN protocols, in order of preference. HTTP/2 comes first because some gRPC clients offer both, and non-gRPC
@@ -50,7 +50,7 @@ _FileVersion = tuple[int, int, int]
 
 
 @dataclass(frozen=True, slots=True)
-class Admission:
+class CertificatePolicy:
     """The requirements that a client certificate must meet in addition to having a valid chain."""
 
     is_certificate_needed: bool
@@ -72,7 +72,7 @@ class Admission:
     def is_revoked(self, connection: ssl.SSLObject) -> bool:
         """Return whether the peer sent a certificate that has been revoked or cannot be checked for revocation."""
         try:
-            return bool(self.revoked and self.revoked & shown_serials(connection))
+            return bool(self.revoked and self.revoked & presented_serials(connection))
         except (ValueError, ssl.SSLError):
             return True
 
@@ -81,7 +81,7 @@ class Admission:
         if certificate:
             if self.is_revoked(connection):
                 return "the client certificate or a CA certificate in its chain has been revoked"
-            misuse = use_refusal(connection)
+            misuse = key_usage_refusal(connection)
             if misuse:
                 return misuse
         return self.refusal(certificate)
@@ -107,7 +107,7 @@ class ServerSide:
     """A listener's TLS context and its rules for accepting client certificates."""
 
     context: ssl.SSLContext
-    admission: Admission
+    policy: CertificatePolicy
 
 
 def server_side(
@@ -121,14 +121,14 @@ def server_side(
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     _set_up(context, config)
-    with naming(security, "cert_file", "key_file"):
+    with file_errors(security, "cert_file", "key_file"):
         context.load_cert_chain(security.cert_file, security.key_file, password=_no_password)
     context.set_alpn_protocols(list(protocols))
     context.options |= ssl.OP_NO_TICKET | ssl.OP_NO_RENEGOTIATION | ssl.OP_CIPHER_SERVER_PREFERENCE
     context.num_tickets = 0
     # `Handshake` ensures that a rejected client receives the TLS alert and that its address can be logged.
     context.sslobject_class = Handshake
-    admission = admission_of(security)
+    admission = certificate_policy(security)
     if admission.is_certificate_needed:
         context.verify_mode = ssl.CERT_REQUIRED
         if security.trusted_ca_file:
@@ -138,11 +138,11 @@ def server_side(
     return ServerSide(context, admission)
 
 
-def admission_of(security: TransportSecurity) -> Admission:
+def certificate_policy(security: TransportSecurity) -> CertificatePolicy:
     """Return the rules for accepting client certificates. Raise the same errors as `server_side`."""
-    with naming(security, "client_crl_file"):
+    with file_errors(security, "client_crl_file"):
         revoked = revoked_serials(security.client_crl_file)
-    return Admission(
+    return CertificatePolicy(
         security.client_cert_auth or bool(security.trusted_ca_file),
         security.allowed_cn,
         security.allowed_hostname,
@@ -161,7 +161,7 @@ def client_side(
     certificate = "client_cert_file" if security.client_cert_file else "cert_file"
     key = "client_key_file" if security.client_key_file else "key_file"
     if getattr(security, certificate):
-        with naming(security, certificate, key):
+        with file_errors(security, certificate, key):
             context.load_cert_chain(
                 getattr(security, certificate), getattr(security, key), password=_no_password
             )
@@ -178,7 +178,7 @@ def client_side(
 
 
 def _trust(context: ssl.SSLContext, security: TransportSecurity) -> None:
-    with naming(security, "trusted_ca_file"):
+    with file_errors(security, "trusted_ca_file"):
         context.load_verify_locations(security.trusted_ca_file)
         subjects = [each["subject"] for each in context.get_ca_certs()]
     if len(set(subjects)) < len(subjects):
@@ -326,10 +326,10 @@ def check_files(
             server_side(config, security)
         if connects:
             client_side(config, security)
-            admission_of(security)
+            certificate_policy(security)
     except UnusableFile as error:
         key = f"{section}.{error.key}"
-        problem = Problem(key, shown(error.path), error.why, error.mend)
+        problem = Problem(key, format_value(error.path), error.why, error.mend)
         raise ConfigError(problems=[problem]) from error
     except OSError as error:
         names = ", ".join(files_of(security))
@@ -337,7 +337,7 @@ def check_files(
         raise ConfigError(problems=[problem]) from error
 
 
-def shown_serials(connection: ssl.SSLObject) -> frozenset[int]:
+def presented_serials(connection: ssl.SSLObject) -> frozenset[int]:
     """Return the serial numbers of all certificates presented by the peer.
 
     The certificates are parsed by OpenSSL, which has already verified them. A stricter parser would reject some
@@ -350,7 +350,7 @@ def shown_serials(connection: ssl.SSLObject) -> frozenset[int]:
     return frozenset(int(each.get_info()["serialNumber"], 16) for each in chain)
 
 
-def use_refusal(connection: ssl.SSLObject) -> str:
+def key_usage_refusal(connection: ssl.SSLObject) -> str:
     """Check that the verified chain's extended key usages permit the peer's role (client or server).
 
     Return an error message if the check fails, or an empty string if it passes.

@@ -11,7 +11,7 @@ import ssl
 from typing import Final
 
 #: How long to keep a rejected connection open so that the client can read the TLS alert.
-FAREWELL_SECONDS: Final = 0.5
+SHUTDOWN_SECONDS: Final = 0.5
 
 #: Maps OpenSSL reason codes to the equivalent Go error messages. Codes containing ``ALERT`` represent alerts sent by
 #: the client.

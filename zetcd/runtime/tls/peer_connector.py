@@ -16,12 +16,15 @@ from zetcd.runtime.keep_alive import keep_alive
 from zetcd.runtime.peers.names import NameCache
 from zetcd.runtime.peers.piped_connection import PipedEnd
 from zetcd.runtime.peers.routes import SECURE_CHANNELS, Channel, Destination
-from zetcd.runtime.peers.times import PeerTimes
-from zetcd.runtime.tls.contexts import Admission
+from zetcd.runtime.peers.times import PeerTimeouts
+from zetcd.runtime.tls.contexts import CertificatePolicy
 from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts
 
-UNWELCOME: Final = "the peer closed the connection immediately, possibly because it rejected this member's certificate"
-STRANGER: Final = (
+CLOSED_BY_PEER: Final = (
+    "the peer closed the connection immediately, "
+    "possibly because it rejected this member's certificate"
+)
+NOT_A_MEMBER: Final = (
     "the remote end does not support zetcd's peer protocol; it may be an etcd member or a client"
 )
 
@@ -33,13 +36,13 @@ class Refused(Exception):
 class PeerConnector:
     """Opens a relay's outgoing connections to other members."""
 
-    def __init__(self, names: NameCache, hosts: PeerHosts, times: PeerTimes) -> None:
+    def __init__(self, names: NameCache, hosts: PeerHosts, times: PeerTimeouts) -> None:
         self._names = names
         self._hosts = hosts
         self._times = times
 
     async def connect(
-        self, destination: Destination, context: ssl.SSLContext | None, admission: Admission
+        self, destination: Destination, context: ssl.SSLContext | None, admission: CertificatePolicy
     ) -> PipedEnd:
         """Connect to a member, with TLS if ``context`` is given.
 
@@ -49,17 +52,17 @@ class PeerConnector:
             ValueError: the member's host name or the first line that it sent is invalid.
         """
         if context is not None and destination.channel is Channel.RAFT:
-            far = await self._at_source(destination, context, admission)
+            far = await self._connect_to_last_address(destination, context, admission)
             if far is not None:
                 return far
         async with asyncio.timeout(self._times.stall):
-            far = await _opened(await self._by_name(destination), destination, context)
+            far = await _wrap_socket(await self._connect_by_name(destination), destination, context)
             if context is not None:
                 await self._check(far, destination, admission)
             return far
 
-    async def _at_source(
-        self, destination: Destination, context: ssl.SSLContext, admission: Admission
+    async def _connect_to_last_address(
+        self, destination: Destination, context: ssl.SSLContext, admission: CertificatePolicy
     ) -> PipedEnd | None:
         """Try to reach a member at the address that it last connected from.
 
@@ -67,14 +70,14 @@ class PeerConnector:
         """
         host = destination.host
         address = self._hosts.address_of(host)
-        if not address or address in self._names.known(host):
+        if not address or address in self._names.cached(host):
             return None
         with suppress(Refused, OSError, ValueError):
             # Use a short timeout, because a source address behind NAT never accepts connections.
             async with asyncio.timeout(self._times.unit / 2):
-                connection = await _connected(address, destination.port)
+                connection = await _open_tcp(address, destination.port)
             async with asyncio.timeout(self._times.stall):
-                far = await _opened(connection, destination, context)
+                far = await _wrap_socket(connection, destination, context)
                 # Check the host names that the peer announces. The certificate alone does not identify the peer,
                 # because several members may share it.
                 if host in await self._check(far, destination, admission):
@@ -83,7 +86,7 @@ class PeerConnector:
         self._hosts.forget(host)
         return None
 
-    async def _by_name(self, destination: Destination) -> socket.socket:
+    async def _connect_by_name(self, destination: Destination) -> socket.socket:
         """Try each of a member's addresses until one accepts the connection."""
         addresses = await self._names.find(destination.host)
         seconds = min(self._times.dial, self._times.stall / (len(addresses) + 1))
@@ -92,32 +95,32 @@ class PeerConnector:
                 # Apply a per-address timeout, so that one unresponsive address cannot use up the time available for the
                 # others.
                 async with asyncio.timeout(seconds):
-                    return await _connected(address, destination.port)
+                    return await _open_tcp(address, destination.port)
             except OSError:
                 if number == len(addresses):
                     raise
         raise AssertionError("name resolution must return at least one address or raise an error")
 
     async def _check(
-        self, far: PipedEnd, destination: Destination, admission: Admission
+        self, far: PipedEnd, destination: Destination, admission: CertificatePolicy
     ) -> list[str]:
         """Verify a member and return the host names that it announces. Close the connection if this fails."""
         transport = far.transport
         try:
-            end_if_stalled(transport.get_extra_info("socket"), self._times)
+            set_tcp_timeouts(transport.get_extra_info("socket"), self._times)
             tls = transport.get_extra_info("ssl_object")
             reason = admission.refusal_of(tls) if tls.getpeercert() else ""
             if reason or channel_of(transport) is not destination.channel:
-                raise Refused(reason or STRANGER)  # noqa: TRY301 - ends the connection below
+                raise Refused(reason or NOT_A_MEMBER)  # noqa: TRY301 - ends the connection below
             return await self._hosts.exchange(far)
         except ConnectionError as error:
-            raise Refused(UNWELCOME) from error
+            raise Refused(CLOSED_BY_PEER) from error
         except BaseException:
             transport.abort()
             raise
 
 
-async def _opened(
+async def _wrap_socket(
     connection: socket.socket, destination: Destination, context: ssl.SSLContext | None
 ) -> PipedEnd:
     """Wrap a connected socket, performing the TLS handshake if ``context`` is given."""
@@ -137,7 +140,7 @@ async def _opened(
     return far
 
 
-async def _connected(address: str, port: int) -> socket.socket:
+async def _open_tcp(address: str, port: int) -> socket.socket:
     """Open a TCP connection to an address, or raise OSError."""
     family, target = socket_address(address, port)
     connection = socket.socket(family, socket.SOCK_STREAM)
@@ -158,7 +161,7 @@ def channel_of(transport: asyncio.BaseTransport) -> Channel | None:
     return next((each for each in SECURE_CHANNELS if each.protocol == chosen), None)
 
 
-def end_if_stalled(connection: socket.socket, times: PeerTimes) -> None:
+def set_tcp_timeouts(connection: socket.socket, times: PeerTimeouts) -> None:
     """Configure TCP to drop the connection if the network link fails silently."""
     with suppress(OSError):
         keep_alive(connection)

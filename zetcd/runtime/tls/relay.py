@@ -24,14 +24,14 @@ from functools import partial
 from typing import Final, cast
 
 from zetcd.common.defects import Defects
-from zetcd.common.name_lookup import plain_address, shown_address
+from zetcd.common.name_lookup import format_address, plain_address
 from zetcd.config import Config
 from zetcd.config.tree import PeerTunnel
 from zetcd.config.urls import is_secure
 from zetcd.messages.state import CertificateFile
 from zetcd.runtime.client_listeners import bind_listeners
 from zetcd.runtime.peers.names import NameCache, PeerNames
-from zetcd.runtime.peers.pace import PeerPace
+from zetcd.runtime.peers.pace import ReconnectBackoff
 from zetcd.runtime.peers.piped_connection import PipedEnd
 from zetcd.runtime.peers.routes import (
     SECURE_CHANNELS,
@@ -41,26 +41,26 @@ from zetcd.runtime.peers.routes import (
     inbound_path,
 )
 from zetcd.runtime.peers.socks import NOT_ALLOWED, SUCCEEDED, SocksRequest, reply
-from zetcd.runtime.peers.times import PeerTimes
+from zetcd.runtime.peers.times import PeerTimeouts
 from zetcd.runtime.tls.certificate_files import certificate_files
 from zetcd.runtime.tls.contexts import (
-    Admission,
+    CertificatePolicy,
     PeerCertificate,
     ServerSide,
     WatchedFiles,
-    admission_of,
+    certificate_policy,
     client_side,
     files_of,
     server_side,
 )
-from zetcd.runtime.tls.handshakes import FAREWELL_SECONDS, hint_of
+from zetcd.runtime.tls.handshakes import SHUTDOWN_SECONDS, hint_of
 from zetcd.runtime.tls.peer_connector import (
-    STRANGER,
-    UNWELCOME,
+    CLOSED_BY_PEER,
+    NOT_A_MEMBER,
     PeerConnector,
     Refused,
     channel_of,
-    end_if_stalled,
+    set_tcp_timeouts,
 )
 from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts, own_hosts
 from zetcd.runtime.tls.renewal import renewals
@@ -77,7 +77,7 @@ _INBOUND_MAX: Final = 1024
 _ACCEPT_PAUSE_SECONDS: Final = 0.1
 _BACKLOG: Final = 128
 #: How long to wait for open connections to flush their data when the relay shuts down.
-_FAREWELL_SECONDS: Final = 0.2
+_LINGER_SECONDS: Final = 0.2
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +86,7 @@ class _Credentials:
 
     server: ServerSide | None
     clients: dict[Channel, ssl.SSLContext]
-    admission: Admission
+    policy: CertificatePolicy
     files: tuple[CertificateFile, ...]
 
 
@@ -102,7 +102,7 @@ def _read_credentials(config: Config) -> _Credentials:
         offers[Channel.RAFT].insert(0, PROTOCOL)
     clients = {channel: client_side(config, security, offer) for channel, offer in offers.items()}
     return _Credentials(
-        server, clients, admission_of(security), certificate_files(security, "peer")
+        server, clients, certificate_policy(security), certificate_files(security, "peer")
     )
 
 
@@ -127,13 +127,13 @@ class PeerRelay:
         self._credentials = _read_credentials(config)
         urls = tuple(filter(is_secure, config.listen_peer_urls))
         self._listeners = bind_listeners(urls, is_shared=False, key="listen-peer-urls")
-        self._entrance = socket.socket(fileno=socket.dup(self._tunnel.descriptor))
-        self._entrance.setblocking(False)
-        self._pace = PeerPace()
+        self._tunnel_listener = socket.socket(fileno=socket.dup(self._tunnel.descriptor))
+        self._tunnel_listener.setblocking(False)
+        self._backoff = ReconnectBackoff()
         self._names = NameCache()
         self._checks = PeerNames(self._names)
         self._hosts = PeerHosts(config)
-        self._times = PeerTimes.of(config)
+        self._times = PeerTimeouts.of(config)
         self._connector = PeerConnector(self._names, self._hosts, self._times)
         self._warnings = RateLimitedLog()
         #: All open connections, both to local actors and to peers.
@@ -163,7 +163,7 @@ class PeerRelay:
             listener.socket.listen(_BACKLOG)
         async with asyncio.TaskGroup() as group:
             group.create_task(self._renew_forever())
-            group.create_task(self._accept(group, self._entrance, is_inbound=False))
+            group.create_task(self._accept(group, self._tunnel_listener, is_inbound=False))
             for listener in self._listeners:
                 group.create_task(self._accept(group, listener.socket, is_inbound=True))
 
@@ -171,12 +171,12 @@ class PeerRelay:
         """Close the listeners, then flush and close all open connections."""
         for listener in self._listeners:
             listener.socket.close()
-        self._entrance.close()
+        self._tunnel_listener.close()
         self._drained = asyncio.get_running_loop().create_future()
         for end in tuple(self._ends):
             end.finish()
         if self._ends:
-            await asyncio.wait((self._drained,), timeout=_FAREWELL_SECONDS)
+            await asyncio.wait((self._drained,), timeout=_LINGER_SECONDS)
         for end in tuple(self._ends):
             end.transport.abort()
         self._checks.close()
@@ -198,20 +198,20 @@ class PeerRelay:
         while True:
             await pending.acquire()
             try:
-                accepted = await _accepted(listener)
+                accepted = await _accept_next(listener)
             except OSError as error:
                 pending.release()
                 self._warn("cannot accept peer connections", error)
                 await asyncio.sleep(_ACCEPT_PAUSE_SECONDS)
                 continue
-            carry = self._carry(accepted, is_inbound=is_inbound)
+            carry = self._relay(accepted, is_inbound=is_inbound)
             group.create_task(carry).add_done_callback(partial(carried, accepted=accepted))
 
-    async def _carry(self, accepted: socket.socket, *, is_inbound: bool) -> None:
+    async def _relay(self, accepted: socket.socket, *, is_inbound: bool) -> None:
         """Authenticate one connection and start relaying it. An unexpected error closes only that connection."""
         end = PipedEnd()
         try:
-            await (self._carry_in if is_inbound else self._carry_out)(accepted, end)
+            await (self._relay_inbound if is_inbound else self._relay_outbound)(accepted, end)
         except Exception as error:  # noqa: BLE001 - see zetcd.common.defects
             self._defects.contain("a peer connection", error)
             if end in self._ends:
@@ -232,32 +232,34 @@ class PeerRelay:
 
     def _close_if_revoked(self, transport: asyncio.Transport) -> None:
         tls = transport.get_extra_info("ssl_object")
-        if tls is not None and self._credentials.admission.is_revoked(tls):
+        if tls is not None and self._credentials.policy.is_revoked(tls):
             self._warn("closed a peer connection", "the peer's certificate has been revoked")
             transport.abort()
 
     # --- incoming connections ---------------------------------------------------------------------
 
-    async def _carry_in(self, accepted: socket.socket, end: PipedEnd) -> None:
+    async def _relay_inbound(self, accepted: socket.socket, end: PipedEnd) -> None:
         try:
             peer = accepted.getpeername()
-            end_if_stalled(accepted, self._times)
+            set_tcp_timeouts(accepted, self._times)
         except OSError:
             # The peer has already disconnected.
             accepted.close()
             return
         try:
-            channel = await self._welcome(accepted, end, plain_address(peer[0].partition("%")[0]))
+            channel = await self._authenticate(
+                accepted, end, plain_address(peer[0].partition("%")[0])
+            )
         except (Refused, OSError, ValueError) as error:
             accepted.close()
             self._refused_count += 1
             self._warn(
-                "rejected connection on peer endpoint", error, remote_addr=shown_address(peer)
+                "rejected connection on peer endpoint", error, remote_addr=format_address(peer)
             )
             return
-        await self._hand_in(end, channel)
+        await self._forward_to_actor(end, channel)
 
-    async def _welcome(self, accepted: socket.socket, end: PipedEnd, address: str) -> Channel:
+    async def _authenticate(self, accepted: socket.socket, end: PipedEnd, address: str) -> Channel:
         """Authenticate an incoming peer and return the channel it requested. Raise an error if it is rejected."""
         server = self._credentials.server
         assert server is not None, "a TLS listener must have a server context"
@@ -267,13 +269,13 @@ class PeerRelay:
             ssl=server.context,
             ssl_handshake_timeout=self._times.stall,
         )
-        self._opened(end)
+        self._on_opened(end)
         channel = channel_of(transport)
-        reason = await self._refusal(server.admission, transport, address)
+        reason = await self._refusal(server.policy, transport, address)
         if reason or channel is None:
             # Delay closing the connection so that the client can read the TLS alert.
-            asyncio.get_running_loop().call_later(FAREWELL_SECONDS, transport.abort)
-            raise Refused(reason or STRANGER)
+            asyncio.get_running_loop().call_later(SHUTDOWN_SECONDS, transport.abort)
+            raise Refused(reason or NOT_A_MEMBER)
         await self._learn_hosts(end, address)
         return channel
 
@@ -290,7 +292,7 @@ class PeerRelay:
             raise
 
     async def _refusal(
-        self, admission: Admission, transport: asyncio.BaseTransport, address: str
+        self, admission: CertificatePolicy, transport: asyncio.BaseTransport, address: str
     ) -> str:
         """Return the reason for rejecting an incoming connection, or an empty string if it is accepted."""
         reason = admission.refusal_of(transport.get_extra_info("ssl_object"))
@@ -301,7 +303,7 @@ class PeerRelay:
             reason = f"the limit of {_INBOUND_MAX} incoming peer connections has been reached"
         return reason
 
-    async def _hand_in(self, end: PipedEnd, channel: Channel) -> None:
+    async def _forward_to_actor(self, end: PipedEnd, channel: Channel) -> None:
         """Forward an incoming peer connection to the local actor that handles its channel."""
         near = PipedEnd()
         path = inbound_path(self._config.pipe_dir(), channel)
@@ -311,19 +313,19 @@ class PeerRelay:
             # The actor is restarting; the peer will reconnect.
             end.transport.abort()
             return
-        self._opened(near)
+        self._on_opened(near)
         self._inbound.add(end)
         end.join(near)
 
     # --- outgoing connections ---------------------------------------------------------------------
 
-    async def _carry_out(self, accepted: socket.socket, near: PipedEnd) -> None:
+    async def _relay_outbound(self, accepted: socket.socket, near: PipedEnd) -> None:
         try:
             await asyncio.get_running_loop().connect_accepted_socket(lambda: near, accepted)
         except OSError:
             accepted.close()
             return
-        self._opened(near)
+        self._on_opened(near)
         try:
             async with asyncio.timeout(_REQUEST_SECONDS):
                 destination = await self._destination(near)
@@ -342,48 +344,48 @@ class PeerRelay:
         # Report success before actually connecting, because libzmq 4.3.5 may abort the process if its SOCKS5 request is
         # rejected. If the attempt then fails, the connection is simply closed, and libzmq handles that correctly.
         near.write(reply(SUCCEEDED))
-        await self._pace.wait(destination)
-        await self._reach(near, destination)
+        await self._backoff.wait(destination)
+        await self._connect_to_peer(near, destination)
 
     async def _destination(self, near: PipedEnd) -> Destination | None:
         request = SocksRequest()
         while request.target is None:
-            answer = request.feed(await near.read())
-            if answer:
-                near.write(answer)
+            response = request.feed(await near.read())
+            if response:
+                near.write(response)
         return destination_of(request.target.host, request.target.port, self._tunnel.key)
 
-    async def _reach(self, near: PipedEnd, destination: Destination) -> None:
+    async def _connect_to_peer(self, near: PipedEnd, destination: Destination) -> None:
         """Connect to another member on behalf of a local actor, and start forwarding data between them."""
         credentials = self._credentials
         context = credentials.clients.get(destination.channel)
         try:
-            far = await self._connector.connect(destination, context, credentials.admission)
+            far = await self._connector.connect(destination, context, credentials.policy)
         except (Refused, OSError, ValueError) as error:
             self._failed_count += 1
             near.finish()
             is_closed = isinstance(error, ConnectionRefusedError | TimeoutError)
-            self._pace.lost(destination, is_refusal=True, is_closed=is_closed)
+            self._backoff.record_disconnect(destination, is_refusal=True, is_closed=is_closed)
             self._warn_of(destination, error)
             return
-        self._opened(far)
+        self._on_opened(far)
         self._outbound[far] = destination
         near.join(far)
 
-    def _opened(self, end: PipedEnd) -> None:
+    def _on_opened(self, end: PipedEnd) -> None:
         self._ends.add(end)
-        end.on_lost = self._lost
+        end.on_lost = self._on_lost
 
-    def _lost(self, end: PipedEnd, error: Exception | None) -> None:
+    def _on_lost(self, end: PipedEnd, error: Exception | None) -> None:
         self._ends.discard(end)
         self._inbound.discard(end)
         destination = self._outbound.pop(end, None)
         if destination is not None:
             # If the peer closed the connection without even sending the ZeroMQ greeting, treat that as a rejection.
             is_refusal = not end.bytes_in and not end.is_finishing
-            self._pace.lost(destination, is_refusal=is_refusal)
+            self._backoff.record_disconnect(destination, is_refusal=is_refusal)
             if is_refusal:
-                self._warn_of(destination, f"{UNWELCOME} ({error or 'without a word'})")
+                self._warn_of(destination, f"{CLOSED_BY_PEER} ({error or 'without a word'})")
         if self._drained is not None and not self._ends and not self._drained.done():
             self._drained.set_result(None)
 
@@ -394,7 +396,7 @@ class PeerRelay:
         self._warn("cannot connect to a peer", error, peer=where)
 
 
-async def _accepted(listener: socket.socket) -> socket.socket:
+async def _accept_next(listener: socket.socket) -> socket.socket:
     """Accept the next connection, or raise OSError.
 
     If the call is canceled, any pending connection remains in the kernel's accept queue.

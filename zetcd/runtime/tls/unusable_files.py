@@ -45,7 +45,7 @@ class UnusableFile(OSError):
 
 
 @contextmanager
-def naming(security: TransportSecurity, *attributes: str) -> Iterator[None]:
+def file_errors(security: TransportSecurity, *attributes: str) -> Iterator[None]:
     """Convert errors raised in the ``with`` block into errors that identify the offending file.
 
     Args:

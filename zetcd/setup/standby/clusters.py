@@ -17,7 +17,7 @@ from zetcd.setup.report import SetupError
 from zetcd.setup.standby.layout import Layout
 from zetcd.setup.standby.seeding import seed
 from zetcd.standby import probes
-from zetcd.standby.source import Source, SourceError, SourceOptions
+from zetcd.standby.source import SourceClient, SourceError, SourceOptions
 
 _CALL_SECONDS: Final = 30.0
 _TOO_OLD: Final = ("3.0.", "3.1.", "3.2.", "3.3.", "3.4.")
@@ -50,13 +50,13 @@ class Clusters:
     def _client_urls(self, member: pb.Member) -> list[str]:
         return [each for each in member.clientURLs if each.startswith(f"{self._layout.scheme}://")]
 
-    def _at(self, url: str) -> Source:
-        return Source(replace(self.options, endpoints=(url,)))
+    def _at(self, url: str) -> SourceClient:
+        return SourceClient(replace(self.options, endpoints=(url,)))
 
     @contextmanager
-    def _etcd(self) -> Iterator[Source]:
+    def _etcd(self) -> Iterator[SourceClient]:
         try:
-            with Source(self._local, self._pass_to) as source:
+            with SourceClient(self._local, self._pass_to) as source:
                 yield source
         except SourceError as error:
             raise SetupError(
@@ -81,7 +81,7 @@ class Clusters:
                 found = probes.v2_api(parse_web_address(urls[0]), self.options.tls)
                 yield from (difference.text for difference in found if difference.blocks)
 
-    def require_all_of_etcd(self) -> None:
+    def require_etcd_healthy(self) -> None:
         """Raise `SetupError` unless every etcd member is serving client requests."""
         for url in self.options.endpoints:
             try:

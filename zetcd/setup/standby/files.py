@@ -18,9 +18,9 @@ from zetcd.config.loading import read_text
 from zetcd.errors import ExitCode
 from zetcd.setup import install
 from zetcd.setup.credentials import environment_text
-from zetcd.setup.host import Host, Readers
+from zetcd.setup.host import FileMode, Host
 from zetcd.setup.member_config import config_text
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.standby.layout import Layout
 from zetcd.standby import variables
 from zetcd.standby.local_etcd import Table, with_files
@@ -51,7 +51,7 @@ def earlier_layout(host: Host) -> Layout | None:
 
 def write_layout(host: Host, layout: Layout) -> None:
     """Save the URLs that etcd listened on before the migration."""
-    host.write(host.directory / _LAYOUT_FILE, msgspec.json.encode(layout) + b"\n", Readers.MEMBER)
+    host.write(host.directory / _LAYOUT_FILE, msgspec.json.encode(layout) + b"\n", FileMode.MEMBER)
 
 
 def read_settings(host: Host) -> Table:
@@ -68,7 +68,7 @@ def settings_text(settings: Table) -> str:
 def write_settings(host: Host, settings: Table) -> None:
     """Write ``config.toml`` unless it already contains the same settings."""
     if not host.config_file.exists() or read_settings(host) != settings:
-        host.write(host.config_file, settings_text(settings), Readers.MEMBER)
+        host.write(host.config_file, settings_text(settings), FileMode.MEMBER)
 
 
 def with_readable_files(host: Host, settings: Table) -> Table:
@@ -83,8 +83,8 @@ def write_credentials(host: Host, options: SourceOptions) -> bool:
     paths |= _readable(host, {"client-cert": given.cert_file, "client-key": given.key_file})
     ca_file, cert_file, key_file = paths.values()
     tls = replace(given, ca_file=ca_file, cert_file=cert_file, key_file=key_file)
-    text = environment_text(variables.of_options(replace(options, tls=tls)))
-    return host.write(host.directory / variables.FILE_NAME, text, Readers.MEMBER)
+    text = environment_text(variables.from_options(replace(options, tls=tls)))
+    return host.write(host.directory / variables.FILE_NAME, text, FileMode.MEMBER)
 
 
 def _readable(host: Host, paths: dict[str, str]) -> dict[str, str]:
@@ -97,8 +97,8 @@ def _readable(host: Host, paths: dict[str, str]) -> dict[str, str]:
         return paths
     copies = {name: host.directory / f"etcd-{name}" for name in paths}
     for name, copy in copies.items():
-        if host.write(copy, Path(paths[name]).read_bytes(), Readers.MEMBER):
-            say(
+        if host.write(copy, Path(paths[name]).read_bytes(), FileMode.MEMBER):
+            print_line(
                 f"    copied from {paths[name]}; at each renewal, update both the original and the copy"
             )
     return {name: str(copy) for name, copy in copies.items()}

@@ -30,7 +30,7 @@ _HIDDEN_OFFSET: Final = 10_000
 _HIDDEN_PORTS: Final = 20_000
 
 
-def start_by_hand(host: Host, *, is_running: bool) -> str:
+def manual_start_instructions(host: Host, *, is_running: bool) -> str:
     """Return instructions for running the member without systemd."""
     file = shlex.quote(str(host.config_file))
     if is_running:
@@ -51,7 +51,7 @@ def prepare_others(host: Host, names: Iterable[str], offset_flags: tuple[str, ..
     )
 
 
-def free_the_port(host: Host, etcd: LocalEtcd, layout: Layout) -> str:
+def free_port_instructions(host: Host, etcd: LocalEtcd, layout: Layout) -> str:
     """Return instructions for moving etcd to a loopback port and putting the member in front of etcd."""
     first = _HIDDEN_OFFSET + address_of(layout.listen_client_urls[0]).port % _HIDDEN_PORTS
     port = next(e for e in range(first, first + _HIDDEN_PORTS) if not why_unusable("127.0.0.1", e))

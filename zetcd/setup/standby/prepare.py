@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.config import Config, config_from_table, load_config
-from zetcd.config.loading import holds_log
+from zetcd.config.loading import contains_log
 from zetcd.config.urls import HostPort
 from zetcd.errors import ExitCode, NotConnected
 from zetcd.messages.standby import StandbyQuery, StandbyStatus
@@ -18,24 +18,24 @@ from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.setup import install, learner, units
 from zetcd.setup.checks import check_machine, why_unusable
 from zetcd.setup.host import Host
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.standby import files, layout, next_steps
 from zetcd.setup.standby.clusters import Clusters
 from zetcd.standby import readiness
-from zetcd.standby.comparison import demands_certificates
+from zetcd.standby.comparison import requires_certificates
 from zetcd.standby.local_etcd import LocalEtcd
 from zetcd.standby.source import SourceOptions
-from zetcd.supervision.status_query import ask
+from zetcd.supervision.status_query import query_status
 
 #: A function that finds the local etcd by its listen address or pid, or raises `SetupError`.
 FindEtcd = Callable[[HostPort | None, int], LocalEtcd]
 
-_PATIENCE_SECONDS: Final = 120.0
+_TIMEOUT_SECONDS: Final = 120.0
 _PROGRESS_SECONDS: Final = 5.0
 _POLL_SECONDS: Final = 0.25
 
 
-class Order(NamedTuple):
+class PrepareOptions(NamedTuple):
     """The command-line options. Fields that are left empty take their default values."""
 
     credentials: SourceOptions
@@ -48,28 +48,28 @@ class Order(NamedTuple):
 class Preparation:
     """A single run of ``zetcd standby prepare``. Methods raise `SetupError` on failure."""
 
-    def __init__(self, host: Host, order: Order, find: FindEtcd) -> None:
-        self._host, self._order, self._find = host, order, find
+    def __init__(self, host: Host, options: PrepareOptions, find: FindEtcd) -> None:
+        self._host, self._options, self._find = host, options, find
         earlier = files.earlier_layout(host)
-        if earlier and order.port_offset not in (0, earlier.port_offset):
+        if earlier and options.port_offset not in (0, earlier.port_offset):
             text = (
-                f"--port-offset {order.port_offset} does not match the offset that this machine was prepared "
+                f"--port-offset {options.port_offset} does not match the offset that this machine was prepared "
                 f"with ({earlier.port_offset})"
             )
             raise SetupError(text, ExitCode.USAGE)
-        if order.restart and not (host.is_system and host.config_file.exists()):
+        if options.restart and not (host.is_system and host.config_file.exists()):
             text = (
                 "--restart requires systemd and can be used only after you have run this command once without "
                 "the flag"
             )
             raise SetupError(text, ExitCode.USAGE)
         self._etcd = find(
-            layout.address_of(earlier.listen_peer_url) if earlier else None, order.pid
+            layout.address_of(earlier.listen_peer_url) if earlier else None, options.pid
         )
-        say(f"Found etcd member {self._etcd.config.name} (pid {self._etcd.pid}).")
-        self._layout = earlier or layout.layout_of(self._etcd, order.port_offset)
+        print_line(f"Found etcd member {self._etcd.config.name} (pid {self._etcd.pid}).")
+        self._layout = earlier or layout.layout_of(self._etcd, options.port_offset)
         self._pass_to = self._layout.pass_to(self._etcd)
-        credentials = _completed(order.credentials, self._etcd.config)
+        credentials = _with_default_tls(options.credentials, self._etcd.config)
         self._clusters = Clusters(credentials, self._layout, self._pass_to)
 
     def run(self) -> None:
@@ -81,16 +81,16 @@ class Preparation:
             return
         files.with_readable_files(host, self._etcd.table)
         self._start_replicator()
-        if self._order.restart and not self._pass_to:
+        if self._options.restart and not self._pass_to:
             self._restart_etcd()
-        settings = layout.placed(files.read_settings(host), self._layout, self._pass_to)
+        settings = layout.with_client_urls(files.read_settings(host), self._layout, self._pass_to)
         config = config_from_table(settings, str(host.config_file))
         files.write_settings(host, settings)
         self._enter(config)
         if self._start_member(config):
             self._promote(config)
             _wait_until_ready(config)
-            self._conclude(config)
+            self._print_summary(config)
 
     def _configure(self) -> None:
         """Run the preflight checks and write the initial configuration."""
@@ -103,20 +103,20 @@ class Preparation:
         settings = layout.member_settings(
             etcd, self._layout, host.data_dir, clusters.own.peerURLs, join
         )
-        settings = layout.placed(settings, self._layout, self._pass_to)
+        settings = layout.with_client_urls(settings, self._layout, self._pass_to)
         config = config_from_table(settings, "etcd's settings")
         install.require_no_data(config)
         check_machine(config, port_flag="--port-offset")
         left_out = "".join(f"\n  * {each}" for each in layout.not_carried_over(etcd, self._layout))
-        say(
+        print_line(
             (f"These etcd settings will not be carried over:{left_out}")
             if left_out
             else "All etcd settings will be carried over."
         )
         if host.is_dry_run:
-            say(f"\n{files.settings_text(settings)}")
+            print_line(f"\n{files.settings_text(settings)}")
             return
-        say("Setting up:")
+        print_line("Setting up:")
         install.prepare_user(host)
         files.write_layout(host, self._layout)
         files.write_settings(host, files.with_readable_files(host, settings))
@@ -136,12 +136,12 @@ class Preparation:
             text = f"etcd was not restarted; prepare {' and '.join(missing)} first"
             raise SetupError(text, ExitCode.JOIN)
         _wait_until_ready(config)
-        self._clusters.require_all_of_etcd()
-        self._host.run("systemctl", "restart", "--", self._order.restart)
+        self._clusters.require_etcd_healthy()
+        self._host.run("systemctl", "restart", "--", self._options.restart)
         _wait(self._why_etcd_is_down)
         self._pass_to = self._layout.pass_to(self._etcd)
         if not self._pass_to:
-            step = next_steps.free_the_port(self._host, self._etcd, self._layout)
+            step = next_steps.free_port_instructions(self._host, self._etcd, self._layout)
             raise SetupError(
                 f"etcd is still listening on its original client port.\n{step}", ExitCode.CONFIG
             )
@@ -152,7 +152,7 @@ class Preparation:
             urls = self._etcd.config.listen_client_urls
             if any(url.endswith(f":{port}") for url in urls for port in self._etcd.ports):
                 return ""
-        return f"etcd is not listening for client connections. Check journalctl -u {self._order.restart}"
+        return f"etcd is not listening for client connections. Check journalctl -u {self._options.restart}"
 
     def _enter(self, config: Config) -> None:
         """Arrange for an empty member to get its initial data.
@@ -161,19 +161,21 @@ class Preparation:
         """
         host = self._host
         install.discard_unfinished(config)
-        if not holds_log(config.wal_dir):
+        if not contains_log(config.wal_dir):
             if url := self._clusters.find_standby():
                 with self._clusters.client(url) as client:
-                    if not any(learner.is_here(e, config) for e in client.member_list().members):
+                    if not any(
+                        learner.is_local_member(e, config) for e in client.member_list().members
+                    ):
                         learner.add(host, client, config)
                 return
             if host.is_system:
                 host.run("systemctl", "stop", "zetcd")
-            say("  download a snapshot from etcd")
+            print_line("  download a snapshot from etcd")
         elif Path(config.data_dir).stat().st_uid != 0:
             return
-        with host.filling(Path(config.data_dir)):
-            if not holds_log(config.wal_dir):
+        with host.creating_data_dir(Path(config.data_dir)):
+            if not contains_log(config.wal_dir):
                 self._clusters.seed(config)
 
     def _start_member(self, config: Config) -> bool:
@@ -181,13 +183,15 @@ class Preparation:
 
         Return False if the administrator has to start or restart the member manually.
         """
-        is_running = ask(config).status is not None
+        is_running = query_status(config).status is not None
         if is_running and why_unusable(*layout.address_of(config.listen_client_urls[0])):
             return True
         if self._host.is_system:
             self._host.run("systemctl", "restart", "zetcd")
         else:
-            say(f"\n{next_steps.start_by_hand(self._host, is_running=is_running)}")
+            print_line(
+                f"\n{next_steps.manual_start_instructions(self._host, is_running=is_running)}"
+            )
         return self._host.is_system
 
     def _promote(self, config: Config) -> None:
@@ -208,28 +212,28 @@ class Preparation:
         others = (each for each in self._clusters.members if each is not self._clusters.own)
         return [e.name for e in others if voters.isdisjoint(self._layout.shifted(e.peerURLs))]
 
-    def _conclude(self, config: Config) -> None:
+    def _print_summary(self, config: Config) -> None:
         host, status, offset = self._host, _status_of(config), self._layout.port_offset
         passing = f" and forwarding client traffic to {self._pass_to}" if self._pass_to else ""
-        say(f"\n{config.name} is replicating from etcd{passing}.")
-        found = readiness.of_machine(config, status, self._etcd)
+        print_line(f"\n{config.name} is replicating from etcd{passing}.")
+        found = readiness.machine_problems(config, status, self._etcd)
         if problems := "".join(f"\n  * {each.text}" for each in found if each.blocks):
             raise SetupError(f"this machine is not ready for a cutover:{problems}", ExitCode.CONFIG)
         if missing := self._unprepared(status):
             flags = () if offset == layout.PORT_OFFSET else ("--port-offset", str(offset))
-            say(next_steps.prepare_others(host, missing, flags))
+            print_line(next_steps.prepare_others(host, missing, flags))
         if self._pass_to:
-            say(next_steps.cut_over(host, self._etcd))
+            print_line(next_steps.cut_over(host, self._etcd))
         else:
-            say(next_steps.free_the_port(host, self._etcd, self._layout))
+            print_line(next_steps.free_port_instructions(host, self._etcd, self._layout))
 
 
-def _completed(credentials: SourceOptions, etcd: Config) -> SourceOptions:
+def _with_default_tls(credentials: SourceOptions, etcd: Config) -> SourceOptions:
     """Fill in missing TLS options with etcd's own CA and certificate, as etcd's JSON gateway does."""
     tls, own = credentials.tls, etcd.client_transport_security
     tls = replace(tls, ca_file=tls.ca_file or own.trusted_ca_file)
-    if demands_certificates(etcd) and not tls.cert_file:
-        say(
+    if requires_certificates(etcd) and not tls.cert_file:
+        print_line(
             f"Because --cert was not specified, zetcd will use etcd's own certificate ({own.cert_file}) to "
             "authenticate."
         )
@@ -243,7 +247,7 @@ def _status_of(config: Config) -> StandbyStatus:
 
     def why_unknown() -> str:
         with closing(MemberSocket(config)) as member, suppress(NotConnected):
-            found.append(member.ask(StandbyQuery()))
+            found.append(member.request(StandbyQuery()))
         return "" if found else "The member is not running or has no data yet. Check zetcd status."
 
     _wait(why_unknown)
@@ -259,17 +263,17 @@ def _status_of(config: Config) -> StandbyStatus:
 
 
 def _wait_until_ready(config: Config) -> None:
-    _wait(lambda: next(readiness.of_standby(config, _status_of(config)), ""))
+    _wait(lambda: next(readiness.standby_problems(config, _status_of(config)), ""))
 
 
 def _wait(why_not: Callable[[], str]) -> None:
     """Poll ``why_not`` until it returns an empty string, periodically printing the reason for the wait."""
-    began = said_at = time.monotonic()
+    began = reported_at = time.monotonic()
     while reason := why_not():
         now = time.monotonic()
-        if now - began > _PATIENCE_SECONDS:
+        if now - began > _TIMEOUT_SECONDS:
             raise SetupError(f"{reason}\nThen run this command again.")
-        if now - said_at >= _PROGRESS_SECONDS:
-            said_at = now
-            say(f"  waiting: {reason}")
+        if now - reported_at >= _PROGRESS_SECONDS:
+            reported_at = now
+            print_line(f"  waiting: {reason}")
         time.sleep(_POLL_SECONDS)

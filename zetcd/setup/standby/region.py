@@ -23,13 +23,13 @@ from zetcd.health import overview
 from zetcd.messages.browse import OverviewRequest, OverviewResponse
 from zetcd.setup import admin, units
 from zetcd.setup.credentials import environment_text, renew_certificates
-from zetcd.setup.host import Host, Readers
-from zetcd.setup.report import SetupError, say
+from zetcd.setup.host import FileMode, Host
+from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ArchiveAccess, ClusterSecret, Stage, own_secret, read_secret
 from zetcd.setup.standby.seeding import seed
 from zetcd.standby import variables
 from zetcd.standby.mirror import SNAPSHOT_SECONDS
-from zetcd.standby.source import Source, SourceError, SourceOptions
+from zetcd.standby.source import SourceClient, SourceError, SourceOptions
 
 
 class Primary(NamedTuple):
@@ -47,7 +47,7 @@ class Primary(NamedTuple):
         if secret.stage is not Stage.FINISH:
             text = f"{secret_file} was copied during a key rotation; finish the rotation and copy the file again"
             raise SetupError(text, ExitCode.CONFIG)
-        with admin.connected(secret) as client:
+        with admin.connect_as_root(secret) as client:
             members = client.member_list().members
             seen = overview.from_json(client.call(OverviewRequest(), OverviewResponse).overview)
             quota = {"quota-backend-bytes": str(client.status().db_size_quota or -1)}
@@ -66,7 +66,7 @@ class Primary(NamedTuple):
         """Seed the member. The replicator starts first, so that it buffers changes before they can be compacted."""
         _start_replicator(host, secret, config, self.endpoints)
         try:
-            with Source(_options(host, self.endpoints)) as source:
+            with SourceClient(_options(host, self.endpoints)) as source:
                 seed(source, config, SNAPSHOT_SECONDS)
         except SourceError as error:
             text = f"cannot download a snapshot from the primary ({error}); run this command again"
@@ -77,7 +77,7 @@ def prepare_replicator(host: Host, endpoints: Sequence[str]) -> None:
     """Start a replicator that connects to the members of the cluster at ``endpoints``."""
     secret, config = own_secret(host), load_config(host.config_file)
     try:
-        with Source(_options(host, endpoints, "root")) as source:
+        with SourceClient(_options(host, endpoints, "root")) as source:
             listed = source.call(
                 "Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse
             )
@@ -92,7 +92,7 @@ def prepare_replicator(host: Host, endpoints: Sequence[str]) -> None:
         raise SetupError(text, ExitCode.USAGE)
     urls = [url for each in listed.members for url in each.clientURLs[:1]]
     _start_replicator(host, secret, config, urls)
-    say(f"The replicator of {config.name} connects to {', '.join(urls)}.")
+    print_line(f"The replicator of {config.name} connects to {', '.join(urls)}.")
 
 
 def _options(host: Host, endpoints: Sequence[str], identity: str = "standby") -> SourceOptions:
@@ -107,12 +107,12 @@ def _options(host: Host, endpoints: Sequence[str], identity: str = "standby") ->
 def _start_replicator(
     host: Host, secret: ClusterSecret, config: Config, endpoints: Sequence[str]
 ) -> None:
-    text = environment_text(variables.of_options(_options(host, endpoints)))
-    host.write(host.directory / variables.FILE_NAME, text, Readers.MEMBER)
+    text = environment_text(variables.from_options(_options(host, endpoints)))
+    host.write(host.directory / variables.FILE_NAME, text, FileMode.MEMBER)
     renew_certificates(host, secret, config, time.time())
     if host.is_system:
         host.install_units(units.standby_units(host))
         host.run("systemctl", "restart", "zetcd-standby")
     else:
         command = shlex.join(("zetcd", "standby", "run", str(host.config_file)))
-        say(f"Start or restart the replicator, and leave it running:\n  {command}")
+        print_line(f"Start or restart the replicator, and leave it running:\n  {command}")

@@ -11,30 +11,30 @@ from zetcd.config import Config
 from zetcd.config.sections import MIB
 from zetcd.errors import CorruptSnapshot
 from zetcd.offline.restore import restore_standby
-from zetcd.setup.report import SetupError, say
-from zetcd.standby.mirror import downloaded
-from zetcd.standby.source import Source
+from zetcd.setup.report import SetupError, print_line
+from zetcd.standby.mirror import download_snapshot
+from zetcd.standby.source import SourceClient
 
 _PROGRESS_SECONDS: Final = 5.0
 
 
-def seed(source: Source, config: Config, seconds: float) -> None:
+def seed(source: SourceClient, config: Config, seconds: float) -> None:
     """Download a fresh snapshot, waiting up to ``seconds`` for each part, and import it. May raise `SourceError`."""
-    said_at = time.monotonic()
+    reported_at = time.monotonic()
 
     def report(remaining_bytes: int) -> None:
-        nonlocal said_at
-        if time.monotonic() - said_at >= _PROGRESS_SECONDS:
-            said_at = time.monotonic()
-            say(f"  downloading the snapshot: {remaining_bytes // MIB:,} MiB remaining")
+        nonlocal reported_at
+        if time.monotonic() - reported_at >= _PROGRESS_SECONDS:
+            reported_at = time.monotonic()
+            print_line(f"  downloading the snapshot: {remaining_bytes // MIB:,} MiB remaining")
 
     parent = Path(config.data_dir).parent
     parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with tempfile.TemporaryFile(dir=parent) as file:
         try:
-            snapshot = downloaded(source, file, seconds, report)
+            snapshot = download_snapshot(source, file, seconds, report)
         except CorruptSnapshot as error:
             raise SetupError(f"{error.detail}; run this command again") from None
-        say(f"  import the snapshot ({snapshot.data_bytes / MIB:,.1f} MiB)")
+        print_line(f"  import the snapshot ({snapshot.data_bytes / MIB:,.1f} MiB)")
         state = restore_standby(config, snapshot)
-    say(f"  seeded at revision {state.current_revision}")
+    print_line(f"  seeded at revision {state.current_revision}")

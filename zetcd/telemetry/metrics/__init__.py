@@ -1,12 +1,13 @@
 """Collects member metrics and renders them in Prometheus text format under etcd's names. Performs no I/O.
 
 How it works
-    Each actor records its own metrics in plain integers and `Histogram`s. It sends them to the supervisor as `Figure`s
-    in its regular report, twice a second, and the supervisor retains the latest value of each. The gateway that serves
+    Each actor records its own metrics in plain integers and `Histogram`s. It sends them to the supervisor as
+    `MetricSample`s in its regular report, twice a second, and the supervisor retains the latest value of each. The
+    gateway that serves
     /metrics queries the supervisor once per scrape:
 
-        actor ─ ActorReport(figures=…) ──► supervisor ◄─ FiguresRequest ─ etcd gateway ◄─ GET /metrics
-                 every 0.5 s                   └──────── NodeFigures ───────►┘
+        actor ─ ActorReport(samples=…) ──► supervisor ◄─ MetricsRequest ─ etcd gateway ◄─ GET /metrics
+                 every 0.5 s                   └──── MetricsResponse ───────►┘
 
     This design requires no shared state and no blocking or locking on hot paths, and the exported values are at most
     half a second old. When an actor restarts, its counters reset to 0, as Prometheus expects.

@@ -7,7 +7,7 @@ from enum import Enum
 from typing import Final
 
 
-class Kind(Enum):
+class MetricType(Enum):
     """A Prometheus metric type."""
 
     COUNTER = "counter"
@@ -16,11 +16,11 @@ class Kind(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Definition:
+class MetricDefinition:
     """The definition of a metric."""
 
     name: str
-    kind: Kind
+    kind: MetricType
     help: str
     labels: tuple[str, ...] = ()
     #: The upper bounds of a histogram's buckets, excluding infinity.
@@ -32,22 +32,22 @@ def exponential(start: float, factor: float, count: int) -> tuple[float, ...]:
     return tuple(float(f"{start * factor**power:.6g}") for power in range(count))
 
 
-def _counter(name: str, text: str, *labels: str) -> Definition:
-    return Definition(name, Kind.COUNTER, text, labels)
+def _counter(name: str, text: str, *labels: str) -> MetricDefinition:
+    return MetricDefinition(name, MetricType.COUNTER, text, labels)
 
 
-def _gauge(name: str, text: str, *labels: str) -> Definition:
-    return Definition(name, Kind.GAUGE, text, labels)
+def _gauge(name: str, text: str, *labels: str) -> MetricDefinition:
+    return MetricDefinition(name, MetricType.GAUGE, text, labels)
 
 
-def _histogram(name: str, text: str, buckets: tuple[float, ...], *labels: str) -> Definition:
-    return Definition(name, Kind.HISTOGRAM, text, labels, buckets)
+def _histogram(name: str, text: str, buckets: tuple[float, ...], *labels: str) -> MetricDefinition:
+    return MetricDefinition(name, MetricType.HISTOGRAM, text, labels, buckets)
 
 
 _DISK: Final = exponential(0.001, 2, 14)
 _ROUND_TRIP: Final = exponential(0.0001, 2, 16)
 #: The default buckets of the Prometheus client libraries, which etcd also uses.
-_USUAL: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
+_DEFAULT_BUCKETS: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 _APPLY: Final = exponential(0.0001, 2, 20)
 _APPLIED: Final = ("version", "op", "success")
 _CLIENT: Final = ("type", "client_api_version")
@@ -136,7 +136,7 @@ _TABLE: Final = (
         "Number of client requests, by type and client API version.", *_CLIENT),
     _counter("grpc_server_started_total", "Total number of RPCs started.", *_GRPC),
     _counter("grpc_server_handled_total", "Total number of RPCs completed, by status code.", *_GRPC, "grpc_code"),
-    _histogram("grpc_server_handling_seconds", "RPC latency. Requires metrics = extensive.", _USUAL, *_GRPC),
+    _histogram("grpc_server_handling_seconds", "RPC latency. Requires metrics = extensive.", _DEFAULT_BUCKETS, *_GRPC),
     _counter("grpc_server_msg_received_total", "Total number of gRPC messages received.", *_GRPC),
     _counter("grpc_server_msg_sent_total", "Total number of gRPC messages sent.", *_GRPC),
     _counter("etcd_server_health_success", "Number of successful health checks."),

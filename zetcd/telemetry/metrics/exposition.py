@@ -6,8 +6,8 @@ from collections.abc import Iterable, Mapping
 from itertools import accumulate
 from typing import Final
 
-from zetcd.messages.node import Figure
-from zetcd.telemetry.metrics.definitions import DEFINITIONS, Definition, Kind
+from zetcd.messages.node import MetricSample
+from zetcd.telemetry.metrics.definitions import DEFINITIONS, MetricDefinition, MetricType
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -18,7 +18,7 @@ _Series = dict[Labels, tuple[float, tuple[int, ...]]]
 _ESCAPES: Final = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
 
 
-def exposition(samples: Iterable[Figure]) -> bytes:
+def exposition(samples: Iterable[MetricSample]) -> bytes:
     """Render the samples, summing any that have the same name and labels."""
     series: dict[str, _Series] = {}
     for sample in samples:
@@ -35,19 +35,19 @@ def exposition(samples: Iterable[Figure]) -> bytes:
     return ("\n".join(lines) + "\n").encode()
 
 
-def _add(series: _Series, sample: Figure) -> None:
+def _add(series: _Series, sample: MetricSample) -> None:
     value, counts = series.get(sample.labels, (0.0, (0,) * len(sample.counts)))
     added = tuple(left + right for left, right in zip(counts, sample.counts, strict=True))
     series[sample.labels] = (value + sample.value, added)
 
 
 def _sample(
-    definition: Definition, labels: Labels, value: float, counts: tuple[int, ...]
+    definition: MetricDefinition, labels: Labels, value: float, counts: tuple[int, ...]
 ) -> list[str]:
     name = definition.name
     # Sort the labels by name, as the Prometheus client libraries do. The bucket bound label always comes last.
     pairs = dict(sorted(zip(definition.labels, labels, strict=True)))
-    if definition.kind is not Kind.HISTOGRAM:
+    if definition.kind is not MetricType.HISTOGRAM:
         return [f"{name}{_braces(pairs)} {number(value)}"]
     bounds = (*map(number, definition.buckets), "+Inf")
     totals = tuple(accumulate(counts))

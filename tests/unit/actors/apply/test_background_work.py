@@ -31,7 +31,7 @@ def test_history_does_not_pile_up_while_entries_always_wait(tmp_path, keys, size
         alone.raft.send(APPLY, StorageApply(tuple(entries), ENTRIES))
         # The clock is frozen, so slices of background work are never triggered by a timer.
         while dict(alone.actor.facts())["applied"] != str(ENTRIES):
-            alone.actor.turn()
+            alone.actor.run_once()
             with alone.backend.read() as transaction:
                 records.append(transaction.table(Table.REV).count())
         alone.actor.close()

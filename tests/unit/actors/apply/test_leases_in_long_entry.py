@@ -21,8 +21,8 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.node import (
     EventBatch,
-    LeaderAnswer,
     LeaderInfo,
+    LeaderResponse,
     ProposalBatch,
     Propose,
     Role,
@@ -72,17 +72,17 @@ def proposed(alone):
 def test_an_expiry_is_one_revision_for_watchers_and_other_leases_are_answered(alone):
     watch = MemoryMailbox(alone.post, WATCH, 1)
     watch.greet(APPLY)
-    alone.actor.turn()
+    alone.actor.run_once()
     watch.receive(100)
     watch.send(APPLY, WatchInterest(is_wanted=True))
-    alone.actor.turn()
+    alone.actor.run_once()
     (before,) = received(watch, EventBatch)
     # Lease 9 is granted in the same transaction.
     commit(alone, 3, PutTTLRequest(b"t", b"v", ttl=60, id=9), LeaseExpireRequest((8,), 1))
     commit(alone, 5, checkpoint(0))
     alone.raft.send(APPLY, query(*map(LeaseKeepAliveRequest, (7, 8, 9)), read_index=5))
-    alone.actor.turn()
-    assert [it.ttl for it in answers_of(received(alone.raft, LeaderAnswer))] == [20, 0, 60]
+    alone.actor.run_once()
+    assert [it.ttl for it in answers_of(received(alone.raft, LeaderResponse))] == [20, 0, 60]
     (batch,) = received(watch, EventBatch)
     _, expiry = batch.revisions
     assert expiry.revision == batch.current_revision == before.current_revision + 2
@@ -92,26 +92,26 @@ def test_an_expiry_is_one_revision_for_watchers_and_other_leases_are_answered(al
 def test_a_checkpoint_is_cleared_and_then_the_whole_ttl_is_promised(alone):
     commit(alone, 3, DeleteRangeRequest(b"k", b"l"))
     alone.raft.send(APPLY, query(LeaseKeepAliveRequest(7), read_index=3))
-    alone.actor.turn()
+    alone.actor.run_once()
     assert proposed(alone) == [checkpoint(0)]
     commit(alone, 4, checkpoint(0))
     alone.raft.send(APPLY, query(LeaseKeepAliveRequest(7), read_index=4))
-    alone.actor.turn()
-    assert [it.ttl for it in answers_of(received(alone.raft, LeaderAnswer))] == [600]
+    alone.actor.run_once()
+    assert [it.ttl for it in answers_of(received(alone.raft, LeaderResponse))] == [600]
 
 
 def test_a_new_leader_expires_nothing_before_it_has_caught_up(alone):
     alone.raft.send(APPLY, LeaderInfo(2, 1, Role.LEADER))
-    alone.actor.turn()
+    alone.actor.run_once()
     # The previous leader renewed the lease, but the renewal is queued behind an entry that takes longer to apply than
     # the checkpointed TTL.
     commit(alone, 3, DeleteRangeRequest(b"k", b"l"), checkpoint(0))
     commit(alone, 5, PutRequest(b"a"), term=2)
     alone.actor.clock.advance(90.0)
     for _ in range(3):
-        alone.actor.turn()
+        alone.actor.run_once()
         alone.actor.clock.advance(1.0)
     assert proposed(alone) == []
     alone.actor.clock.advance(600.0)
-    alone.actor.turn()
+    alone.actor.run_once()
     assert proposed(alone) == [LeaseExpireRequest((7, 8), 2)]

@@ -8,9 +8,9 @@ import structlog
 from structlog.testing import capture_logs
 
 from tests.doubles.backend import MemoryBackend
-from zetcd.actors.apply.log_lines import _WORDS, AlarmLog, say_auth_changes
+from zetcd.actors.apply.log_lines import _EVENT_NAMES, AlarmLog, log_auth_changes
 from zetcd.config import parse_config
-from zetcd.core.apply.output import AuthChanging
+from zetcd.core.apply.output import AuthChangeEvent
 from zetcd.core.mvcc.backend import Table
 from zetcd.messages.auth import AuthChange, AuthEnableRequest, UserAddRequest
 from zetcd.messages.cluster import AlarmMember, AlarmType
@@ -21,8 +21,8 @@ def test_who_did_what() -> None:
     structlog.reset_defaults()
     add = UserAddRequest("al", "SECRET", password_hash=b"SECRET")
     with capture_logs() as logs:
-        say_auth_changes(
-            [AuthChanging(add, "root"), AuthChanging(AuthEnableRequest(b"SECRET"), "")]
+        log_auth_changes(
+            [AuthChangeEvent(add, "root"), AuthChangeEvent(AuthEnableRequest(b"SECRET"), "")]
         )
     assert logs == [
         {"event": "added a user", "request": "name:al", "by": "root", "log_level": "info"},
@@ -31,7 +31,7 @@ def test_who_did_what() -> None:
 
 
 def test_every_change_has_its_words() -> None:
-    assert set(_WORDS) == {
+    assert set(_EVENT_NAMES) == {
         *get_args(AuthChange),
         LimitSetRequest,
         ExtendedLimitSetRequest,
@@ -50,7 +50,7 @@ def test_an_alarm_is_logged_when_it_is_raised_and_when_it_is_disarmed() -> None:
     alarm = AlarmMember(0xAB, AlarmType.NOSPACE)
     with capture_logs() as said:
         for alarms in ((), (alarm,), (alarm,), ()):
-            log.note(alarms)
+            log.log_changes(alarms)
     used = backend.size().used_bytes
     assert said == [
         {
@@ -71,5 +71,5 @@ def test_an_alarm_that_was_on_at_the_start_is_not_raised_again() -> None:
     alarm = AlarmMember(1, AlarmType.CORRUPT)
     log = AlarmLog(parse_config(""), MemoryBackend(), (alarm,))
     with capture_logs() as said:
-        log.note((alarm,))
+        log.log_changes((alarm,))
     assert said == []

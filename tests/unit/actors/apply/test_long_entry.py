@@ -19,7 +19,7 @@ from zetcd.messages.codec import encode
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
 from zetcd.messages.node import Origin, ProposalBatch, Shutdown
 from zetcd.messages.raft import EntryType, LogEntry
-from zetcd.messages.storage import ApplyState, LivenessAnswer, LivenessQuery, StorageApply
+from zetcd.messages.storage import ApplyState, LivenessQuery, LivenessResponse, StorageApply
 
 KEYS = 5 * SLICE_KEYS
 
@@ -33,7 +33,7 @@ def node(tmp_path):
 
 @pytest.fixture
 def deleting(node):
-    """An apply actor that has received a large delete and will execute it on the next call to `act`."""
+    """An apply actor that has received a large delete and will execute it on the next call to `process_pending`."""
     alone = Alone(node)
     alone.apply(1, *[PutRequest(b"k%06d" % number) for number in range(KEYS)])
     batch = ProposalBatch(Origin(1, GATEWAY.role, 0, 1), 1, (DeleteRangeRequest(b"k", b"l"),))
@@ -46,8 +46,8 @@ def deleting(node):
 
 def test_raft_is_answered_during_it(deleting):
     deleting.raft.send(APPLY, LivenessQuery())
-    deleting.actor.act(10.0)
-    assert type(deleting.raft.receive(10)[0].message) is LivenessAnswer
+    deleting.actor.process_pending(10.0)
+    assert type(deleting.raft.receive(10)[0].message) is LivenessResponse
     with deleting.backend.read() as transaction:
         assert View(transaction).count(b"k", b"l") == 0
 
@@ -55,7 +55,7 @@ def test_raft_is_answered_during_it(deleting):
 def test_a_new_raft_is_told_where_the_store_stands_after_it(deleting):
     raft = MemoryMailbox(deleting.post, RAFT, 2)
     raft.greet(APPLY)
-    deleting.actor.act(10.0)
+    deleting.actor.process_pending(10.0)
     states = [it.message for it in raft.receive(10) if type(it.message) is ApplyState]
     assert [it.applied_index for it in states] == [2]
 
@@ -64,7 +64,7 @@ def test_a_stop_discards_it_whole_and_executes_nothing_more(deleting):
     raft = MemoryMailbox(deleting.post, RAFT, 2)
     deleting.post.deliver(raft, APPLY, 2, StorageApply((LogEntry(EntryType.NORMAL, 1, 2, b""),), 2))
     deleting.supervisor.send(APPLY, Shutdown())
-    deleting.actor.act(10.0)
+    deleting.actor.process_pending(10.0)
     assert not deleting.actor.is_running
     with deleting.backend.read() as transaction:
         assert load_state(transaction).consistent_index == 1
@@ -76,7 +76,7 @@ def test_an_entry_that_fails_is_logged_and_marked_until_it_is_passed(node):
     alone.apply(1, PutRequest(b"a"))
     alone.raft.send(APPLY, StorageApply((LogEntry(EntryType.NORMAL, 1, 2, b"\x01"),), 2))
     with structlog.testing.capture_logs() as lines, pytest.raises(InvariantViolation):
-        alone.actor.turn()
+        alone.actor.run_once()
     alone.actor.close()
     assert (lines[-1]["index"], lines[-1]["revision_before"], mark.read()) == (2, 2, 2)
     successor = Alone(node)

@@ -15,7 +15,7 @@ from zetcd.core.mvcc.backend import BackendSize
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import PublishRequest
 from zetcd.messages.kv import PutRequest
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 
 
 def test_counts_add_up() -> None:
@@ -54,7 +54,7 @@ def new_applier() -> Applier:
     return Applier(backend, Lessor(), ApplierOptions(2))
 
 
-def samples_of(metrics: ApplyMetrics) -> tuple[Figure, ...]:
+def samples_of(metrics: ApplyMetrics) -> tuple[MetricSample, ...]:
     return metrics.samples(new_applier(), BackendSize(4096, 1024))
 
 

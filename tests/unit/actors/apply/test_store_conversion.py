@@ -54,7 +54,7 @@ class Scene:
         with self.store.write() as transaction:
             save_cluster_version(transaction, version, 0)
             mark_schema(transaction)
-        self.conversion.follow(version)
+        self.conversion.set_version(version)
 
     def begin(self):
         assert self.conversion.wake_at() == 0.0
@@ -64,7 +64,7 @@ class Scene:
         while self.store.is_defragmenting:
             self.write()
             if (failure := self.store.defragment_step(12)) is not None:
-                self.conversion.file_ended(failure, 100.0)
+                self.conversion.defragmentation_ended(failure, 100.0)
 
     def format(self):
         """Return whether the store has checksums, whether a downgrade is pending, and the schema version."""
@@ -88,7 +88,7 @@ class Scene:
 def test_there_and_back_under_writes(tmp_path, is_large, is_encrypted):
     with opened(tmp_path / "db", using() if is_encrypted else None) as store:
         scene = Scene(store, is_large=is_large)
-        scene.conversion.follow(ClusterVersion())
+        scene.conversion.set_version(ClusterVersion())
         assert scene.conversion.wake_at() == float("inf")
         scene.set_version(UPGRADED)
         scene.begin()

@@ -28,7 +28,7 @@ MAP_BYTES = 1 << 26
 @contextmanager
 def opened(directory: Path, keys: EncryptionKeys | None) -> Iterator[DefragmentableStore]:
     directory.mkdir(exist_ok=True)
-    lmdb_trust.open_directory(directory, lmdb_trust.witness(directory))
+    lmdb_trust.open_directory(directory, lmdb_trust.trust_token(directory))
     backend = LmdbBackend(directory, map_bytes=MAP_BYTES, keys=keys)
     store = DefragmentableStore(backend, directory, MAP_BYTES)
     initialise(store, Identity(1, 2), ())
@@ -54,11 +54,11 @@ def encrypt(store: DefragmentableStore, encryption: StoreEncryption) -> list[str
         encryption.advance()
         shown.append(str(encryption.progress().percent))
     if encryption.wants_new_file:
-        encryption.file_begun()
+        encryption.defragmentation_began()
         store.begin_defragmentation()
         while (failure := store.defragment_step()) is None:
             pass
-        encryption.file_ended(failure)
+        encryption.defragmentation_ended(failure)
         shown.append(str(encryption.progress().percent))
     return shown
 
@@ -74,7 +74,7 @@ def test_a_store_in_use_is_encrypted_gets_another_key_and_is_in_clear_again(tmp_
         keys = EncryptionKeys(stage, "disk.keys")
         with opened(directory, keys) as store:
             encryption = StoreEncryption(store, keys, lambda: 0.0)
-            encryption.follow({}, is_caught_up=True)
+            encryption.select_keys({}, is_caught_up=True)
             shown = encrypt(store, encryption)
             assert shown[0] == "0"
             assert shown[-1] == "100"
@@ -82,7 +82,7 @@ def test_a_store_in_use_is_encrypted_gets_another_key_and_is_in_clear_again(tmp_
             assert hash_of(store, 0) == before
             # No work remains, even after a restart.
             again = StoreEncryption(store, keys, lambda: 0.0)
-            again.follow({}, is_caught_up=True)
+            again.select_keys({}, is_caught_up=True)
             assert encrypt(store, again) == ["100"]
         # An encrypted file must not contain plaintext, even in unused pages.
         assert (b"secret" in file.read_bytes()) == (stage[0] is None)
@@ -99,7 +99,7 @@ def test_a_key_is_used_once_all_members_have_it(tmp_path: Path) -> None:
     with opened(tmp_path / "db", keys) as store:
         encryption = StoreEncryption(store, keys, lambda: 0.0)
         for known, used in (((), 0), ((old,), old), ((old, new), new), ((), new)):
-            encryption.follow({"b": known}, is_caught_up=True)
+            encryption.select_keys({"b": known}, is_caught_up=True)
             assert keys.current == used
             put(store, 1)
             with store.read() as transaction:
@@ -112,11 +112,11 @@ def test_a_file_that_could_not_be_replaced_still_needs_the_old_key(tmp_path: Pat
     keys = EncryptionKeys([NEW])
     with opened(tmp_path / "db", keys) as store:
         encryption = StoreEncryption(store, keys, lambda: 0.0)
-        encryption.follow({}, is_caught_up=True)
+        encryption.select_keys({}, is_caught_up=True)
         while not encryption.wants_new_file:
             encryption.advance()
-        encryption.file_begun()
-        encryption.file_ended("no space left on device")
+        encryption.defragmentation_began()
+        encryption.defragmentation_ended("no space left on device")
         with store.read() as transaction:
             assert load_encryption_keys(transaction) == (0, *keys.ids)
 
@@ -125,9 +125,9 @@ def test_an_old_key_is_needed_until_there_is_a_checkpoint_without_it(tmp_path: P
     keys, new = EncryptionKeys([NEW, OLD]), EncryptionKeys([NEW])
     with opened(tmp_path / "db", keys) as store:
         encryption = StoreEncryption(store, keys, lambda: 0.0)
-        encryption.follow({"b": EncryptionKeys([OLD]).ids}, is_caught_up=True)
+        encryption.select_keys({"b": EncryptionKeys([OLD]).ids}, is_caught_up=True)
         put(store, 1)
-        encryption.follow({}, is_caught_up=True)
+        encryption.select_keys({}, is_caught_up=True)
         encrypt(store, encryption)
         with store.read() as transaction:
             index = load_state(transaction).consistent_index
@@ -143,7 +143,7 @@ def test_an_encrypted_store_keeps_its_key_at_a_start_without_known_members(tmp_p
         keys = EncryptionKeys([NEW])
         with opened(tmp_path / "db", keys) as store:
             encryption = StoreEncryption(store, keys, lambda: 0.0)
-            encryption.follow(others, is_caught_up=False)
+            encryption.select_keys(others, is_caught_up=False)
             put(store, 1)
             assert encrypt(store, encryption) == ["100"]
         assert b"secret" not in (tmp_path / "db" / "data.mdb").read_bytes()
@@ -156,8 +156,8 @@ def test_what_is_encrypted_in_the_log_is_encrypted_in_a_store_rebuilt_from_befor
     gateway.use(keys.ids[0])
     with opened(tmp_path / "db", keys) as store:
         encryption = StoreEncryption(store, keys, lambda: 0.0)
-        encryption.follow({"not yet restarted": ()}, is_caught_up=False)
-        assert encryption.for_log(b"token key") is None
+        encryption.select_keys({"not yet restarted": ()}, is_caught_up=False)
+        assert encryption.encode_for_log(b"token key") is None
         entry = LogEntry(index=1, term=1, type=EntryType.NORMAL, data=gateway.encrypt(b"put", LOG))
         encryption.prepare_for([entry])
         put(store, 1)

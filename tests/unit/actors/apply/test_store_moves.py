@@ -4,8 +4,8 @@ import pytest
 
 from tests.moving_store import moving_store
 from zetcd.actors.apply.store_return import WAIT_SECONDS_MAX, WAIT_SECONDS_MIN, ReturnRule
-from zetcd.runtime.lmdb.memory_budget import Budget
-from zetcd.runtime.lmdb.placement import note_refusal
+from zetcd.runtime.lmdb.memory_budget import MemoryBudget
+from zetcd.runtime.lmdb.placement import record_tmpfs_failure
 
 
 @pytest.fixture
@@ -33,11 +33,11 @@ def test_an_evicted_store_returns_after_a_wait_that_grows(member, free):
 
 def test_a_store_returns_after_a_refused_write(member):
     member.close()
-    assert note_refusal(member.config)
+    assert record_tmpfs_failure(member.config)
     member.start()
     assert member.stays_on_disk(WAIT_SECONDS_MIN)
     member.await_return()
-    assert note_refusal(member.config)
+    assert record_tmpfs_failure(member.config)
 
 
 def test_a_store_that_fills_its_budget_is_in_memory_after_a_defragmentation(member):
@@ -58,7 +58,7 @@ def test_growth_is_noticed_before_the_next_timed_check(member):
 
 
 def test_the_wait_starts_over_after_a_dip_and_has_an_upper_bound():
-    rule, roomy, exact = ReturnRule(), Budget(400, 600), Budget(300, 450)
+    rule, roomy, exact = ReturnRule(), MemoryBudget(400, 600), MemoryBudget(300, 450)
     assert rule.is_due(300, exact, 0)
     for _ in range(2000):
         rule.evicted()

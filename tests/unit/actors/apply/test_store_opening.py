@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from msgspec import structs
 
-from zetcd.actors.apply.store_opening import Shortfall, open_store, open_tables_of
+from zetcd.actors.apply.store_opening import DamagedFiles, open_store, open_tables_of
 from zetcd.config import Config
 from zetcd.core.apply import Identity, initialise
 from zetcd.core.checkpoint.checkpoint_format import encode_description
@@ -114,8 +114,8 @@ def test_a_store_that_is_believed_is_not_restored_again(config: Config) -> None:
 
 def test_a_demanded_checkpoint_that_is_not_there_is_named_for_raft(config: Config) -> None:
     open_store(config).close()
-    lmdb_trust.demand_checkpoint(Path(config.store_dir()), 8)
-    shortfall = Shortfall()
+    lmdb_trust.require_checkpoint(Path(config.store_dir()), 8)
+    shortfall = DamagedFiles()
     backend = open_store(config, shortfall=shortfall)
     assert (index_of(backend), shortfall.missing_index) == (7, 8)
     backend.close()
@@ -166,7 +166,7 @@ def test_a_flipped_bit_in_the_description_is_damage_and_no_reason_to_stop(
         path.read_bytes().replace(encode_description(whole), encode_description(flipped))
     )
     lmdb_trust.distrust(Path(config.store_dir()))
-    shortfall = Shortfall()
+    shortfall = DamagedFiles()
     with closing(open_store(config, shortfall=shortfall)) as backend:
         assert index_of(backend) == 7
     assert [each.file for each in shortfall.damaged] == [path.name]

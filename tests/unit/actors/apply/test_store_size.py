@@ -27,7 +27,7 @@ def test_a_slow_measurement_does_not_leave_an_old_size_for_long(
 
         with monkeypatch.context() as patch:
             patch.setattr(clock, "now", now)
-            patch.setattr(clock, "worked", worked)
+            patch.setattr(clock, "cpu_seconds", worked)
             apply.report(clock.now())
         node.put(b"large", bytes(1 << 17))
         cluster.advance(age_max)

@@ -8,7 +8,7 @@ from zetcd.actors.actor import RAFT
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.lease import LeaseKeepAliveRequest
-from zetcd.messages.node import LeaderAnswer, LeaderRequest, Origin, ReadIndex, ReadIndexResult
+from zetcd.messages.node import LeaderRequest, LeaderResponse, Origin, ReadIndex, ReadIndexResult
 from zetcd.runtime.peers.links import KIND_CONTROL
 
 
@@ -20,7 +20,7 @@ def test_answers_to_a_gone_gateway_reach_nobody(cluster: MemoryCluster) -> None:
     leader.restart_gateway()
     cluster.settle()
     assert not leader.is_answered(batch_id)
-    assert not leader.gateway.of(LeaderAnswer)
+    assert not leader.gateway.of(LeaderResponse)
     assert not leader.gateway.of(ReadIndexResult)
 
 
@@ -29,7 +29,7 @@ def test_an_answer_for_a_gateway_that_this_node_does_not_have_is_dropped(
 ) -> None:
     leader = cluster.start()
     peer = cluster.others(leader)[0].id
-    stray = LeaderAnswer(Origin(leader.id, GATEWAY.role, 9, 1), 1, b"", 0)
+    stray = LeaderResponse(Origin(leader.id, GATEWAY.role, 9, 1), 1, b"", 0)
     frame = FrameInFlight(peer, leader.id, KIND_CONTROL, encode(stray), is_urgent=True)
     cluster.network.deliver(frame)
     cluster.settle()

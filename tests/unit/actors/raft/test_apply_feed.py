@@ -31,7 +31,7 @@ def test_what_was_batched_for_a_gone_apply_is_not_handed_to_the_next(
     follower.kill(APPLY)
     assert follower.tell(RAFT, ReadIndex(1))
     follower.start(APPLY)
-    follower.raft.turn()
+    follower.raft.run_once()
     mailbox = follower.actors[APPLY].mailbox
     assert isinstance(mailbox, MemoryMailbox)
     assert not [each for each in mailbox.inbox if isinstance(each[-1], StorageApply)]

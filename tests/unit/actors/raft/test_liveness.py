@@ -17,7 +17,7 @@ import pytest
 
 from tests.unit.actors.memory_cluster import MemoryCluster
 from zetcd.actors.actor import APPLY, RAFT, WAL
-from zetcd.messages.storage import LivenessAnswer, LivenessQuery
+from zetcd.messages.storage import LivenessQuery, LivenessResponse
 from zetcd.runtime.processes.process import is_stopped
 
 
@@ -84,7 +84,7 @@ def test_a_leader_whose_wal_is_stopped_hands_over_after_an_election_timeout(
         try:
             wal = leader.actors.pop(WAL)
             # Report the stopped process's PID as if it belonged to the wal actor.
-            assert wal.mailbox.send(RAFT, LivenessAnswer(process.pid))
+            assert wal.mailbox.send(RAFT, LivenessResponse(process.pid))
             cluster.advance(0.5)
             before = leader.is_leader
             cluster.advance(1.5)

@@ -16,7 +16,7 @@ from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster, MemoryNode
 from tests.unit.telemetry.metrics.values import value_of
 from zetcd.actors import apply_actor
 from zetcd.actors.actor import APPLY, RAFT
-from zetcd.actors.run import ActorSetting
+from zetcd.actors.run import ActorContext
 from zetcd.errors import (
     ExitCode,
     LearnerNotReady,
@@ -103,7 +103,7 @@ def forget(cluster: MemoryCluster, is_lost: Callable[[PeerMessage], bool]) -> No
 
 
 def is_admission(message: PeerMessage) -> bool:
-    return isinstance(message, Heartbeat) and message.admitted_life != 0
+    return isinstance(message, Heartbeat) and message.admitted_log_id != 0
 
 
 def ids_of(node: MemoryNode) -> list[int]:
@@ -198,7 +198,7 @@ def test_a_removed_follower_ends_and_does_not_start_again(cluster: MemoryCluster
     assert leader.put(b"k").header.revision == 2
     removed.kill()
     mailbox = MemoryMailbox(removed.post, APPLY, removed.next_incarnation())
-    setting = ActorSetting(removed.config, cluster.clock, mailbox, cluster.context)
+    setting = ActorContext(removed.config, cluster.clock, mailbox, cluster.context)
     with pytest.raises(MemberRemoved, match="its data directory"):
         apply_actor.build(setting)
     removed.post.remove(APPLY)

@@ -57,7 +57,7 @@ def test_leadership() -> None:
         (first, nobody),
         (nobody, LeaderInfo(2, OWN, Role.LEADER)),
     ):
-        metrics.led(before, after)
+        metrics.record_leader_change(before, after)
     found = metrics.samples(status_of(), 0.0)
     assert value_of(found, "etcd_server_leader_changes_seen_total") == 2
     assert value_of(found, "etcd_server_has_leader") == 1
@@ -90,10 +90,10 @@ def test_bytes_and_failures_of_each_peer() -> None:
 
 def test_the_way_of_a_heartbeat() -> None:
     metrics = new_metrics()
-    metrics.answered(ANSWER, OTHER, 1.0)
+    metrics.record_heartbeat_response(ANSWER, OTHER, 1.0)
     metrics.sent(HEARTBEAT, OTHER, 10, 1.0, is_sent=True)
-    metrics.answered(ANSWER, OTHER, 1.25)
-    metrics.answered(ANSWER, OTHER, 9.0)
+    metrics.record_heartbeat_response(ANSWER, OTHER, 1.25)
+    metrics.record_heartbeat_response(ANSWER, OTHER, 9.0)
     found = metrics.samples(status_of(), 2.0)
     assert count_of(found, ROUND_TRIP, "b") == 1
     assert value_of(found, ROUND_TRIP, "b") == 0.25
@@ -110,8 +110,8 @@ def test_members_that_are_gone_are_not_shown() -> None:
 
 def test_ticks_and_reads() -> None:
     metrics = new_metrics()
-    metrics.ticked(0.002)
-    metrics.ticked(-0.001)
+    metrics.record_tick(0.002)
+    metrics.record_tick(-0.001)
     metrics.read_failed()
     found = metrics.samples(status_of(), 1.0)
     assert count_of(found, "zetcd_raft_tick_lateness_seconds") == 2

@@ -17,15 +17,15 @@ from zetcd.messages.base import Message
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.node import (
-    MembersAnswer,
     MembersQuery,
+    MembersResponse,
     MemberTable,
-    NameFound,
-    NamesWanted,
+    NameResolved,
     PeerControl,
     PeerIntroduction,
     PeerJoin,
     PeerRejected,
+    ResolveNames,
 )
 from zetcd.messages.raft import Append, ConfState, InstallSnapshot, SnapshotMetadata
 from zetcd.runtime.peers.links import KIND_CONTROL, KIND_JOIN, KIND_RAFT
@@ -46,7 +46,7 @@ class Scene:
         self.me = Member(self.config.member_id(), "a", self.config.initial_advertise_peer_urls)
         self.network = MemoryNetwork()
         self.links = MemoryPeerLinks(self.network, self.me.id)
-        self.wanted: list[NamesWanted] = []
+        self.wanted: list[ResolveNames] = []
         self.peers = Peers(self.config, self.links, 0.0, self.wanted.append)
         for each in (0, OTHER.id, GONE.id):
             MemoryPeerLinks(self.network, each)
@@ -87,7 +87,7 @@ def test_who_is_silent_is_told_where_this_member_is(scene: Scene) -> None:
     scene.peers.introduce(1.0)
     introduction = own_introduction(scene.me.id, scene.config.initial_advertise_peer_urls)
     assert scene.sent() == [(2, introduction)]
-    scene.peers.heard(2, 1.9)
+    scene.peers.record_contact(2, 1.9)
     scene.peers.introduce(2.0)
     assert scene.sent() == []
     scene.peers.introduce(3.0)
@@ -100,12 +100,12 @@ def test_a_member_that_moved_says_so_also_to_who_sends_to_its_old_address(scene:
     restarted = Peers(at_new_url, scene.links, 0.0, scene.wanted.append)
     restarted.update(MemberTable((scene.me, OTHER)), 0.0)
     for now in (0.9, 1.0, 1.9, 2.0):
-        restarted.heard(OTHER.id, now)
+        restarted.record_contact(OTHER.id, now)
         restarted.introduce(now)
     urls = at_new_url.initial_advertise_peer_urls
     assert scene.sent() == [(OTHER.id, own_introduction(scene.me.id, urls, scene.me.peer_urls))]
     restarted.update(MemberTable((Member(scene.me.id, "a", urls), OTHER)), 2.5)
-    restarted.heard(OTHER.id, 3.0)
+    restarted.record_contact(OTHER.id, 3.0)
     restarted.introduce(3.0)
     assert scene.sent() == [(OTHER.id, own_introduction(scene.me.id, urls))], "its log agrees now"
 
@@ -134,25 +134,27 @@ def test_a_snapshot_is_fetched_through_tls_where_its_sender_is_reached(scene: Sc
 
 
 def test_whoever_introduces_itself_can_be_answered(scene: Scene) -> None:
-    assert scene.peers.introduced(PeerIntroduction(2, ("tcp://10.0.0.2:2380",))) == MemberTable(
-        (Member(2, "", ("tcp://10.0.0.2:2380",)),)
-    )
+    assert scene.peers.record_introduction(
+        PeerIntroduction(2, ("tcp://10.0.0.2:2380",))
+    ) == MemberTable((Member(2, "", ("tcp://10.0.0.2:2380",)),))
     assert scene.links.peers == {2: ("tcp://10.0.0.2:2380",)}
-    assert scene.peers.introduced(PeerIntroduction(2, ("tcp://10.0.0.2:2380",))) is None
+    assert scene.peers.record_introduction(PeerIntroduction(2, ("tcp://10.0.0.2:2380",))) is None
 
 
 def test_connected_is_who_was_heard_within_an_election_timeout(scene: Scene) -> None:
     scene.peers.update(MemberTable((scene.me, OTHER, GONE)), 0.0)
-    scene.peers.heard(2, 10.0)
-    scene.peers.heard(3, 10.5)
+    scene.peers.record_contact(2, 10.0)
+    scene.peers.record_contact(3, 10.5)
     assert scene.peers.connected(10.9) == {2, 3}
     assert scene.peers.connected(11.2) == {3}
 
 
 def test_who_was_removed_is_not_listened_to_and_told_so_now_and_then(scene: Scene) -> None:
     scene.peers.update(MemberTable((scene.me, OTHER), (GONE,)), 0.0)
-    assert scene.peers.heard(OTHER.id, 1.0)
-    assert [scene.peers.heard(GONE.id, each) for each in (1.0, 1.1, 1.4, 1.6)] == [False] * 4
+    assert scene.peers.record_contact(OTHER.id, 1.0)
+    assert [scene.peers.record_contact(GONE.id, each) for each in (1.0, 1.1, 1.4, 1.6)] == [
+        False
+    ] * 4
     told = scene.sent()
     assert [to for to, _ in told] == [GONE.id, GONE.id]
     rejected = told[0][1]
@@ -164,8 +166,8 @@ def test_who_was_removed_is_not_listened_to_and_told_so_now_and_then(scene: Scen
 
 def test_who_is_removed_is_told_the_last_commit_again_for_a_while(scene: Scene) -> None:
     scene.peers.update(MemberTable((scene.me, OTHER, GONE)), 0.0)
-    news = encode(Append(scene.me.id, GONE.id, 2, 7, 2, 7, is_news=True))
-    scene.peers.last_news[GONE.id] = news
+    news = encode(Append(scene.me.id, GONE.id, 2, 7, 2, 7, is_commit_update=True))
+    scene.peers.last_commit_update[GONE.id] = news
     scene.peers.update(MemberTable((scene.me, OTHER), (GONE,)), 1.0)
     assert GONE.id in scene.links.peers
     for now in (1.0, 1.05, 1.5):
@@ -180,30 +182,30 @@ def test_who_is_removed_is_told_the_last_commit_again_for_a_while(scene: Scene) 
 
 def test_a_node_that_wants_to_join_is_told_who_the_members_are(scene: Scene) -> None:
     body = memoryview(encode(MembersQuery(("tcp://10.0.0.9:2380",))))
-    scene.peers.answer_join(body, 7, 1.0)
+    scene.peers.respond_to_join(body, 7, 1.0)
     assert scene.sent() == [], "it does not know yet"
     scene.peers.update(MemberTable((scene.me, OTHER)), 0.0)
-    scene.peers.answer_join(body, 7, 1.0)
-    scene.peers.answer_join(body, 7, 1.05)
-    answer = MembersAnswer(
+    scene.peers.respond_to_join(body, 7, 1.0)
+    scene.peers.respond_to_join(body, 7, 1.05)
+    answer = MembersResponse(
         scene.config.cluster_id(), scene.me.id, 7, (scene.me, OTHER), API_VERSION
     )
     assert scene.sent() == [(0, answer)], "not more often than its interval says"
 
 
-@pytest.mark.parametrize("body", [b"", b"\xc1", encode(MembersAnswer(1, 1, 1, ()))])
+@pytest.mark.parametrize("body", [b"", b"\xc1", encode(MembersResponse(1, 1, 1, ()))])
 def test_nonsense_in_the_place_of_a_question_is_not_answered(scene: Scene, body: bytes) -> None:
     scene.peers.update(MemberTable((scene.me,)), 0.0)
-    scene.peers.answer_join(memoryview(body), 7, 1.0)
+    scene.peers.respond_to_join(memoryview(body), 7, 1.0)
     assert scene.sent() == []
 
 
 def test_senders_that_nobody_knows_are_bounded(scene: Scene) -> None:
     for sender in range(1_000):
-        assert scene.peers.heard(sender, 1.0)
-    assert len(scene.peers.heard_at) == 64
+        assert scene.peers.record_contact(sender, 1.0)
+    assert len(scene.peers.last_contact) == 64
     scene.peers.update(MemberTable((scene.me, OTHER)), 0.0)
-    assert set(scene.peers.heard_at) == {OTHER.id}
+    assert set(scene.peers.last_contact) == {OTHER.id}
 
 
 def test_a_member_with_a_name_is_connected_once_its_address_is_known(scene: Scene) -> None:
@@ -211,23 +213,25 @@ def test_a_member_with_a_name_is_connected_once_its_address_is_known(scene: Scen
     scene.peers.update(MemberTable((scene.me, named)), 0.0)
     assert scene.links.peers == {}
     assert scene.peers.advance(0.0) is None
-    assert scene.wanted == [NamesWanted(("db-2.example",))]
-    reachable = scene.peers.found(NameFound("db-2.example", ("10.0.0.7",)))
+    assert scene.wanted == [ResolveNames(("db-2.example",))]
+    reachable = scene.peers.record_lookup(NameResolved("db-2.example", ("10.0.0.7",)))
     assert reachable is not None
     assert {each.id: each.peer_urls for each in reachable.members}[2] == ("tcp://10.0.0.7:2380",)
     assert scene.links.peers == {2: ("tcp://10.0.0.7:2380",)}
-    assert scene.peers.found(NameFound("db-2.example", ())) is None, "no answer moves nobody"
-    assert scene.peers.found(NameFound("db-2.example", ("10.0.0.8",))) is not None
+    assert scene.peers.record_lookup(NameResolved("db-2.example", ())) is None, (
+        "no answer moves nobody"
+    )
+    assert scene.peers.record_lookup(NameResolved("db-2.example", ("10.0.0.8",))) is not None
     assert scene.links.peers == {2: ("tcp://10.0.0.8:2380",)}
 
 
 def test_a_node_that_wants_to_join_is_answered_once_its_address_is_known(scene: Scene) -> None:
     body = memoryview(encode(MembersQuery(("tcp://db-9.example:2380",))))
     scene.peers.update(MemberTable((scene.me,)), 0.0)
-    scene.peers.answer_join(body, 7, 1.0)
+    scene.peers.respond_to_join(body, 7, 1.0)
     assert scene.sent() == []
     scene.peers.advance(1.0)
-    assert scene.wanted == [NamesWanted(("db-9.example",))]
-    scene.peers.found(NameFound("db-9.example", ("10.0.0.9",)))
-    scene.peers.answer_join(body, 7, 1.3)
-    assert [type(each) for _, each in scene.sent()] == [MembersAnswer]
+    assert scene.wanted == [ResolveNames(("db-9.example",))]
+    scene.peers.record_lookup(NameResolved("db-9.example", ("10.0.0.9",)))
+    scene.peers.respond_to_join(body, 7, 1.3)
+    assert [type(each) for _, each in scene.sent()] == [MembersResponse]

@@ -16,8 +16,8 @@ def sleep(cluster, nodes):
 def test_a_pause_counts_only_for_the_idle_ticks_and_one_more():
     ticker = Ticker(1.0, now=0.0)
     ticker.idle_ticks = 4
-    assert (ticker.take_slept(2.5), ticker.wake_at()) == (2, 5.0)
-    assert (ticker.take_slept(60.0), ticker.take_due(60.0), ticker.due_at) == (2, 55.0, 60.0)
+    assert (ticker.take_idle_ticks(2.5), ticker.wake_at()) == (2, 5.0)
+    assert (ticker.take_idle_ticks(60.0), ticker.take_due(60.0), ticker.due_at) == (2, 55.0, 60.0)
 
 
 def test_an_idle_cluster_wakes_up_once_for_each_heartbeat(cluster):

@@ -19,8 +19,8 @@ from zetcd.messages.digest import DigestQuery, DigestResult
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.node import (
     ActorRole,
-    HashAnswer,
     HashQuery,
+    HashReply,
     LeaderInfo,
     Origin,
     Proposal,
@@ -134,7 +134,7 @@ class CheckedCluster:
                 self.alarms += [each for each in batch.requests if isinstance(each, AlarmRequest)]
                 self.apply(*batch.requests, is_internal=batch.is_internal)
                 continue
-            assert isinstance(message, HashQuery | HashAnswer | DigestQuery | DigestResult)
+            assert isinstance(message, HashQuery | HashReply | DigestQuery | DigestResult)
             assert message.sender == member.id
             (target,) = (each for each in self.members if each.id == message.to)
             if target.is_away:
@@ -143,9 +143,11 @@ class CheckedCluster:
                 target.check.query(message, self.clock.now())
                 self._carry(target)
             elif isinstance(message, DigestQuery):
-                target.check.answer(target.applier.digest.answer(message), self.clock.now())
+                target.check.handle_response(
+                    target.applier.digest.respond(message), self.clock.now()
+                )
                 self._carry(target)
             elif isinstance(message, DigestResult):
                 target.check.result(message)
             else:
-                target.check.answer(message, self.clock.now())
+                target.check.handle_response(message, self.clock.now())

@@ -16,7 +16,7 @@ from structlog.testing import capture_logs
 from tests.unit.actors.repair.checked_cluster import CheckedCluster, CheckedMember
 from zetcd.compat.hash_jobs import (
     BEHIND_PAUSE_SECONDS,
-    FORGET_SECONDS,
+    EXPIRY_SECONDS,
     SLICE_RECORDS,
     HashJobs,
 )
@@ -171,7 +171,7 @@ def test_a_hash_is_computed_in_slices_with_rests(cluster: CheckedCluster) -> Non
     jobs = HashJobs(clock)
     assert jobs.wake_at() == float("inf")
     asked = query(revision=21 + 3 * SLICE_RECORDS)
-    assert jobs.ask(asked, clock.now()).progress is HashProgress.WORKING
+    assert jobs.request(asked, clock.now()).progress is HashProgress.WORKING
     slices, final = 0, None
     while final is None:
         final = jobs.advance(backend, clock.now())
@@ -179,19 +179,19 @@ def test_a_hash_is_computed_in_slices_with_rests(cluster: CheckedCluster) -> Non
         assert slices < 10
     assert slices == 4
     assert final.progress is HashProgress.DONE
-    assert jobs.ask(asked, clock.now()) == final
+    assert jobs.request(asked, clock.now()) == final
     assert jobs.wake_at() == float("inf")
 
 
 def test_a_revision_that_is_not_there_yet_or_not_any_more(cluster: CheckedCluster) -> None:
     backend, clock = cluster.members[0].backend, cluster.clock
     jobs = HashJobs(clock)
-    jobs.ask(query(revision=22), clock.now())
+    jobs.request(query(revision=22), clock.now())
     assert jobs.advance(backend, clock.now()) is None
-    assert jobs.ask(query(revision=22), clock.now()).progress is HashProgress.BEHIND
+    assert jobs.request(query(revision=22), clock.now()).progress is HashProgress.BEHIND
     assert jobs.wake_at() == clock.now() + BEHIND_PAUSE_SECONDS
     cluster.apply(PutRequest(b"late"), CompactionRequest(20))
-    jobs.ask(query(2, revision=5), clock.now())
+    jobs.request(query(2, revision=5), clock.now())
     clock.advance(1.0)
     final = jobs.advance(backend, clock.now())
     assert final is not None
@@ -202,9 +202,9 @@ def test_a_new_question_replaces_the_old_one_and_others_go_on(cluster: CheckedCl
     backend, clock = cluster.members[0].backend, cluster.clock
     jobs = HashJobs(clock)
     first = query()
-    jobs.ask(first, clock.now())
-    jobs.ask(replace(first, round_id=2), clock.now())
-    jobs.ask(query(sender=7), clock.now())
+    jobs.request(first, clock.now())
+    jobs.request(replace(first, round_id=2), clock.now())
+    jobs.request(query(sender=7), clock.now())
     finals = []
     for _ in range(5):
         final = jobs.advance(backend, clock.now())
@@ -215,8 +215,8 @@ def test_a_new_question_replaces_the_old_one_and_others_go_on(cluster: CheckedCl
 def test_who_stops_asking_is_forgotten(cluster: CheckedCluster) -> None:
     clock = cluster.clock
     jobs = HashJobs(clock)
-    jobs.ask(query(revision=99), clock.now())
-    clock.advance(FORGET_SECONDS + 1)
+    jobs.request(query(revision=99), clock.now())
+    clock.advance(EXPIRY_SECONDS + 1)
     jobs.advance(cluster.members[0].backend, clock.now())
     assert jobs.wake_at() == float("inf")
 

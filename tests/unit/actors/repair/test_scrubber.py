@@ -11,7 +11,7 @@ import pytest
 from tests.doubles.clock import ManualClock
 from tests.unit.core.repair.scrub.stores import filled
 from tests.unit.offline.check.member_files import CLUSTER_ID, MEMBER_ID, MemberFiles, entry, history
-from zetcd.actors.repair.scrubber import REST_FACTOR, Scrubber
+from zetcd.actors.repair.scrubber import PAUSE_FACTOR, Scrubber
 from zetcd.config import Config
 from zetcd.core.mvcc.backend import Table
 from zetcd.messages.damage import Part
@@ -30,7 +30,7 @@ class BusyClock(ManualClock):
 
     step = 0.0
 
-    def worked(self) -> float:
+    def cpu_seconds(self) -> float:
         self.worked_seconds += self.step
         return self.worked_seconds
 
@@ -143,4 +143,4 @@ def test_work_is_followed_by_rest_and_dear_rounds_are_rare(scene: Scene, worked,
     scene.scrubber.advance(1.0)
     assert scene.scrubber.wake_at() == pytest.approx(1.0 + interval)
     scene.scrubber.set_store(scene.store, 1.0)
-    assert scene.scrubber.wake_at() == pytest.approx(1.0 + max(0.5, REST_FACTOR * worked))
+    assert scene.scrubber.wake_at() == pytest.approx(1.0 + max(0.5, PAUSE_FACTOR * worked))

@@ -13,7 +13,7 @@ from tests.doubles.files import MemoryFileSystem
 from zetcd.actors.snapshot.checkpointer import Checkpointer, CheckpointPauses
 from zetcd.config import Config, SnapshotConfig
 from zetcd.core.apply.tables import save_conf_state
-from zetcd.core.archive.summary import Summary
+from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.core.mvcc.backend import BackendSize
 from zetcd.core.mvcc.state import load_state, save_state
 from zetcd.errors import CorruptCheckpoint
@@ -188,7 +188,7 @@ def test_a_marked_checkpoint_that_is_lost_is_made_again(bench: Bench, fault: str
     (name,) = bench.files.names()
     if fault == "damaged":
         bench.disk.replace_content(bench.files.path(str(name)), b"damaged")
-        bench.checkpointer.note_damaged(name, CorruptCheckpoint("a receiver refuses it"))
+        bench.checkpointer.record_damaged(name, CorruptCheckpoint("a receiver refuses it"))
         assert bench.damage == [DamageFound(Part.CHECKPOINT, "a receiver refuses it", str(name))]
     else:
         bench.files.remove(name)
@@ -214,7 +214,7 @@ def test_the_archiver_gets_one_checkpoint_at_the_entry_it_wants(
     bench: Bench, tmp_path: Path
 ) -> None:
     ArchiveHold(tmp_path).close()
-    write_summary(tmp_path, Summary(checkpoint_wanted=5))
+    write_summary(tmp_path, ArchiveSummary(checkpoint_wanted=5))
     bench.checkpointer = bench.restarted(str(tmp_path))
     for applied, marked, expected in ((4, 0, []), (6, 0, [6]), (9, 6, [6])):
         bench.store.apply(applied)
@@ -265,7 +265,7 @@ def test_a_copy_is_given_up_when_its_store_closes(bench: Bench) -> None:
     bench.log()
     bench.turns(2)
     assert [copy.is_open for copy in bench.store.copies] == [True]
-    bench.checkpointer.store_closes()
+    bench.checkpointer.before_store_close()
     assert [copy.is_open for copy in bench.store.copies] == [False]
     bench.turns(20)
     assert len(bench.store.copies) == 2
@@ -277,7 +277,7 @@ def test_what_is_copied_is_finished_without_the_store(bench: Bench) -> None:
     bench.log()
     bench.turns(6)
     assert not bench.store.copies[0].is_open
-    bench.checkpointer.store_closes()
+    bench.checkpointer.before_store_close()
     bench.turns(8)
     assert len(bench.store.copies) == 1
     assert bench.indexes() == [20]

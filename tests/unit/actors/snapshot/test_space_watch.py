@@ -10,7 +10,7 @@ from tests.doubles.backend import MemoryBackend
 from tests.doubles.clock import ManualClock
 from tests.unit.core.mvcc.small_store import SmallStore
 from tests.wording import mentions
-from zetcd.actors.snapshot.space_watch import SpaceWatch
+from zetcd.actors.snapshot.space_watch import SpaceMonitor
 from zetcd.config import config_from_table
 from zetcd.messages.state import (
     ActorStates,
@@ -26,7 +26,7 @@ def finding_after(minutes, key_of):
     """Write 20 kB per minute, and return the only finding in the verdict."""
     backend, clock = MemoryBackend(), ManualClock()
     store = SmallStore(backend)
-    watch = SpaceWatch(CONFIG, 1, clock=clock, send_to_raft=[].append)
+    watch = SpaceMonitor(CONFIG, 1, clock=clock, send_to_raft=[].append)
     for minute in range(minutes):
         store.put(key_of(minute), bytes(20_000))
         watch.advance(backend, 60 * minute)
@@ -37,7 +37,7 @@ def finding_after(minutes, key_of):
         snapshot=SnapshotActorState(growth=watch.growth()),
     )
     node = NodeHealth(CONFIG)
-    node.viewed(view_of(described("a leader")), states, {}, 0)
+    node.record_view(view_of(described("a leader")), states, {}, 0)
     verdict = node.verdict(0, NOW)
     assert b"secret" not in msgspec.json.encode(verdict)
     (finding,) = verdict.findings

@@ -18,7 +18,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.raft import InstallSnapshot
 from zetcd.messages.snapshot import SnapshotFetched, SnapshotRequest
 from zetcd.runtime.files.checkpoints import CheckpointFiles
-from zetcd.runtime.peers.snapshot_socket import Asked, SnapshotAnswer
+from zetcd.runtime.peers.snapshot_socket import IncomingRequest, SnapshotReply
 
 URL = "tcp://127.0.0.1:2381"
 
@@ -27,8 +27,8 @@ class Wire:
     """A fake link to one member that allows one connection at a time and delivers messages instantly."""
 
     def __init__(self) -> None:
-        self.requests: deque[Asked] = deque()
-        self.answers: deque[SnapshotAnswer] = deque()
+        self.requests: deque[IncomingRequest] = deque()
+        self.answers: deque[SnapshotReply] = deque()
         self.connected: list[str] = []
 
 
@@ -40,10 +40,10 @@ class Listener:
     def __init__(self, wire: Wire) -> None:
         self._wire = wire
 
-    def receive(self, limit: int) -> list[Asked]:
+    def receive(self, limit: int) -> list[IncomingRequest]:
         return [self._wire.requests.popleft() for _ in range(min(limit, len(self._wire.requests)))]
 
-    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
+    def send(self, receiver: bytes, answer: SnapshotReply) -> bool:
         self._wire.answers.append(answer)
         return True
 
@@ -62,10 +62,10 @@ class Fetcher:
         self._wire.connected.append(url)
 
     def send(self, request: SnapshotRequest) -> bool:
-        self._wire.requests.append(Asked(b"%d" % len(self._wire.connected), request))
+        self._wire.requests.append(IncomingRequest(b"%d" % len(self._wire.connected), request))
         return True
 
-    def receive(self, limit: int) -> list[SnapshotAnswer]:
+    def receive(self, limit: int) -> list[SnapshotReply]:
         return [self._wire.answers.popleft() for _ in range(min(limit, len(self._wire.answers)))]
 
     def close(self) -> None:

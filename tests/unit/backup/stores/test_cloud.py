@@ -16,10 +16,10 @@ from tests.unit.backup.stores.conftest import SECRET
 from tests.unit.backup.test_restore import at, history_hash, ignored
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.catalog import archives_in
-from zetcd.backup.member_state import Seen
-from zetcd.backup.points import Target
+from zetcd.backup.member_state import MemberObservation
+from zetcd.backup.points import RestoreTarget
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.run import POLL_SECONDS, Following, opened_archiver
+from zetcd.backup.run import POLL_SECONDS, ArchiverLoop, open_archiver
 from zetcd.backup.stores.object_store import StoredObject
 from zetcd.backup.stores.opening import open_store
 from zetcd.backup.verify import verify
@@ -48,14 +48,14 @@ def test_names_are_found_by_any_beginning(server: S3Server) -> None:
     store = open_store("s3://bucket/prod", "--to")
     names = [f"c1/log/{number:02}-x" for number in range(12)] + ["c1/marks/x", "c2/log/x"]
     server.objects = {f"prod/{each}": b"1" for each in names} | {"other/c3/x": b""}
-    assert store.listed("c1/") == [StoredObject(each, 1) for each in names[:13]]
-    assert store.listed("c1/log/07-") == [StoredObject("c1/log/07-x", 1)]
-    assert len(store.listed()) == 14
+    assert store.list_objects("c1/") == [StoredObject(each, 1) for each in names[:13]]
+    assert store.list_objects("c1/log/07-") == [StoredObject("c1/log/07-x", 1)]
+    assert len(store.list_objects()) == 14
     assert store.folders() == ["c1", "c2"]
 
 
 def test_a_large_object_is_there_as_a_whole_or_not_at_all(server: S3Server) -> None:
-    store = cloud.CloudStore("s3://bucket", whole_bytes=10)
+    store = cloud.CloudStore("s3://bucket", single_part_bytes=10)
     content = [bytes([each]) * 3_000_000 for each in range(4)]
     assert store.put("a", content)
     assert not store.put("a", content)
@@ -74,7 +74,7 @@ def test_an_archive_survives_a_bad_network(server: S3Server, tmp_path: Path) -> 
     rng = random.Random(5)
     store = cloud.CloudStore("s3://bucket/prod")
     stored, history = StoredArchive(store, CLUSTER), History(tmp_path / "member")
-    following = Archiver(history.paths, stored, Seen, seconds_max=0.0, segments_kept=2)
+    following = Archiver(history.paths, stored, MemberObservation, seconds_max=0.0, segments_kept=2)
     with closing(following):
         for second in range(1, 13):
             history.add_entries(2)
@@ -86,7 +86,9 @@ def test_an_archive_survives_a_bad_network(server: S3Server, tmp_path: Path) -> 
     assert len(stored.contents().segments) < 12
     for revision in range(1, history.revision + 1, 8):
         server.faults = [rng.choice([None, *FAULTS]) for _ in range(3)]
-        with closing(at(stored, tmp_path / str(revision), Target(revision=revision))) as replay:
+        with closing(
+            at(stored, tmp_path / str(revision), RestoreTarget(revision=revision))
+        ) as replay:
             assert history_hash(replay.backend, 0) == history_hash(history.backend, revision)
     history.close()
 
@@ -107,14 +109,14 @@ def test_wrong_credentials_are_told_in_the_words_of_the_store(
     history, store = History(tmp_path / "member"), cloud.CloudStore("s3://bucket")
     history.add_entries(3)
     server.faults = ["denied"]
-    with closing(Following(lambda: opened_archiver(config, store, 0.0))) as following:
+    with closing(ArchiverLoop(lambda: open_archiver(config, store, 0.0))) as following:
         with capture_logs() as logs:
-            following.turn(is_last=False)
+            following.run_once(is_last=False)
         (told,) = logs
         assert "SignatureDoesNotMatch" in told["error"]
         assert SECRET not in told["error"]
         # By now, an administrator has fixed the credentials.
-        assert following.turn(is_last=False) == POLL_SECONDS
+        assert following.run_once(is_last=False) == POLL_SECONDS
     assert len([each for each in server.objects if each.endswith(".zlog")]) == 1
     history.close()
 

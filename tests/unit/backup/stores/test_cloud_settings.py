@@ -207,7 +207,7 @@ def test_a_refusal_has_its_cause(server: S3Server, status: int, code: str, advic
 
 def test_object_lock_gets_its_checksums(server: S3Server) -> None:
     server.needs_checksums = True
-    store = cloud.CloudStore("s3://bucket", whole_bytes=100)
+    store = cloud.CloudStore("s3://bucket", single_part_bytes=100)
     store.check("c1/write-check")
     assert store.put("large", [bytes(200)])
     assert server.objects["large"] == bytes(200)

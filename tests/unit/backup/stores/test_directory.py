@@ -19,8 +19,8 @@ def test_an_object_is_read_as_it_was_written(tmp_path: Path) -> None:
     assert store.put("c1/base/b", [b""])
     assert store.read("c1/log/a", 3, 1) == b"123"
     assert store.size("c1/log/a") == 6
-    assert store.listed("c1/log/") == [StoredObject("c1/log/a", 6)]
-    assert [each.name for each in store.listed()] == ["c1/base/b", "c1/log/a"]
+    assert store.list_objects("c1/log/") == [StoredObject("c1/log/a", 6)]
+    assert [each.name for each in store.list_objects()] == ["c1/base/b", "c1/log/a"]
     assert store.folders() == ["c1"]
     file = StoredFile(store, "c1/log/a")
     assert (file.size(), file.pread(2, 4), file.pread(0, 0)) == (6, b"45", b"")
@@ -57,7 +57,7 @@ def test_what_is_half_written_does_not_count(tmp_path: Path) -> None:
 
     with pytest.raises(OSError, match="the disk is gone"):
         store.put("c1/a", broken())
-    assert store.listed() == []
+    assert store.list_objects() == []
     assert len(list((tmp_path / "c1").iterdir())) == 1
     store.remove_leftovers()
     assert len(list((tmp_path / "c1").iterdir())) == 1, "another process may be writing it"
@@ -71,7 +71,7 @@ def test_what_is_deleted_is_gone(tmp_path: Path) -> None:
     store.put("a", [b"1"])
     store.delete("a")
     store.delete("a")
-    assert store.listed() == []
+    assert store.list_objects() == []
     with pytest.raises(FileNotFoundError):
         store.read("a", 1)
 
@@ -79,7 +79,7 @@ def test_what_is_deleted_is_gone(tmp_path: Path) -> None:
 def test_a_disk_that_is_gone_is_not_an_empty_archive(tmp_path: Path) -> None:
     store = DirectoryStore(tmp_path / "gone")
     with pytest.raises(FileNotFoundError):
-        store.listed("c1/")
+        store.list_objects("c1/")
     with pytest.raises(FileNotFoundError):
         store.put("c1/a", [b"1"])
     assert not (tmp_path / "gone").exists()

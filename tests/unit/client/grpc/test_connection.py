@@ -24,14 +24,14 @@ from zetcd.api.http2.frames import (
 from zetcd.api.http2.hpack import pack_field, pack_status
 from zetcd.client.grpc.connection import (
     UNREAD_BYTES_MAX,
+    CallEnded,
     Connection,
-    Ended,
-    Leaving,
+    GoAwayReceived,
+    MessageReceived,
     Pong,
-    Received,
 )
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc import Ending, GrpcStatus
+from zetcd.gateway.transport.grpc import CloseReason, GrpcStatus
 from zetcd.gateway.transport.grpc.events import Call, Closed, HalfClosed
 
 LARGE = bytes(range(256)) * 20_000  # 5 MB, which exceeds every flow-control window.
@@ -44,9 +44,12 @@ def test_a_call_and_its_answer() -> None:
     (call,) = pair.seen
     assert isinstance(call, Call)
     assert (call.message, call.deadline, call.head.get("token")) == (b"question", 0.5, "t")
-    pair.server.answer(call.token, b"answer")
+    pair.server.respond_unary(call.token, b"answer")
     events = pair.exchange()
-    assert events == [Received(stream_id, b"answer"), Ended(stream_id, GrpcStatus(Code.OK))]
+    assert events == [
+        MessageReceived(stream_id, b"answer"),
+        CallEnded(stream_id, GrpcStatus(Code.OK)),
+    ]
     assert not pair.client.is_busy
 
 
@@ -55,8 +58,8 @@ def test_messages_larger_than_every_window_arrive_whole() -> None:
     stream_id = pair.client.call(UNARY, LARGE, {})
     pair.exchange()
     assert pair.messages() == [LARGE]
-    pair.server.answer(pair.last_token(), LARGE[::-1])
-    assert pair.exchange()[0] == Received(stream_id, LARGE[::-1])
+    pair.server.respond_unary(pair.last_token(), LARGE[::-1])
+    assert pair.exchange()[0] == MessageReceived(stream_id, LARGE[::-1])
 
 
 def test_an_error_keeps_its_code_and_every_character_of_its_text() -> None:
@@ -65,7 +68,7 @@ def test_an_error_keeps_its_code_and_every_character_of_its_text() -> None:
     pair.exchange()
     status = GrpcStatus(Code.OUT_OF_RANGE, "etcdserver: 100 % größer\n")
     pair.server.finish(pair.last_token(), status)
-    assert pair.exchange() == [Ended(stream_id, status)]
+    assert pair.exchange() == [CallEnded(stream_id, status)]
 
 
 def test_a_stream_in_both_directions() -> None:
@@ -73,7 +76,7 @@ def test_a_stream_in_both_directions() -> None:
     stream_id = pair.client.call(BIDI, b"one", {}, ends=False)
     pair.exchange()
     pair.server.send(pair.last_token(), b"1")
-    assert pair.exchange() == [Received(stream_id, b"1")]
+    assert pair.exchange() == [MessageReceived(stream_id, b"1")]
     pair.client.send(stream_id, b"two", ends=True)
     pair.exchange()
     assert pair.messages() == [b"one", b"two"]
@@ -90,7 +93,7 @@ def test_a_call_that_was_cancelled_says_nothing_more() -> None:
     pair.client.cancel(stream_id)
     pair.server.send(token, b"late")
     assert pair.exchange() == []
-    assert Closed(token, Ending.CANCELLED) in pair.seen
+    assert Closed(token, CloseReason.CANCELLED) in pair.seen
 
 
 def test_whoever_does_not_read_a_stream_holds_up_that_stream_only() -> None:
@@ -109,10 +112,10 @@ def test_whoever_does_not_read_a_stream_holds_up_that_stream_only() -> None:
     # Other calls are unaffected, and the blocked stream resumes once its messages have been read.
     pair.client.call(UNARY, b"", {})
     pair.exchange()
-    pair.server.answer(pair.last_token(), b"")
+    pair.server.respond_unary(pair.last_token(), b"")
     assert len(pair.exchange()) == 2
     pair.client.consumed(stream_id, received * len(part))
-    assert [type(each) for each in pair.exchange()] == [Received] * (sent - received)
+    assert [type(each) for each in pair.exchange()] == [MessageReceived] * (sent - received)
 
 
 def settled() -> Connection:
@@ -137,8 +140,8 @@ def test_a_server_that_leaves_names_the_calls_it_never_looked_at() -> None:
     connection = settled()
     connection.call(UNARY, b"", {})
     assert connection.receive(pack_goaway(1, 0, "bye")) == [
-        Ended(3, GrpcStatus(Code.UNAVAILABLE, "bye"), is_untouched=True),
-        Leaving("bye"),
+        CallEnded(3, GrpcStatus(Code.UNAVAILABLE, "bye"), is_untouched=True),
+        GoAwayReceived("bye"),
     ]
     assert connection.is_busy
 
@@ -154,16 +157,18 @@ def test_a_server_that_leaves_names_the_calls_it_never_looked_at() -> None:
 )
 def test_a_call_that_the_server_resets(reset: int, code: Code, is_untouched: bool) -> None:
     (ended,) = settled().receive(pack_rst_stream(1, reset))
-    assert isinstance(ended, Ended)
+    assert isinstance(ended, CallEnded)
     assert (ended.status.code, ended.is_untouched) == (code, is_untouched)
 
 
 def test_an_answer_that_is_not_grpcs() -> None:
     block = pack_status(404) + pack_field(b"content-type", b"text/plain")
     (ended,) = settled().receive(pack_frame(HEADERS, END_HEADERS, 1, block))
-    assert ended == Ended(1, GrpcStatus(Code.UNIMPLEMENTED, "not a gRPC response: HTTP status 404"))
+    assert ended == CallEnded(
+        1, GrpcStatus(Code.UNIMPLEMENTED, "not a gRPC response: HTTP status 404")
+    )
     (ended,) = settled().receive(pack_frame(HEADERS, END_HEADERS | END_STREAM, 1, pack_status(200)))
-    assert isinstance(ended, Ended)
+    assert isinstance(ended, CallEnded)
     assert ended.status.code is Code.UNIMPLEMENTED
 
 

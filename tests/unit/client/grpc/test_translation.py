@@ -14,10 +14,10 @@ from zetcd.client.grpc.translation import (
     SNAPSHOT,
     STATUS,
     WATCH,
-    Translation,
+    GrpcAdapter,
     error_body,
 )
-from zetcd.client.snapshot import saving
+from zetcd.client.snapshot import download_steps
 from zetcd.errors import Code, InvalidAuthToken, LeaseNotFound, NotCapable, RetryClass
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -51,11 +51,11 @@ HEADER = pb.ResponseHeader(cluster_id=2**64 - 1, member_id=2**64 - 2, revision=9
 
 
 class Member(Pair):
-    """A fake etcd API server with scripted responses, accessed through a `Translation`."""
+    """A fake etcd API server with scripted responses, accessed through a `GrpcAdapter`."""
 
     def __init__(self, **credentials: str) -> None:
         super().__init__(list(etcd_methods().values()))
-        self.translation = Translation(self.client, **credentials)
+        self.translation = GrpcAdapter(self.client, **credentials)
         self.frames: list[bytes] = []
         # Route incoming data through the translation layer, which forwards it to the connection.
         self.client = cast(Connection, _Tapped(self.client, self.translation, self.frames))
@@ -72,7 +72,7 @@ class Member(Pair):
         return call
 
     def answer(self, message: object) -> None:
-        self.server.answer(self.last_token(), message.SerializeToString())  # type: ignore[attr-defined]
+        self.server.respond_unary(self.last_token(), message.SerializeToString())  # type: ignore[attr-defined]
         self.exchange()
 
     def heard(self, kind: type[M], frame_type: FrameType, request_id: int = 0) -> M:
@@ -85,10 +85,10 @@ class Member(Pair):
 
 
 class _Tapped:
-    """Wraps the client connection of a `Pair` so that incoming data passes through a `Translation`."""
+    """Wraps the client connection of a `Pair` so that incoming data passes through a `GrpcAdapter`."""
 
     def __init__(
-        self, connection: Connection, translation: Translation, frames: list[bytes]
+        self, connection: Connection, translation: GrpcAdapter, frames: list[bytes]
     ) -> None:
         self._connection, self._translation, self._frames = connection, translation, frames
 
@@ -267,7 +267,7 @@ def test_a_snapshot_is_read_part_by_part() -> None:
     member = greeted()
     content = bytes(range(256)) * 1_000
     written: list[bytes] = []
-    reads = saving(written.append)
+    reads = download_steps(written.append)
     request = next(reads)
     member.say(FrameType.REQ, 9, request)
     assert member.call().head.method.path == SNAPSHOT

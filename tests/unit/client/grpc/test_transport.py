@@ -52,7 +52,7 @@ class EtcdLike:
                     assert isinstance(event, Call)
                     if b"break" in event.message:
                         return
-                    transport.answer(event.token, self.answer(event))
+                    transport.respond_unary(event.token, self.answer(event))
                 while transport.has_output:
                     for output in transport.take_output():
                         connection.sendall(output.data)

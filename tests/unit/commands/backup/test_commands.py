@@ -14,9 +14,9 @@ from click.testing import CliRunner, Result
 from tests.unit.backup.history import CLUSTER, History
 from tests.unit.backup.test_restore import archive as base_archive
 from tests.unit.backup.test_restore import archive_of
-from zetcd.backup.member_state import Seen, seen_of
+from zetcd.backup.member_state import MemberObservation, observation_of
 from zetcd.commands.main import main
-from zetcd.commands.zetcdutl.files import opened
+from zetcd.commands.zetcdutl.files import open_snapshot
 from zetcd.core.etcd_snapshot import status_of
 from zetcd.errors import ExitCode
 from zetcd.messages.state import (
@@ -128,10 +128,10 @@ def test_damage_has_its_exit_code(archive: Path) -> None:
 
 def test_a_member_that_says_nothing_is_not_believed_anything() -> None:
     status = NodeStatus("n", "1", "2", "", 1, "ready", 1.0, "leader", "1", 3, "data")
-    assert seen_of(None) == seen_of(status) == Seen()
+    assert observation_of(None) == observation_of(status) == MemberObservation()
     states = ActorStates(RaftActorState(term=3, committed=9))
     status = NodeStatus("n", "1", "2", "", 1, "ready", 1.0, "leader", "1", 3, "", states=states)
-    assert seen_of(status).said == (3, 9)
+    assert observation_of(status).reported == (3, 9)
 
 
 def test_changes_and_keys_are_shown(archive: Path) -> None:
@@ -152,7 +152,7 @@ def test_a_point_becomes_a_snapshot_file(archive: Path) -> None:
     file = archive.parent / "out.db"
     done = run("export", archive, file, "--to-revision", "5")
     assert (done.exit_code, "Snapshot saved at" in done.output) == (0, True)
-    with opened(file, verifies=True, is_looked_up=True) as reader:
+    with open_snapshot(file, verifies=True, is_looked_up=True) as reader:
         assert status_of(reader).revision == 5
     assert sorted(each.name for each in archive.parent.iterdir()) == [
         "archive", "config.toml", "member", "out.db",

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from zetcd.commands.etcd.command_line import (
-    HelpWanted,
-    Shadowed,
+    HelpRequested,
+    ShadowedVariable,
     UsageError,
     add_environment,
     read_command_line,
@@ -74,7 +74,7 @@ def test_refuses(arguments: list[str], why: str) -> None:
 
 @pytest.mark.parametrize("argument", ["-h", "--help", "-help"])
 def test_help(argument: str) -> None:
-    with pytest.raises(HelpWanted):
+    with pytest.raises(HelpRequested):
         read_command_line(["--name", "a", argument, "--unknown"])
 
 
@@ -96,7 +96,9 @@ def test_a_variable_sets_what_no_flag_does() -> None:
 
 def test_a_variable_beside_its_flag_is_fatal() -> None:
     settings, _ = read_command_line(["--name", "a"])
-    with pytest.raises(Shadowed, match="is shadowed by corresponding command-line flag") as caught:
+    with pytest.raises(
+        ShadowedVariable, match="is shadowed by corresponding command-line flag"
+    ) as caught:
         add_environment(settings, {"ETCD_NAME": "a"})
     assert caught.value.variable == "ETCD_NAME"
 

@@ -8,7 +8,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of, members_of
-from zetcd.commands.etcd.new_cluster import force_new_cluster, forget
+from zetcd.commands.etcd.new_cluster import force_new_cluster, remove_marker
 from zetcd.config.loading import config_from_table
 from zetcd.errors import DataDirMismatch, InvalidArgument
 from zetcd.messages.raft import ConfState
@@ -21,7 +21,7 @@ def test_it_acts_again_after_a_start_without_it(tmp_path: Path) -> None:
         force_new_cluster(config)
         force_new_cluster(config)
         assert members_of(files) == ConfState((0xA1,))
-        forget(config)
+        remove_marker(config)
         force_new_cluster(config)
     assert [each["event"].partition(":")[0] for each in said] == [
         "forced a new cluster",
@@ -32,7 +32,7 @@ def test_it_acts_again_after_a_start_without_it(tmp_path: Path) -> None:
 
 def test_without_data_there_is_nothing_to_go_on_from(tmp_path: Path) -> None:
     config = config_from_table({"name": "a", "data-dir": str(tmp_path / "none")})
-    forget(config)
+    remove_marker(config)
     with pytest.raises(InvalidArgument, match="none was found in"):
         force_new_cluster(config)
     (tmp_path / "none" / "member" / "snap").mkdir(parents=True)

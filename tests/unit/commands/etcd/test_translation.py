@@ -7,7 +7,7 @@ import pytest
 from tests.wording import mentions
 from zetcd.commands.etcd.command_line import read_command_line
 from zetcd.commands.etcd.config_file import read_config_file
-from zetcd.commands.etcd.flags import DEPRECATED, FLAGS, Flag, Kind, Treatment
+from zetcd.commands.etcd.flags import DEPRECATED, FLAGS, Flag, FlagType, Treatment
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import gate_warnings, read_gates, translate
 from zetcd.commands.etcd.values import default_of
@@ -100,12 +100,12 @@ def test_peers_have_etcds_flags_of_tls() -> None:
 def other_than_default(flag: Flag) -> str:
     if flag.choices:
         return next(each for each in flag.choices if each != flag.default)
-    if flag.kind is Kind.BOOL:
+    if flag.kind is FlagType.BOOL:
         return "false" if default_of(flag) else "true"
     samples = {
-        Kind.DURATION: "17s",
-        Kind.PEER_URLS: "http://127.0.0.1:1",
-        Kind.URLS: "http://127.0.0.1:1",
+        FlagType.DURATION: "17s",
+        FlagType.PEER_URLS: "http://127.0.0.1:1",
+        FlagType.URLS: "http://127.0.0.1:1",
     }
     return samples.get(flag.kind, "17")
 

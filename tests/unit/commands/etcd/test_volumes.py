@@ -12,7 +12,7 @@ from tests.unit.commands.zetcdutl.etcd_directories import unpack
 from zetcd.commands.etcd.command_line import read_command_line
 from zetcd.commands.etcd.running import configure
 from zetcd.commands.etcd.settings import LauncherError
-from zetcd.commands.etcd.volumes import mounts_of, place_data, refuse_etcd_volume
+from zetcd.commands.etcd.volumes import choose_data_dir, mounts_of, refuse_etcd_volume
 from zetcd.commands.zetcdutl.main import run
 
 
@@ -28,7 +28,9 @@ def configured(*volumes, flags="", is_bitnami=True):
     for each in volumes:
         (root / each).mkdir(parents=True, exist_ok=True)
     settings, _ = read_command_line(flags.split())
-    place_data(settings, {root / each: True for each in volumes}, is_bitnami=is_bitnami, root=root)
+    choose_data_dir(
+        settings, {root / each: True for each in volumes}, is_bitnami=is_bitnami, root=root
+    )
     return configure(settings, {})
 
 

@@ -7,14 +7,14 @@ import subprocess
 import pytest
 
 from tests.wording import mentions
-from zetcd.api.sizes import Largest
+from zetcd.api.sizes import LargestChildren
 from zetcd.commands.zetcdctl.du_text import du_lines, progress_text
 from zetcd.messages.browse import ChildSize, SizesRequest, SizesResponse
 from zetcd.messages.kv import ResponseHeader
 
 
 def lines_of(total, *children, separator=b"/"):
-    largest = Largest(SizesRequest(total.key, separator), 2)
+    largest = LargestChildren(SizesRequest(total.key, separator), 2)
     largest.add(SizesResponse(ResponseHeader(1, 1), total, children, len(children)))
     return du_lines(largest, separator)
 

@@ -27,7 +27,7 @@ def added(old: str, new: str, client: str = "http://10.0.0.1:2379") -> MemberAdd
     member = Member(2, "", tuple(new.split(",")))
     members = (Member(1, "n1", (old,), (client,)), member)
     response = MemberAddResponse(ResponseHeader(0, 1), member, members)
-    return MemberAdded("n2", new, 7, response, is_for_people=True)
+    return MemberAdded("n2", new, 7, response, is_human_readable=True)
 
 
 def pasted_configuration(what: MemberAdded, path: Path) -> Config:
@@ -91,7 +91,7 @@ def test_what_tls_needs_beside_it_is_named(tmp_path: Path) -> None:
 
 
 def test_a_program_reads_nothing_but_variables() -> None:
-    lines = added_lines(added("http://a:2380", "http://b:2380")._replace(is_for_people=False))
+    lines = added_lines(added("http://a:2380", "http://b:2380")._replace(is_human_readable=False))
     assert all(each[:5] in ("", "ETCD_") or each.startswith("# ") for each in lines[2:])
 
 
@@ -105,7 +105,7 @@ def test_a_replacement_shows_people_only_what_the_cluster_knows() -> None:
 
 
 def test_programs_get_all_variables_of_a_replacement_and_guesses_are_marked() -> None:
-    new = added("http://a:2380", "http://b:2380")._replace(is_for_people=False)
+    new = added("http://a:2380", "http://b:2380")._replace(is_human_readable=False)
     replacement = new._replace(is_replacement=True)
     assert pasted_environment(replacement) == pasted_environment(new)
     assert all("were guessed" in "".join(added_lines(each)) for each in (new, replacement))

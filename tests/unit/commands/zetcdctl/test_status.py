@@ -1,7 +1,7 @@
 """Tests that the commands suggested by `zetcdctl status` target the same cluster that it queried."""
 
 from zetcd.commands.zetcdctl.status import with_program
-from zetcd.health import Finding, Severity, Step, unknown
+from zetcd.health import Finding, Severity, Step, unknown_verdict
 
 STEPS = (
     Step("Discard the history:", "zetcdctl compaction --physical current"),
@@ -9,7 +9,7 @@ STEPS = (
     Step("On its machine:", "zetcd status"),
     Step("In its pod:", "kubectl exec main-0 -- zetcdctl status"),
 )
-VERDICT = unknown("Summary.", [Finding("alarm-nospace", Severity.CRITICAL, "Full.", STEPS)])
+VERDICT = unknown_verdict("Summary.", [Finding("alarm-nospace", Severity.CRITICAL, "Full.", STEPS)])
 
 
 def test_only_commands_of_zetcdctl_repeat_the_flags():

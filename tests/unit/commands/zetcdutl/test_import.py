@@ -23,7 +23,7 @@ from tests.wording import mentions
 from zetcd.commands.zetcdutl.main import run
 from zetcd.config import config_from_table
 from zetcd.errors import DataDirMismatch, ExitCode
-from zetcd.runtime.files.etcd_files import refuse_data_of_etcd
+from zetcd.runtime.files.etcd_files import refuse_etcd_data
 
 
 @pytest.fixture
@@ -69,7 +69,7 @@ def test_a_wal_elsewhere_is_checked_or_missed(etcd: Path, capsys) -> None:
 
 def advice(directory: Path, settings: dict[str, str]) -> str:
     with pytest.raises(DataDirMismatch) as caught:
-        refuse_data_of_etcd(config_from_table({"data-dir": str(directory), **settings}))
+        refuse_etcd_data(config_from_table({"data-dir": str(directory), **settings}))
     return caught.value.detail
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.unit.core.etcd_snapshot.stores import History, exported, sample
 from tests.wording import mentions
-from zetcd.commands.zetcdutl.main import as_click_wants, root, run
+from zetcd.commands.zetcdutl.main import normalize_arguments, root, run
 from zetcd.config.loading import config_from_table
 from zetcd.core.apply.tables import has_checksums
 from zetcd.core.mvcc.backend import MULTI_VALUE_TABLES, Table
@@ -95,7 +95,7 @@ def test_each_member_of_a_cluster_restores_the_same_store(
         assert len(storage.snapshot.conf_state.voters) == 3
         # A member that is added later must be sent the checkpoint, because the restored data is not in any log entry.
         assert storage.first_index == 5
-        assert storage.life.restored_revision == history.applier.state.current_revision
+        assert storage.log_identity.restored_revision == history.applier.state.current_revision
         storage.close()
         backend = opened_store(directory, config.cluster_id(), tmp_path / f"store-{name}")
         with backend.read() as transaction:
@@ -235,7 +235,7 @@ def test_export_and_defrag_of_a_stopped_member(
     assert lmdb_trust.is_trusted(member / "db", "another boot")
     assert run(["export", str(out), "--data-dir", str(member)]) == 0
     assert out.read_bytes() == file.read_bytes()
-    lmdb_trust.demand_checkpoint(member / "db", 1)
+    lmdb_trust.require_checkpoint(member / "db", 1)
     assert run(["export", str(out), "--data-dir", str(member)]) == ExitCode.DATA_DIR
     assert run(["defrag", "--data-dir", str(member)]) == ExitCode.DATA_DIR
     assert run(["export", str(out), "--data-dir", str(tmp_path / "none")]) == ExitCode.DATA_DIR
@@ -372,12 +372,12 @@ def test_a_file_that_cannot_be_written_is_named(
     ],
 )
 def test_the_order_and_notation_of_etcdutl(typed: str, meant: str) -> None:
-    assert as_click_wants(root, typed.split()) == meant.split()
+    assert normalize_arguments(root, typed.split()) == meant.split()
 
 
 def test_what_may_be_two_things_is_refused() -> None:
     group = click.Group("x", {each: click.Command(each) for each in ("status", "store")})
     with pytest.raises(click.UsageError, match=r'"s".*status or store'):
-        as_click_wants(group, ["s"])
+        normalize_arguments(group, ["s"])
     with pytest.raises(click.UsageError, match=r'"maybe" for \S+: expected true or false'):
-        as_click_wants(root, ["snapshot", "restore", "f", "--skip-hash-check=maybe"])
+        normalize_arguments(root, ["snapshot", "restore", "f", "--skip-hash-check=maybe"])

@@ -28,7 +28,7 @@ SECRET = b"a value that nobody may read"
 def using(*keys: bytes | None) -> EncryptionKeys:
     """Return a key set that encrypts with the first of the given keys."""
     made = EncryptionKeys(keys, "disk.keys")
-    made.use(made.choice(made.ids))
+    made.use(made.preferred_key(made.ids))
     return made
 
 
@@ -71,10 +71,10 @@ def test_clear_text_stays_readable_and_can_be_had_again() -> None:
 
 def test_the_preferred_key_that_everybody_has_is_chosen() -> None:
     keys = EncryptionKeys([NEW, OLD])
-    assert keys.choice((OLD_ID, NEW_ID)) == NEW_ID
-    assert keys.choice((OLD_ID,)) == OLD_ID
-    assert keys.choice(()) == CLEAR
-    assert EncryptionKeys([None, OLD]).choice((OLD_ID,)) == CLEAR
+    assert keys.preferred_key((OLD_ID, NEW_ID)) == NEW_ID
+    assert keys.preferred_key((OLD_ID,)) == OLD_ID
+    assert keys.preferred_key(()) == CLEAR
+    assert EncryptionKeys([None, OLD]).preferred_key((OLD_ID,)) == CLEAR
 
 
 def test_another_key_takes_over_at_once() -> None:
@@ -98,7 +98,7 @@ def test_a_file_of_keys(tmp_path: Path) -> None:
     keys = read_keys(str(file))
     assert keys is not None
     assert keys.ids == tuple(sorted((OLD_ID, NEW_ID)))
-    assert keys.choice(keys.ids) == NEW_ID
+    assert keys.preferred_key(keys.ids) == NEW_ID
     assert keys.missing(keys.ids) is None
     assert read_keys("") is None
 

@@ -106,8 +106,8 @@ def test_alarms_are_stored_and_listed_by_kind_then_member() -> None:
         AlarmMember(2, CORRUPT),
         AlarmMember(9, CORRUPT),
     )
-    assert alarms.listed() == everything
-    assert alarms.listed(CORRUPT) == everything[1:]
+    assert alarms.list_alarms() == everything
+    assert alarms.list_alarms(CORRUPT) == everything[1:]
     with backend.read() as transaction:
         assert load_alarms(transaction) == everything
         assert Alarms(load_alarms(transaction)).active == alarms.active
@@ -141,6 +141,6 @@ def test_alarms_survive_a_restart() -> None:
     machine = Machine()
     machine.ask(alarm_on(7))
     restarted = Machine(machine.backend)
-    assert restarted.applier.alarms.listed() == (AlarmMember(7, CORRUPT),)
+    assert restarted.applier.alarms.list_alarms() == (AlarmMember(7, CORRUPT),)
     answer = machine.ask(AlarmRequest(alarm=CORRUPT))
     assert answer == [AlarmResponse(ResponseHeader(1, machine.term), (AlarmMember(7, CORRUPT),))]

@@ -6,7 +6,7 @@ from tests.doubles.backend import MemoryBackend
 from tests.unit.core.auth.cast import READ
 from zetcd.core.apply.auth_tables import (
     AuthTables,
-    StoredUse,
+    StoredUsage,
     WritableAuthTables,
     record_name,
     record_text,
@@ -55,7 +55,7 @@ def test_reports_show_names_and_no_secrets() -> None:
         tables.save_role(ROLE)
         tables.save_limit(Limit("al", leases=5))
         tables.save_limit(Limit(prefix=b"/a/", keys=7))
-        tables.save_use(("", b"/a/"), StoredUse(3, 12))
+        tables.save_usage(("", b"/a/"), StoredUsage(3, 12))
         stored = transaction.table(Table.AUTH).scan(b"", None)
         assert [f"{record_name(key)}: {record_text(key, packed)}" for key, packed in stored] == [
             "limit of user al: user:al leases:5",

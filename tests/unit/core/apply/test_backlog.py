@@ -78,7 +78,7 @@ def in_pause(machine, long_request, following, asked, now=30.0, **batch):
 
 def ttls(ready):
     """Return the TTL from each response, or None for a request that was left unanswered."""
-    (answer,) = ready.answers
+    (answer,) = ready.responses
     bodies = _BODY.decode(answer.body)
     assert bool(answer.error) == (None in bodies)
     return [None if each is None else each.ttl for each in bodies]
@@ -161,9 +161,9 @@ def test_a_leader_that_is_behind_honours_the_renewal_of_the_former_one(machine):
 def test_a_lease_is_renewed_while_raft_holds_entries_back(machine):
     asked = query(LeaseKeepAliveRequest(7), read_index=machine.index + 3)
     queries, ready = in_pause(machine, DELETION, PUT, asked)
-    assert ready.answers == ()
+    assert ready.responses == ()
     machine.ask(*PUT)
-    assert [each.ttl for each in answers_of(queries.ready(LEADER, 70.0).answers)] == [60]
+    assert [each.ttl for each in answers_of(queries.ready(LEADER, 70.0).responses)] == [60]
 
 
 def test_time_to_live_during_a_long_entry(machine):
@@ -183,7 +183,7 @@ def test_a_forbidden_keep_alive_renews_nothing_during_a_long_entry(changes_users
     asked = LeaderQuery(ORIGIN, 5, encode((LeaseKeepAliveRequest(3),)), 0, 1, (by("bo", NOW),))
     following = [UserAddRequest("u", password_hash=b"hash")] if changes_users else PUT
     _, ready = in_pause(machine, DELETION, following, asked, callers=root)
-    (body,) = _BODY.decode(ready.answers[0].body)
+    (body,) = _BODY.decode(ready.responses[0].body)
     assert body is None if changes_users else body.number == PermissionDenied.number
     assert machine.lessor.time_to_live(3, 30.0).ttl == 30
 
@@ -218,7 +218,7 @@ def test_readers_see_all_keys_of_an_expiring_lease_or_none(tmp_path):
 def test_more_keys_than_an_answer_can_carry_are_refused(machine):
     queries = LeaseQueries(machine.applier, machine.backend, keys_bytes_max=100)
     queries.step(query(LeaseTimeToLiveRequest(8, keys=True), LeaseKeepAliveRequest(8)))
-    (answer,) = queries.ready(LEADER, 1.0).answers
+    (answer,) = queries.ready(LEADER, 1.0).responses
     refused, renewed = _BODY.decode(answer.body)
     assert (refused.number, renewed.ttl) == (LimitReached.number, 60)
     assert "the limit of 100" in refused.detail
@@ -233,7 +233,7 @@ def test_one_foreign_key_among_many_forbids_a_keep_alive():
     def keep_alive():
         body = encode((LeaseKeepAliveRequest(3),))
         queries.step(LeaderQuery(ORIGIN, 5, body, 0, 1, (by("bo", NOW),)))
-        return _BODY.decode(queries.ready(LEADER, 1.0).answers[0].body)[0]
+        return _BODY.decode(queries.ready(LEADER, 1.0).responses[0].body)[0]
 
     machine.ask(*[PutRequest(b"/w/%d" % number, lease=3) for number in range(99)], callers=root)
     assert keep_alive().ttl == 60

@@ -131,7 +131,7 @@ def test_a_response_that_nobody_waits_for_any_more_is_not_built():
     member = machine(slice_keys=4)
     entry = member.entry(DeleteRangeRequest(b"/a/", b"/a0", prev_kv=True))
     output = member.applier.apply_entries(
-        [entry], 0.0, lambda: member.applier.give_up_responses() or 0.0
+        [entry], 0.0, lambda: member.applier.discard_responses() or 0.0
     )
     assert output.counts.deletes == 20
     assert b"/a/" not in bytes(output.results[0].results.bodies[0])

@@ -20,7 +20,7 @@ from zetcd.core.apply.tables import (
 )
 from zetcd.core.checkpoint.checkpoint_format import CheckpointInfo
 from zetcd.core.mvcc.backend import Table
-from zetcd.core.repair.scrub import scrub_whole
+from zetcd.core.repair.scrub import scrub_all
 from zetcd.errors import CorruptCheckpoint, MissingEncryptionKey
 from zetcd.messages.cluster import ClusterVersion
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
@@ -37,7 +37,7 @@ MAP_BYTES = 1 << 28
 
 def keys_of(*secrets: bytes) -> EncryptionKeys:
     keys = EncryptionKeys([each * 32 for each in secrets])
-    keys.use(keys.choice(keys.ids))
+    keys.use(keys.preferred_key(keys.ids))
     return keys
 
 
@@ -95,7 +95,7 @@ def member(tmp_path: Path) -> Iterator[Member]:
 
 def assert_equal(one: LmdbBackend, other: LmdbBackend) -> None:
     with one.read() as first, other.read() as second:
-        assert not scrub_whole(first)
+        assert not scrub_all(first)
         assert has_checksums(first) == has_checksums(second)
         for table in Table:
             if table is not Table.COUNT:

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from tests.unit.core.apply.machine import MEMBERS, Machine
-from zetcd.core.apply.tables import IDENTITY_KEY, Identity, refound
+from zetcd.core.apply.tables import IDENTITY_KEY, Identity, reset_for_new_cluster
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.state import save_state
 from zetcd.messages.auth import UserAddRequest
@@ -72,6 +72,6 @@ def test_a_downgrade_must_also_drop_a_later_entry_of_this_release(lowered: Machi
 
 def test_a_restored_cluster_has_no_version(lowered: Machine) -> None:
     with lowered.backend.write() as transaction:
-        refound(transaction, Identity(8, 1), MEMBERS)
+        reset_for_new_cluster(transaction, Identity(8, 1), MEMBERS)
     lowered.restart()
     assert (lowered.applier.version.current, schema_of(lowered)) == (ClusterVersion(), 1)

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from tests.doubles.backend import MemoryBackend
-from zetcd.core.apply.effects import CountedTransaction, Effects
+from zetcd.core.apply.effects import Effects, HashingTransaction
 from zetcd.core.mvcc.backend import Table
 
 
 def total_of(*writes: tuple[Table, bytes, bytes | None]) -> int:
     effects = Effects()
     with MemoryBackend().write() as transaction:
-        counted = CountedTransaction(transaction, effects)
+        counted = HashingTransaction(transaction, effects)
         for table, key, value in writes:
             if value is None:
                 counted.table(table).delete(key)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from zetcd.common.keys.encryption import LOG, EncryptionKeys
-from zetcd.core.apply.encrypted_entries import decrypted
+from zetcd.core.apply.encrypted_entries import decrypt_entries
 from zetcd.errors import MissingEncryptionKey
 from zetcd.messages.raft import EntryType, LogEntry
 
@@ -16,8 +16,8 @@ def test_entries_come_out_in_clear_whatever_they_were() -> None:
     keys = EncryptionKeys([b"k" * 32])
     keys.use(keys.ids[0])
     sealed = LogEntry(EntryType.NORMAL, 1, 3, keys.encrypt(b"\x93secret", LOG))
-    assert decrypted(CLEAR, None) is CLEAR
-    opened = decrypted([*CLEAR, sealed], keys)
+    assert decrypt_entries(CLEAR, None) is CLEAR
+    opened = decrypt_entries([*CLEAR, sealed], keys)
     assert opened == [*CLEAR, LogEntry(EntryType.NORMAL, 1, 3, b"\x93secret")]
     with pytest.raises(MissingEncryptionKey):
-        decrypted([sealed], None)
+        decrypt_entries([sealed], None)

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from tests.unit.core.apply.machine import MEMBERS, Machine
 from zetcd.backup.replay import requests_of
-from zetcd.core.apply.tables import Identity, refound
+from zetcd.core.apply.tables import Identity, reset_for_new_cluster
 from zetcd.errors import Fenced
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.cluster import AlarmAction, AlarmRequest, AlarmType, PublishRequest
@@ -93,7 +93,7 @@ def test_a_restored_cluster_has_no_floor_above_its_indexes():
     for session in (1, 2, 3):
         machine.ask(fences=(Fence(session, 5),))
     with machine.backend.write() as transaction:
-        refound(transaction, Identity(10, 1), MEMBERS)
+        reset_for_new_cluster(transaction, Identity(10, 1), MEMBERS)
     machine.restart()
     assert happens(machine, 3, 5)
 

@@ -13,7 +13,7 @@ from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.apply.limits import Limits
 from zetcd.core.apply.tables import Identity, initialise
 from zetcd.core.mvcc.backend import Table
-from zetcd.core.mvcc.usage import SLICE_KEYS, Use
+from zetcd.core.mvcc.usage import SLICE_KEYS, UsageCounter
 from zetcd.errors import InvalidArgument, LimitReached
 from zetcd.messages.auth import (
     AuthDisableRequest,
@@ -75,8 +75,8 @@ def refusal(answer: Message) -> str:
 
 def used(machine: Machine, holder: Holder = ("", b"/a/")) -> tuple[int, int]:
     with machine.backend.read() as transaction:
-        use = AuthTables(transaction).uses()[holder]
-    assert use.place is None
+        use = AuthTables(transaction).usages()[holder]
+    assert use.resume_key is None
     return use.keys, use.stored_bytes
 
 
@@ -130,7 +130,7 @@ def test_a_limit_is_replaced_and_removed(machine: Machine) -> None:
     assert before == [None, first, second, None]
     assert [isinstance(each, ErrorBody) for each in answers] == [False] * 3 + [True] + [False] * 3
     with machine.backend.read() as transaction:
-        assert not AuthTables(transaction).uses()
+        assert not AuthTables(transaction).usages()
 
 
 def test_leases_of_a_user(machine: Machine) -> None:
@@ -221,7 +221,7 @@ def test_the_keys_of_a_user_follow_the_roles(team: Machine) -> None:
         assert used(team, OF_AL) == expected
     team.ask(UserDeleteRequest("al"), callers=(ROOT,))
     with team.backend.read() as transaction:
-        assert not AuthTables(transaction).uses()
+        assert not AuthTables(transaction).usages()
 
 
 def test_an_entry_of_an_earlier_member_has_the_same_result_as_there(machine: Machine) -> None:
@@ -290,8 +290,8 @@ def test_users_with_the_same_roles_share_their_spans(team: Machine) -> None:
     assert al.spans is bo.spans
 
 
-def loaded(machine: Machine) -> list[Use]:
+def loaded(machine: Machine) -> list[UsageCounter]:
     with machine.backend.read() as transaction:
         usage = Limits(AuthTables(transaction)).usage
     assert usage is not None
-    return usage.uses
+    return usage.counters

@@ -11,7 +11,7 @@ from tests.unit.core.apply.machine import MEMBERS, Machine
 from zetcd.common.version import LOG_VERSION, LOG_VERSION_PREVIOUS
 from zetcd.core.apply import Identity
 from zetcd.core.apply.running_digest import STEP_BYTES, load_digest
-from zetcd.core.apply.tables import DIGEST_KEY, refound
+from zetcd.core.apply.tables import DIGEST_KEY, reset_for_new_cluster
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.hash import LIVE_HASH_KEY
 from zetcd.messages.auth import RoleAddRequest, UserAddRequest
@@ -76,7 +76,7 @@ def test_the_previous_release_finds_no_row_and_the_next_upgrade_begins_again() -
 def test_a_restored_store_has_none() -> None:
     machine = after(BEGIN)
     with machine.backend.write() as transaction:
-        refound(transaction, Identity(10, 1), MEMBERS)
+        reset_for_new_cluster(transaction, Identity(10, 1), MEMBERS)
     assert rows_of(machine) == [None, None]
 
 
@@ -88,14 +88,14 @@ def test_a_step_is_bounded_by_bytes_and_a_restart_continues() -> None:
         with machine.backend.read() as transaction:
             stored = load_digest(transaction, machine.index)
             assert load_digest(transaction, machine.index + 1) is None
-        places.append("complete" if stored.is_complete else stored.place)
+        places.append("complete" if stored.is_complete else stored.resume_key)
         machine.apply(machine.entry(is_internal=True))
     assert places == [b"1", b"2", b"old", "complete"]
 
 
 def test_answers() -> None:
     machine = after(BEGIN, PutRequest(b"a"))
-    answers = [machine.applier.digest.answer(DigestQuery(2, 1, 5, at)) for at in (1, 2, 3, 4)]
+    answers = [machine.applier.digest.respond(DigestQuery(2, 1, 5, at)) for at in (1, 2, 3, 4)]
     done = HashProgress.DONE
     expected = [HashProgress.COMPACTED, done, done, HashProgress.BEHIND]
     assert [each.progress for each in answers] == expected

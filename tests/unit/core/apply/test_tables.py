@@ -18,7 +18,7 @@ from zetcd.core.apply.tables import (
     load_encryption_keys,
     load_leases,
     load_members,
-    refound,
+    reset_for_new_cluster,
     save_encryption_keys,
     save_lease,
     save_member,
@@ -97,7 +97,7 @@ def test_while_authentication_is_on_programs_that_know_no_users_are_shut_out() -
     adopt(machine.backend, Identity(9, 2))
     assert schema_version() == 2
     with machine.backend.write() as transaction:
-        refound(transaction, Identity(10, 6), (Member(6),))
+        reset_for_new_cluster(transaction, Identity(10, 6), (Member(6),))
     assert schema_version() == 2
 
 
@@ -121,7 +121,7 @@ def test_a_new_cluster_has_the_users_of_the_old_one_but_not_its_key_for_tokens()
         users = WritableAuthTables(transaction)
         users.save_state(AuthState(True, 7, b"key"))
         users.save_user(root)
-        refound(transaction, Identity(10, 6), (Member(6),))
+        reset_for_new_cluster(transaction, Identity(10, 6), (Member(6),))
         assert users.state() == AuthState(True, 7)
         assert users.user("root") == root
 

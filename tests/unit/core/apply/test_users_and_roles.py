@@ -60,7 +60,7 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 )
-from zetcd.messages.limits import Limit, LimitSetRequest, StoredUse
+from zetcd.messages.limits import Limit, LimitSetRequest, StoredUsage
 from zetcd.messages.node import ActorRole, LeaderInfo, LeaderQuery, Origin, Proposal, Role
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
@@ -321,7 +321,7 @@ def test_a_member_that_joins_by_snapshot_knows_users_tokens_and_limits(tmp_path:
         with pytest.raises(PermissionDenied):
             permissions.authorize(proof.caller, PutRequest(b"bar"), lambda _: ())
         assert list(tables.limits()) == [LIMIT]
-        assert tables.uses() == {("", b"/w/"): StoredUse(1, 4)}
+        assert tables.usages() == {("", b"/w/"): StoredUsage(1, 4)}
     second.close()
 
 
@@ -335,7 +335,7 @@ def asked(machine: Machine, user: str, questions: Iterable[Message]) -> list[int
     origin = Origin(3, ActorRole.GATEWAY, 0, 1)
     body = encode(tuple(questions))
     queries.step(LeaderQuery(origin, 5, body, 0, 1, callers=(by(user, NOW),)))
-    [answer] = queries.ready(LeaderInfo(1, 1, Role.LEADER), 1.0).answers
+    [answer] = queries.ready(LeaderInfo(1, 1, Role.LEADER), 1.0).responses
     assert not answer.error
     answers = _ANSWERS.decode(answer.body)
     return [each.number if isinstance(each, ErrorBody) else 0 for each in answers]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.core.archive.committed import Said, committed_index
+from zetcd.core.archive.committed import ReportedCommit, committed_index
 from zetcd.core.wal.log_index import Location, LogIndex
 from zetcd.core.wal.record import HardStateRecord, entries_records
 from zetcd.messages.raft import EntryType, HardState, LogEntry
@@ -22,16 +22,16 @@ def log(last: int, term: int, commit: int) -> LogIndex:
     ("said", "committed"),
     [
         (None, 4),
-        (Said(2, 3), 4),
-        (Said(2, 8), 8),
+        (ReportedCommit(2, 3), 4),
+        (ReportedCommit(2, 8), 8),
         # The member's commit index is ahead of its on-disk log.
-        (Said(2, 12), 10),
-        (Said(1, 8), 8),
+        (ReportedCommit(2, 12), 10),
+        (ReportedCommit(1, 8), 8),
         # A newer leader may have overwritten entries that are still on this disk.
-        (Said(3, 8), 4),
+        (ReportedCommit(3, 8), 4),
     ],
 )
 def test_the_member_is_believed_if_its_disk_knows_the_leader(
-    said: Said | None, committed: int
+    said: ReportedCommit | None, committed: int
 ) -> None:
     assert committed_index(log(10, 2, 4), said) == committed

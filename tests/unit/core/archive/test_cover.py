@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from zetcd.core.archive.cover import (
     Contents,
-    Span,
+    RestorableRange,
+    chain_to,
+    contiguous_from,
     is_broken,
     path_from,
-    route_to,
     spans,
-    whole_from,
 )
 from zetcd.core.archive.object_names import BaseName, SegmentName
 
@@ -53,15 +53,15 @@ def test_the_newest_base_that_leads_there_is_taken() -> None:
     bases = BaseName(4, 1, "c" * 16), BaseName(8, 1, "d" * 16)
     found = contents(segment(1, 5), segment(6, 9), *bases)
     for index, base in ((3, None), (4, bases[0]), (7, bases[0]), (8, bases[1]), (9, bases[1])):
-        route = route_to(found, index)
+        route = chain_to(found, index)
         assert route is not None
         assert route.base == base
-    assert route_to(found, 10) is None
+    assert chain_to(found, 10) is None
 
 
 def test_without_the_first_entry_a_base_is_needed() -> None:
     assert spans(contents(segment(6, 9))) == ()
-    assert spans(contents(segment(6, 9), BaseName(7, 1, "c" * 16))) == (Span(7, 9),)
+    assert spans(contents(segment(6, 9), BaseName(7, 1, "c" * 16))) == (RestorableRange(7, 9),)
 
 
 def test_a_gap_is_between_spans() -> None:
@@ -73,7 +73,7 @@ def test_a_gap_is_between_spans() -> None:
         BaseName(20, 2, "d" * 16),
         later,
     )
-    assert spans(contents(*names)) == (Span(0, 9), Span(20, 30))
+    assert spans(contents(*names)) == (RestorableRange(0, 9), RestorableRange(20, 30))
     assert contents(*names).newest == later
 
 
@@ -85,7 +85,7 @@ def test_an_empty_archive_restores_nothing() -> None:
 def test_a_missing_segment_is_noticed_and_a_base_behind_it_mends_it() -> None:
     segments = [segment(1, 5), segment(9, 12), segment(20, 25), segment(26, 30)]
     assert is_broken(contents(*segments))
-    assert whole_from(contents(*segments)) == 19
+    assert contiguous_from(contents(*segments)) == 19
     for index, helps in ((4, False), (18, False), (19, True), (28, True)):
         assert is_broken(contents(*segments, BaseName(index, 1, "c" * 16))) is not helps
     assert not is_broken(contents(segment(1, 5), segment(6, 9)))

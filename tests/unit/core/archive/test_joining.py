@@ -7,7 +7,7 @@ import random
 import pytest
 
 from zetcd.core.archive.joining import (
-    Covered,
+    CoveringSegment,
     joined_parts,
     joined_timestamps,
     parts_of,
@@ -60,7 +60,7 @@ def test_large_segments_and_gaps_stay() -> None:
 def test_what_others_have_too_can_go_when_it_is_old() -> None:
     segments = [name(1, 9), name(1, 5), name(3, 9), name(8, 12), name(13, 20), name(14, 15)]
     found = plan(segments, {str(each): LARGE for each in segments}, 1)
-    assert found.covered == (Covered(name(1, 9), (name(1, 5), name(3, 9))),)
+    assert found.covered == (CoveringSegment(name(1, 9), (name(1, 5), name(3, 9))),)
 
 
 def test_only_the_same_entries_are_parts() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from zetcd.core.archive.memory import ArchiveMemory, OwnArchive, advanced
+from zetcd.core.archive.memory import OwnArchive, PersistedArchiveState, next_state
 
 
 def exchanged(memories, *indexes):
@@ -10,7 +10,7 @@ def exchanged(memories, *indexes):
     for _ in range(3):
         heard = [each.cluster for each in memories]
         memories = [
-            advanced(memory, index and OwnArchive(index, 0), heard, 1000)
+            next_state(memory, index and OwnArchive(index, 0), heard, 1000)
             for memory, index in zip(memories, indexes, strict=True)
         ]
     assert len({each.cluster for each in memories}) == 1
@@ -18,15 +18,15 @@ def exchanged(memories, *indexes):
 
 
 def test_the_record_outlives_every_machine_that_is_replaced_in_turn():
-    memories = exchanged([ArchiveMemory()] * 3, 9, None, None)
+    memories = exchanged([PersistedArchiveState()] * 3, 9, None, None)
     for lost in range(3):
-        memories[lost] = ArchiveMemory()
+        memories[lost] = PersistedArchiveState()
         memories = exchanged(memories, None, None, None)
     assert (memories[0].cluster.is_archived, memories[0].cluster.index) == (True, 9)
 
 
 def test_archiving_ends_with_the_last_archiver_and_an_absent_member_does_not_revive_it():
-    *present, absent = exchanged([ArchiveMemory()] * 3, 9, 8, None)
+    *present, absent = exchanged([PersistedArchiveState()] * 3, 9, 8, None)
     present = exchanged(present, None, 9)
     assert present[0].cluster.is_archived
     memories = exchanged([*exchanged(present, None, None), absent], None, None, None)

@@ -11,11 +11,11 @@ from zetcd.core.archive.object_names import (
     parse_base,
     parse_folder,
     parse_segment_name,
-    short,
+    short_digest,
 )
 
-SEGMENT = SegmentName(256, 4095, short(b"\x01" * 32), short(b"\xab" * 32))
-BASE = BaseName(16, 2, short(b"\xcd" * 32))
+SEGMENT = SegmentName(256, 4095, short_digest(b"\x01" * 32), short_digest(b"\xab" * 32))
+BASE = BaseName(16, 2, short_digest(b"\xcd" * 32))
 
 
 def test_names_say_everything_and_are_read_back() -> None:

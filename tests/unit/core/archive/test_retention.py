@@ -5,9 +5,9 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from zetcd.core.archive.cover import Contents, route_to
+from zetcd.core.archive.cover import Contents, chain_to
 from zetcd.core.archive.object_names import BaseName, SegmentName
-from zetcd.core.archive.retention import dispensable
+from zetcd.core.archive.retention import expired_objects
 
 START = "0" * 16
 
@@ -24,9 +24,9 @@ def contents(cuts: list[int], bases: list[int]) -> Contents:
 
 def test_two_bases_stay_from_before() -> None:
     found = contents([100, 200, 300, 400, 500], [100, 210, 390])
-    assert dispensable(found, 450) == Contents(found.segments[:2], found.bases[:1])
-    assert dispensable(found, 389) == Contents(found.segments[:1], ())
-    assert dispensable(found, 150) == Contents((), ())
+    assert expired_objects(found, 450) == Contents(found.segments[:2], found.bases[:1])
+    assert expired_objects(found, 389) == Contents(found.segments[:1], ())
+    assert expired_objects(found, 150) == Contents((), ())
 
 
 CUTS = st.lists(st.integers(1, 60), min_size=1, unique=True).map(sorted)
@@ -37,10 +37,10 @@ def test_everything_from_there_on_stays_restorable(
     cuts: list[int], bases: list[int], keep_from: int
 ) -> None:
     found = contents(cuts, [each for each in bases if each <= cuts[-1]])
-    gone = dispensable(found, keep_from)
+    gone = expired_objects(found, keep_from)
     left = Contents(
         tuple(each for each in found.segments if each not in gone.segments),
         tuple(each for each in found.bases if each not in gone.bases),
     )
     for index in range(keep_from, cuts[-1] + 1):
-        assert route_to(left, index) is not None
+        assert chain_to(left, index) is not None

@@ -6,8 +6,8 @@ import pytest
 
 from zetcd.core.archive.schedule import (
     SEGMENT_BYTES,
+    PendingEntries,
     SinceBase,
-    Waiting,
     is_base_due,
     is_segment_due,
 )
@@ -18,14 +18,14 @@ MIB = 1024 * 1024
 @pytest.mark.parametrize(
     ("waiting", "is_due"),
     [
-        (Waiting(0, SEGMENT_BYTES, 99.0), False),
-        (Waiting(1, 100, 9.9), False),
-        (Waiting(1, 100, 10.0), True),
-        (Waiting(1, SEGMENT_BYTES, 0.0), True),
+        (PendingEntries(0, SEGMENT_BYTES, 99.0), False),
+        (PendingEntries(1, 100, 9.9), False),
+        (PendingEntries(1, 100, 10.0), True),
+        (PendingEntries(1, SEGMENT_BYTES, 0.0), True),
     ],
 )
 def test_a_segment_is_due_after_a_time_or_when_there_is_much(
-    waiting: Waiting, is_due: bool
+    waiting: PendingEntries, is_due: bool
 ) -> None:
     assert is_segment_due(waiting, 10.0) is is_due
 

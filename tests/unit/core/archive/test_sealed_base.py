@@ -13,7 +13,7 @@ from zetcd.core.archive.sealed_base import (
     SealedIndex,
     decode_index,
     index_bytes,
-    sealed,
+    seal_base,
 )
 from zetcd.errors import ArchiveMismatch, CorruptArchive
 
@@ -23,7 +23,7 @@ def cipher(content: bytes) -> bytes:
 
 
 CONTENT = bytes(range(256)) * (SLICE_BYTES // 128) + b"end"
-FILE = b"".join(sealed([CONTENT[:999], CONTENT[999:]], cipher, 0xC1, 7))
+FILE = b"".join(seal_base([CONTENT[:999], CONTENT[999:]], cipher, 0xC1, 7))
 TRAILER = FILE[-TRAILER_BYTES:]
 INDEX = FILE[-TRAILER_BYTES - index_bytes(TRAILER) : -TRAILER_BYTES]
 

@@ -20,7 +20,7 @@ from zetcd.core.archive.segment import (
     decode_segment,
     description_end,
     encode_segment,
-    extended,
+    extend_digest,
 )
 from zetcd.errors import ArchiveMismatch, CorruptArchive
 from zetcd.messages.raft import EntryType, LogEntry
@@ -38,9 +38,9 @@ def test_a_segment_is_read_back() -> None:
 
 
 def test_the_running_digest_does_not_depend_on_cuts() -> None:
-    whole = extended(DIGEST_AT_START, ENTRIES)
-    assert extended(extended(DIGEST_AT_START, ENTRIES[:3]), ENTRIES[3:]) == whole
-    assert extended(DIGEST_AT_START, ENTRIES[1:]) != whole
+    whole = extend_digest(DIGEST_AT_START, ENTRIES)
+    assert extend_digest(extend_digest(DIGEST_AT_START, ENTRIES[:3]), ENTRIES[3:]) == whole
+    assert extend_digest(DIGEST_AT_START, ENTRIES[1:]) != whole
 
 
 @pytest.mark.parametrize("size", range(len(CONTENT)))

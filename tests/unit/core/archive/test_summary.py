@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from zetcd.core.archive.summary import Summary, last_proof, proof_name
+from zetcd.core.archive.summary import ArchiveSummary, last_proof, proof_name
 
 
 def told(*names: str) -> str:
-    return Summary(0, 0, *last_proof(names)).proof_text
+    return ArchiveSummary(0, 0, *last_proof(names)).proof_text
 
 
 def test_the_newest_proof_counts() -> None:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from tests.unit.core.auth.cast import READ, records
 from zetcd.core.apply.auth_tables import WritableAuthTables
-from zetcd.core.auth.digest import Digesting, digest
+from zetcd.core.auth.digest import IncrementalDigest, digest
 from zetcd.core.auth.slices import SLICE_RECORDS
 from zetcd.messages.auth import Permission, Role, User
 
@@ -62,14 +62,14 @@ def crowd() -> WritableAuthTables:
 
 def test_many_users_are_digested_in_slices() -> None:
     tables = crowd()
-    digesting = Digesting(tables)
+    digesting = IncrementalDigest(tables)
     steps = [digesting.step(tables) for _ in range(3)]
     assert steps == [None, None, (digest(tables), tables.state().revision)]
 
 
 def test_a_change_between_two_slices_leaves_nothing_to_compare() -> None:
     tables = crowd()
-    digesting = Digesting(tables)
+    digesting = IncrementalDigest(tables)
     assert digesting.step(tables) is None
     tables.save_state(replace(tables.state(), revision=tables.state().revision + 1))
     assert digesting.step(tables) == (0, 0)

@@ -13,23 +13,23 @@ from zetcd.messages.auth import Permission, Role, User
 def test_ranges_of_several_roles_are_one() -> None:
     roles = (Role("x", (Permission(READ, b"a", b"c"),)), Role("y", (Permission(BOTH, b"c", b"e"),)))
     grants = Grants(User("u", roles=("x", "y")), roles)
-    grants.demand_read(b"a", b"e")
-    grants.demand_write(b"c", b"e")
+    grants.require_read(b"a", b"e")
+    grants.require_write(b"c", b"e")
     with pytest.raises(PermissionDenied):
-        grants.demand_write(b"a", b"e")
+        grants.require_write(b"a", b"e")
 
 
 def test_who_may_write_may_not_read() -> None:
     grants = Grants(User("u", roles=("x",)), (Role("x", (Permission(WRITE, b"a"),)),))
-    grants.demand_write(b"a")
+    grants.require_write(b"a")
     with pytest.raises(PermissionDenied):
-        grants.demand_read(b"a")
+        grants.require_read(b"a")
 
 
 def test_the_role_root_needs_no_record() -> None:
     admin = Grants(User("u", roles=("root",)), ())
-    admin.demand_admin()
-    admin.demand_read(b"\0", b"\0")
-    admin.demand_write(b"\0", b"\0")
+    admin.require_admin()
+    admin.require_read(b"\0", b"\0")
+    admin.require_write(b"\0", b"\0")
     with pytest.raises(PermissionDenied):
-        Grants(User("root"), ()).demand_admin()
+        Grants(User("root"), ()).require_admin()

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from zetcd.core.auth.tokens import TOKEN_CHARS_MAX, is_genuine, make_token, read_token
+from zetcd.core.auth.tokens import TOKEN_CHARS_MAX, has_valid_signature, make_token, read_token
 from zetcd.core.auth.users import NAME_BYTES_MAX
 
 KEY = bytes(range(32))
@@ -29,14 +29,14 @@ def test_a_token_says_who_has_logged_in_and_when() -> None:
     token = read_token(token_of())
     assert token is not None
     assert (token.user, token.issued_at, token.auth_revision) == ("al", 1_700_000_000, 7)
-    assert is_genuine(token, KEY)
+    assert has_valid_signature(token, KEY)
 
 
 @pytest.mark.parametrize("key", [b"", KEY[:-1], KEY[::-1]])
 def test_it_proves_nothing_to_whoever_has_another_key(key: bytes) -> None:
     token = read_token(token_of())
     assert token is not None
-    assert not is_genuine(token, key)
+    assert not has_valid_signature(token, key)
 
 
 def test_no_byte_of_a_token_can_be_changed() -> None:
@@ -45,7 +45,7 @@ def test_no_byte_of_a_token_can_be_changed() -> None:
         changed = bytearray(packed)
         changed[position] ^= 1
         token = read_token(base64.urlsafe_b64encode(changed).rstrip(b"=").decode())
-        assert token is None or not is_genuine(token, KEY)
+        assert token is None or not has_valid_signature(token, KEY)
 
 
 def test_a_token_has_one_text_only() -> None:
@@ -69,7 +69,7 @@ def test_the_longest_name_fits() -> None:
 @example("AQ" * 40)
 def test_whatever_a_client_sends_is_looked_at_without_harm(text: str) -> None:
     token = read_token(text)
-    assert token is None or not is_genuine(token, KEY)
+    assert token is None or not has_valid_signature(token, KEY)
 
 
 @given(st.text(min_size=1, max_size=60), st.integers(0, 2**63), st.integers(0, 2**63))
@@ -78,4 +78,4 @@ def test_what_was_put_in_comes_out(user: str, issued_at: int, revision: int) -> 
     token = read_token(made)
     assert token is not None
     assert (token.user, token.issued_at, token.auth_revision) == (user, issued_at, revision)
-    assert is_genuine(token, KEY)
+    assert has_valid_signature(token, KEY)

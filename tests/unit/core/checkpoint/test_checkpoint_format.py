@@ -6,8 +6,8 @@ import pytest
 
 from zetcd.core.checkpoint.checkpoint_format import (
     TRAILER_BYTES,
+    CheckpointDescription,
     CheckpointName,
-    Description,
     Trailer,
     decode_description,
     decode_trailer,
@@ -21,7 +21,7 @@ from zetcd.messages.raft import ConfState, SnapshotMetadata
 
 CLUSTER_ID = 0xC1
 SNAPSHOT = SnapshotMetadata(0x1234, 7, ConfState((1, 2, 3), (4,)))
-DESCRIPTION = Description(CLUSTER_ID, SNAPSHOT, revision=99, compact_revision=50)
+DESCRIPTION = CheckpointDescription(CLUSTER_ID, SNAPSHOT, revision=99, compact_revision=50)
 NAME = CheckpointName(0x1234, 7)
 TRAILER = Trailer(description_bytes=30, tables_bytes=8192, digest=bytes(range(32)))
 

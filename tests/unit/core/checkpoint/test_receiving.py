@@ -6,7 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from zetcd.core.checkpoint.receiving import NOTHING, Held, Receiver, ReceiverReady, ReceivingOptions
+from zetcd.core.checkpoint.receiving import (
+    NOTHING,
+    PartialCheckpoint,
+    Receiver,
+    ReceiverReady,
+    ReceivingOptions,
+)
 from zetcd.messages.raft import ConfState, InstallSnapshot, SnapshotMetadata
 from zetcd.messages.snapshot import SnapshotChunk, SnapshotRefused, SnapshotRequest
 
@@ -27,7 +33,7 @@ def chunk(offset: int, length: int = 10, digest: bytes = DIGEST) -> SnapshotChun
     return SnapshotChunk(100, 4, offset, len(CONTENT), digest, CONTENT[offset : offset + length])
 
 
-def receiver(held: Held = NOTHING) -> Receiver:
+def receiver(held: PartialCheckpoint = NOTHING) -> Receiver:
     return Receiver(OPTIONS, OFFER, held, 50.0)
 
 
@@ -69,14 +75,14 @@ def test_the_last_chunk_completes_it() -> None:
 
 
 def test_what_an_earlier_try_has_left_is_not_fetched_again() -> None:
-    fetch = receiver(Held(DIGEST, 90))
+    fetch = receiver(PartialCheckpoint(DIGEST, 90))
     assert offsets(fetch.ready(50.0)) == [(90, 10)]
     fetch.step(chunk(90), 50.0)
     assert fetch.ready(50.0).complete == DIGEST
 
 
 def test_a_whole_file_that_was_left_is_completed_by_an_empty_chunk() -> None:
-    fetch = receiver(Held(DIGEST, 95))
+    fetch = receiver(PartialCheckpoint(DIGEST, 95))
     assert offsets(fetch.ready(50.0)) == [(95, 10)]
     fetch.step(chunk(95), 50.0)
     ready = fetch.ready(50.0)
@@ -84,7 +90,7 @@ def test_a_whole_file_that_was_left_is_completed_by_an_empty_chunk() -> None:
 
 
 def test_what_belongs_to_another_file_is_thrown_away() -> None:
-    fetch = receiver(Held(b"old" + bytes(29), 50))
+    fetch = receiver(PartialCheckpoint(b"old" + bytes(29), 50))
     fetch.ready(50.0)
     fetch.step(chunk(50), 50.0)
     ready = fetch.ready(50.0)
@@ -166,14 +172,14 @@ def test_a_chunk_that_cannot_be_ends_it(impossible: SnapshotChunk) -> None:
 
 
 def test_wrong_content_begins_anew_once_and_is_given_up_then() -> None:
-    fetch = receiver(Held(DIGEST, 95))
+    fetch = receiver(PartialCheckpoint(DIGEST, 95))
     errors = []
     for _ in range(2):
         fetch.ready(50.0)
         fetch.step(chunk(fetch.held.length, 95), 50.0)
         while not fetch.ready(50.0).complete:
             fetch.step(chunk(fetch.held.length, 95), 50.0)
-        fetch.content_is_wrong(50.0)
+        fetch.on_digest_mismatch(50.0)
         ready = fetch.ready(50.0)
         errors.append(ready.error)
         if not ready.error:

@@ -32,7 +32,7 @@ from zetcd.messages.auth import (
 )
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, TxnRequest
-from zetcd.messages.limits import ExtendedLimitSetRequest, Limit, StoredUse
+from zetcd.messages.limits import ExtendedLimitSetRequest, Limit, StoredUsage
 from zetcd.messages.node import ActorRole, Origin, ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
 
@@ -94,12 +94,12 @@ def test_an_imported_store_asks_for_a_key_until_it_has_one() -> None:
         save_state(transaction, state)
         save_conf_state(transaction, conf_state_of(MEMBERS))
     applier = Applier(backend, Lessor(), ApplierOptions(0xA1))
-    assert applier.lacks_token_key
+    assert applier.needs_token_key
     batch = ProposalBatch(
         Origin(0xA1, ActorRole.APPLY, 0, 1), 1, (AuthEnableRequest(b"key"),), is_internal=True
     )
     applier.apply_entries([LogEntry(EntryType.NORMAL, 3, 1, encode(batch))], 0.0)
-    assert not applier.lacks_token_key
+    assert not applier.needs_token_key
 
 
 def test_limits_come_back_and_their_keys_are_counted_again() -> None:
@@ -116,7 +116,7 @@ def test_limits_come_back_and_their_keys_are_counted_again() -> None:
     with backend.read() as transaction:
         tables = AuthTables(transaction)
         assert list(tables.limits()) == limits
-        assert tables.uses() == {("", b"/a/"): StoredUse(1, 6), ("al", b""): StoredUse(1, 6)}
+        assert tables.usages() == {("", b"/a/"): StoredUsage(1, 6), ("al", b""): StoredUsage(1, 6)}
 
 
 def test_restored_members_count_alike_however_far_their_compaction_is() -> None:
@@ -136,8 +136,8 @@ def test_restored_members_count_alike_however_far_their_compaction_is() -> None:
             applier.compact_step(SLICE_KEYS)
         applier.apply_entries([LogEntry(EntryType.NORMAL, 3, 1, b"")], 0.0)
         with backend.read() as transaction:
-            uses.append(AuthTables(transaction).uses())
-    assert uses == [{("", b"/a/"): StoredUse(1, 4)}] * 2
+            uses.append(AuthTables(transaction).usages())
+    assert uses == [{("", b"/a/"): StoredUsage(1, 4)}] * 2
 
 
 @pytest.mark.parametrize("packed", [b"\xc1", encode(Limit()), encode(Limit("al", keys=-1))])

@@ -5,20 +5,20 @@ from __future__ import annotations
 import pytest
 
 from zetcd.config.membership_id import member_id_of
-from zetcd.core.membership import Joining, identify
-from zetcd.core.membership.joining import are_same_places, is_own_cluster, names_in
+from zetcd.core.membership import JoinConfig, identify
+from zetcd.core.membership.joining import are_same_endpoints, is_own_cluster, names_in
 from zetcd.errors import CannotJoin
 from zetcd.messages.cluster import Member
-from zetcd.messages.node import MembersAnswer
+from zetcd.messages.node import MembersResponse
 
 OLD = Member(1, "a", ("tcp://h:1",))
 NEW = Member(7, "", ("tcp://h:2", "tcp://h:3"))
-CLUSTER = Joining.of("b", {"a": ("tcp://h:1",), "b": ("tcp://h:3", "tcp://h:2")})
+CLUSTER = JoinConfig.of("b", {"a": ("tcp://h:1",), "b": ("tcp://h:3", "tcp://h:2")})
 ADDRESSES = {"a.test": ("10.0.0.1",), "b.test": ("10.0.0.2", "fd00::2"), "b": ("fd00::2",)}
 
 
-def answer(*members: Member, index: int = 10, cluster_id: int = 0xC) -> MembersAnswer:
-    return MembersAnswer(cluster_id, 1, index, members)
+def answer(*members: Member, index: int = 10, cluster_id: int = 0xC) -> MembersResponse:
+    return MembersResponse(cluster_id, 1, index, members)
 
 
 def test_a_node_is_the_member_that_has_its_peer_urls() -> None:
@@ -75,8 +75,8 @@ def test_members_of_two_clusters_are_none() -> None:
         identify([answer(OLD, NEW), answer(OLD, NEW, cluster_id=0xD)], CLUSTER)
 
 
-def of_versions(*versions: str) -> list[MembersAnswer]:
-    return [MembersAnswer(0xC, 1, 10, (OLD, NEW), each) for each in versions]
+def of_versions(*versions: str) -> list[MembersResponse]:
+    return [MembersResponse(0xC, 1, 10, (OLD, NEW), each) for each in versions]
 
 
 @pytest.mark.parametrize(
@@ -107,7 +107,7 @@ def test_a_cluster_of_another_version_is_not_joined(versions: tuple[str, ...]) -
 
 
 def test_a_node_that_knows_only_whom_to_ask_needs_nobody_elses_urls() -> None:
-    joining = Joining("b", ("http://b.test:2380",), ("tcp://h:1",))
+    joining = JoinConfig("b", ("http://b.test:2380",), ("tcp://h:1",))
     member = Member(7, "", ("http://10.0.0.7:2380",))
     addresses = {"b.test": ("10.0.0.7",)}
     assert identify([answer(OLD, member)], joining, addresses)[:2] == (0xC, 7)
@@ -116,7 +116,7 @@ def test_a_node_that_knows_only_whom_to_ask_needs_nobody_elses_urls() -> None:
 
 
 def test_a_member_with_the_nodes_name_may_be_the_node() -> None:
-    joining = Joining("a", ("http://b.test:2380",), ("tcp://h:1",))
+    joining = JoinConfig("a", ("http://b.test:2380",), ("tcp://h:1",))
     with pytest.raises(
         CannotJoin, match=r"zetcdctl member update 1 --peer-urls=http://b.test:2380"
     ):
@@ -146,7 +146,7 @@ def test_a_member_with_the_nodes_name_may_be_the_node() -> None:
 def test_urls_are_the_same_if_they_lead_to_the_same_places(
     urls: list[str], others: list[str], expected: bool
 ) -> None:
-    assert are_same_places(urls, others, ADDRESSES) is expected
+    assert are_same_endpoints(urls, others, ADDRESSES) is expected
 
 
 def test_only_names_are_looked_up() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.compat.old_peers import corrections, unnamed_version
+from zetcd.compat.old_peers import corrections, infer_version
 from zetcd.core.membership.versions import older_than, versions_of
 from zetcd.messages.cluster import Member, PublishRequest
 from zetcd.messages.node import MemberVersion
@@ -43,7 +43,7 @@ def test_each_feature_waits_for_its_own_version() -> None:
 
 @pytest.mark.parametrize(("known", "found"), [(None, None), (0, 0), (2, 2), (3, 2)])
 def test_a_message_that_both_releases_send_alike_only_lowers(known, found) -> None:
-    assert unnamed_version(PreVote(1, 2, 3, 4, 5), 0x96, known) == found
+    assert infer_version(PreVote(1, 2, 3, 4, 5), 0x96, known) == found
 
 
 def test_the_log_is_corrected_only_while_it_is_stale() -> None:

@@ -10,23 +10,23 @@ from zetcd.messages.limits import Budget
 
 def test_keys_add_up_and_the_refusal_names_value_and_limit():
     meter = Meter(Budget(keys=10))
-    meter.visit(4)
-    meter.visit(6)
+    meter.charge_keys(4)
+    meter.charge_keys(6)
     with pytest.raises(LimitReached, match=r"at least 11 keys.* is 10;"):
-        meter.visit(1)
+        meter.charge_keys(1)
 
 
 def test_bytes_add_up_and_the_refusal_names_value_and_limit():
     meter = Meter(Budget(response_bytes=100))
-    meter.answer(100)
+    meter.charge_response(100)
     with pytest.raises(LimitReached, match=r"at least 105 bytes.* is 100;"):
-        meter.answer(5)
+        meter.charge_response(5)
 
 
 def test_zero_is_no_limit():
     meter = Meter(Budget())
-    meter.visit(1 << 40)
-    meter.answer(1 << 50)
+    meter.charge_keys(1 << 40)
+    meter.charge_response(1 << 50)
     assert (meter.keys, meter.response_bytes) == (1 << 40, 1 << 50)
 
 

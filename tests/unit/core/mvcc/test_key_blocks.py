@@ -50,7 +50,7 @@ def test_whole_blocks_are_added_up(
     revision: int | None,
     expected: tuple[int, bytes | None, bytes | None],
 ) -> None:
-    assert blocks_of(5).whole(place, stop, revision) == expected
+    assert blocks_of(5).sum_full_blocks(place, stop, revision) == expected
 
 
 @pytest.mark.parametrize(
@@ -70,5 +70,5 @@ def test_empty_blocks_at_the_ends_are_left_out(start, stop, revision, expected) 
 
 
 def test_counts_of_another_entry_are_not_believed() -> None:
-    assert blocks_of(4).whole(FIRST, None, None) == (0, FIRST, None)
-    assert blocks_of(5).whole(FIRST, None, None)[0] > 0
+    assert blocks_of(4).sum_full_blocks(FIRST, None, None) == (0, FIRST, None)
+    assert blocks_of(5).sum_full_blocks(FIRST, None, None)[0] > 0

@@ -16,7 +16,7 @@ from zetcd.core.mvcc import key_count
 from zetcd.core.mvcc.backend import Backend, Table
 from zetcd.core.mvcc.key_blocks import KeyBlocks
 from zetcd.core.mvcc.key_scan import KeyScan
-from zetcd.core.mvcc.reading import Reading
+from zetcd.core.mvcc.reading import ReadContext
 from zetcd.core.mvcc.state import load_state, save_state
 from zetcd.core.mvcc.view import View
 from zetcd.messages.codec import decoder_of, encode
@@ -94,7 +94,7 @@ class Store:
 
 def scanned(view: View, begin: bytes, end: bytes, revision: int | None, **order: bool):
     """Return the keys found by a scan, and the number of batches that it took."""
-    reading = Reading()
+    reading = ReadContext()
     reading.view, reading.revision = view, revision
     scan, batches = KeyScan(reading, begin, end, **order), []
     while not scan.is_done:

@@ -7,7 +7,7 @@ import pytest
 from tests.unit.core.mvcc.small_store import SmallStore
 from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX
 from zetcd.core.mvcc.key_scan import LONG_KEYS_MAX, KeyScan
-from zetcd.core.mvcc.reading import Reading
+from zetcd.core.mvcc.reading import ReadContext
 
 SMALL, LARGE, OTHER = (letter * PLAIN_BYTES_MAX for letter in (b"b", b"d", b"e"))
 BOUNDS = (b"a", b"c", SMALL, SMALL + b"1", LARGE, LARGE + b"5", OTHER + b"\0", b"z")
@@ -32,7 +32,7 @@ def store():
 @pytest.mark.parametrize("is_descending", [False, True])
 @pytest.mark.parametrize(("keys_max", "revision"), [(1, None), (7, 150), (500, None)])
 def test_batches_together_are_the_live_keys_in_order(store, is_descending, keys_max, revision):
-    reading = Reading()
+    reading = ReadContext()
     reading.revision = revision
     with store.view() as view:
         reading.view = view

@@ -10,7 +10,7 @@ import pytest
 from tests.unit.core.mvcc.small_store import SmallStore
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX
-from zetcd.core.mvcc.lease_keys import deciding_keys, lease_slices
+from zetcd.core.mvcc.lease_keys import keys_to_authorize, lease_slices
 from zetcd.core.mvcc.slices import STEP_KEYS_MAX, Slicer
 from zetcd.core.mvcc.view import View
 from zetcd.messages.kv import PutRequest
@@ -39,7 +39,7 @@ def test_slices_are_in_key_order_although_one_ends_among_long_keys():
 
 def test_the_deciding_keys_do_not_grow_with_the_lease():
     with leased([b"/a/%d" % number for number in range(2_000)]).read() as transaction:
-        assert deciding_keys(View(transaction), transaction, 7, [(b"/a/", b"/a0")]) == [b"/a/0"]
+        assert keys_to_authorize(View(transaction), transaction, 7, [(b"/a/", b"/a0")]) == [b"/a/0"]
 
 
 @pytest.mark.parametrize("head", [b"m", HEAD])
@@ -55,7 +55,7 @@ def test_the_deciding_keys_lie_in_the_ranges_exactly_if_all_do(head):
 
         keys = {*filter(is_inside, names), random.choice(names)}
         with leased(sorted(keys)).read() as transaction:
-            deciding = deciding_keys(View(transaction), transaction, 7, ranges)
+            deciding = keys_to_authorize(View(transaction), transaction, 7, ranges)
         assert set(deciding) <= keys
         assert all(map(is_inside, deciding)) == all(map(is_inside, keys))
         verdicts.add((len(keys) > 16, all(map(is_inside, keys))))

@@ -13,5 +13,5 @@ texts = st.text("ab", max_size=4).map(str.encode)
 @given(st.sets(texts), texts)
 def test_a_key_finds_each_of_its_prefixes_once(prefixes: set[bytes], key: bytes) -> None:
     items = PrefixMap({prefix: prefix for prefix in prefixes})
-    assert items.over(key) == sorted(each for each in prefixes if key.startswith(each))
+    assert items.matching(key) == sorted(each for each in prefixes if key.startswith(each))
     assert sorted(items.values()) == sorted(prefixes)

@@ -36,8 +36,8 @@ def test_what_is_remembered_has_a_limit(monkeypatch: pytest.MonkeyPatch) -> None
     recent = RecentKeys()
     entries = [b"%d" % number for number in range(20)]
     for entry in entries:
-        recent.note(entry, KeyValue(entry))
-    known = [kv for kv in recent.known(entries) if kv is not None]
+        recent.put(entry, KeyValue(entry))
+    known = [kv for kv in recent.get_many(entries) if kv is not None]
     assert 0 < len(known) < 6
-    recent.note(b"large", KeyValue(b"large", value=bytes(100_000)))
-    assert recent.known([b"large"]) == [None]
+    recent.put(b"large", KeyValue(b"large", value=bytes(100_000)))
+    assert recent.get_many([b"large"]) == [None]

@@ -7,7 +7,7 @@ import pytest
 from tests.unit.core.apply.machine import Machine
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.lease_key import pack_lease
-from zetcd.core.mvcc.recent_changes import REMEMBERED_MAX, RecentChanges
+from zetcd.core.mvcc.recent_changes import CACHED_MAX, RecentChanges
 from zetcd.core.mvcc.revision import ENTRY_BYTES, ENTRY_FLAGS
 from zetcd.messages.kv import (
     CompactionRequest,
@@ -98,10 +98,10 @@ def test_compacted_tombstones_are_not_missed():
 
 
 def test_the_oldest_keys_and_leases_are_forgotten():
-    machine, numbers = Machine(), range(1, REMEMBERED_MAX + 2)
+    machine, numbers = Machine(), range(1, CACHED_MAX + 2)
     machine.ask(*[LeaseGrantRequest(60, n) for n in numbers])
     machine.ask(*[PutRequest(b"%05d" % n, b"", n) for n in numbers])
     undo(machine, Table.INDEX, b"00001")
     undo(machine, Table.LEASE_KEYS, pack_lease(1))
     _, deletion = machine.ask(LeaseRevokeRequest(1), DeleteRangeRequest(b"0", b"1"))
-    assert deletion.deleted == REMEMBERED_MAX
+    assert deletion.deleted == CACHED_MAX

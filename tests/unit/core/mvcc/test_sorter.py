@@ -8,13 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from zetcd.core.mvcc.reading import Reading
+from zetcd.core.mvcc.reading import ReadContext
 from zetcd.core.mvcc.sorter import Sorter, inverted, terminated, unterminated
 
 
 def sorted_in_steps(records, bytes_max, limit=0, batch=500):
     """Return the sorted records, the number of passes, and the peak memory use."""
-    passes, reading = [], Reading()
+    passes, reading = [], ReadContext()
 
     def source():
         passes.append(1)

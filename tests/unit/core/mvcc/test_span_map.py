@@ -13,10 +13,10 @@ def test_a_key_is_in_the_spans_of_its_prefixes() -> None:
     for prefixes in combinations(keys, 3):
         items = SpanMap([(prefix_span(each), each) for each in prefixes])
         for key in keys:
-            assert items.over(key) == [each for each in prefixes if key.startswith(each)]
+            assert items.matching(key) == [each for each in prefixes if key.startswith(each)]
 
 
 def test_long_keys_with_the_same_head_are_found_once() -> None:
     keys = [b"x" * PLAIN_BYTES_MAX + end for end in (b"1", b"3")]
     items = SpanMap([(span, 1) for span in spans_of([(key, key + b"\0") for key in keys])])
-    assert [items.over(index_key(key)) for key in (*keys, b"y")] == [[1], [1], []]
+    assert [items.matching(index_key(key)) for key in (*keys, b"y")] == [[1], [1], []]

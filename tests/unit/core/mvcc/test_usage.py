@@ -12,7 +12,7 @@ from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX
 from zetcd.core.mvcc.span_map import prefix_span, spans_of
 from zetcd.core.mvcc.state import StoreState
 from zetcd.core.mvcc.store import StoreWriter
-from zetcd.core.mvcc.usage import Usage, Use
+from zetcd.core.mvcc.usage import UsageCounter, UsageTracker
 from zetcd.core.mvcc.view import View
 from zetcd.errors import LimitReached
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
@@ -26,8 +26,8 @@ changes = st.lists(
 )
 
 
-def below(prefix: bytes, place: bytes | None = None, **numbers: int) -> Use:
-    use = Use(("", prefix), [prefix_span(prefix)], place=place)
+def below(prefix: bytes, place: bytes | None = None, **numbers: int) -> UsageCounter:
+    use = UsageCounter(("", prefix), [prefix_span(prefix)], resume_key=place)
     for name, number in numbers.items():
         setattr(use, name, number)
     return use
@@ -62,7 +62,7 @@ def test_counts_are_what_the_store_holds(
     for each in before:
         if each is not None:
             change(store, *each)
-    usage = store.usage = Usage(below(each, keys_max=99, place=each) for each in limited)
+    usage = store.usage = UsageTracker(below(each, keys_max=99, place=each) for each in limited)
     for each in after:
         # A None step counts one slice of the preexisting keys between two changes.
         if each is None:
@@ -71,7 +71,7 @@ def test_counts_are_what_the_store_holds(
             change(store, *each)
     while usage.is_counting:
         usage.count_slice(store.view, slice_keys)
-    for use in usage.uses:
+    for use in usage.counters:
         assert (use.keys, use.stored_bytes) == held(store.view, use.holder[1])
 
 
@@ -80,8 +80,8 @@ def test_a_user_is_counted_in_all_spans(
     steps: list[tuple[bytes, bytes | None] | None], slice_keys: int
 ) -> None:
     store = writer()
-    use = Use(("al", b""), spans_of([(b"ab", b"ac"), (b"\xff", None)]), place=b"")
-    usage = store.usage = Usage([use])
+    use = UsageCounter(("al", b""), spans_of([(b"ab", b"ac"), (b"\xff", None)]), resume_key=b"")
+    usage = store.usage = UsageTracker([use])
     for each in steps:
         if each is None:
             usage.count_slice(store.view, slice_keys)
@@ -107,17 +107,17 @@ def test_a_slice_ends_at_the_same_key_however_far_a_compaction_is(is_removed: bo
         compact_step(transaction, store.state, records_max=99)
     assert (store.view.index.get(b"a1") is None) is is_removed
     use = below(b"a", place=b"a", skips_compacted=True)
-    Usage([use]).count_slice(store.view, 2)
-    assert (use.keys, use.place) == (1, b"a3\0")
+    UsageTracker([use]).count_slice(store.view, 2)
+    assert (use.keys, use.resume_key) == (1, b"a3\0")
 
 
 def test_a_slice_ends_after_many_bytes_too() -> None:
     store = writer()
     for key in (b"a1", b"a2", b"a3"):
         change(store, key, b"12345678")
-    usage = store.usage = Usage([below(b"a", bytes_max=1, place=b"a")])
+    usage = store.usage = UsageTracker([below(b"a", bytes_max=1, place=b"a")])
     usage.count_slice(store.view, bytes_max=10)
-    assert (usage.uses[0].keys, usage.is_counting) == (1, True)
+    assert (usage.counters[0].keys, usage.is_counting) == (1, True)
 
 
 PUTS = [
@@ -154,16 +154,16 @@ def test_what_would_be_too_much_is_refused(
     ):
         if is_refused:
             with pytest.raises(LimitReached) as caught:
-                Usage([use]).check(store.view, puts, deletes)
+                UsageTracker([use]).check(store.view, puts, deletes)
             assert limit in caught.value.detail
         else:
-            Usage([use]).check(store.view, puts, deletes)
+            UsageTracker([use]).check(store.view, puts, deletes)
 
 
 def test_whoever_has_too_much_may_have_less() -> None:
     store = writer()
     change(store, b"a1", b"12345")
-    usage = Usage([below(b"a", keys_max=1, bytes_max=1, keys=9, stored_bytes=99)])
+    usage = UsageTracker([below(b"a", keys_max=1, bytes_max=1, keys=9, stored_bytes=99)])
     usage.check(store.view, [PutRequest(b"a1", b"1")])
     with pytest.raises(LimitReached):
         usage.check(store.view, [PutRequest(b"a1", b"123456")])
@@ -174,7 +174,13 @@ def test_users_with_equal_spans_share_a_scan() -> None:
     for key in (b"a1", b"a2", b"a3"):
         change(store, key, b"")
     places = {"al": b"", "bo": b"a2", "cy": b""}
-    usage = Usage(Use((name, b""), [prefix_span(b"a")], place=at) for name, at in places.items())
+    usage = UsageTracker(
+        UsageCounter((name, b""), [prefix_span(b"a")], resume_key=at) for name, at in places.items()
+    )
     usage.count_slice(store.view, 2)
-    assert [(use.keys, use.place) for use in usage.uses] == [(2, b"a2\0"), (0, b"a2"), (2, b"a2\0")]
-    assert len(usage.changed_uses) == 2
+    assert [(use.keys, use.resume_key) for use in usage.counters] == [
+        (2, b"a2\0"),
+        (0, b"a2"),
+        (2, b"a2\0"),
+    ]
+    assert len(usage.changed_counters) == 2

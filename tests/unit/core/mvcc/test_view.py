@@ -110,5 +110,5 @@ def test_long_keys_come_in_the_order_of_whole_keys() -> None:
         # Both bounds of this range fall inside the group of long keys.
         keys = [key for key, _ in view.live(HEAD + b"a", HEAD + b"c")]
         assert keys == [HEAD + b"a", HEAD + b"a" * 2000, HEAD + b"b"]
-        assert view.whole_key(index_key(HEAD + b"b")) == HEAD + b"b"
-        assert view.whole_key(b"plain") == b"plain"
+        assert view.full_key(index_key(HEAD + b"b")) == HEAD + b"b"
+        assert view.full_key(b"plain") == b"plain"

@@ -24,7 +24,7 @@ from zetcd.messages.raft import (
 
 def offer(*terms: TermStart) -> InstallSnapshot:
     snapshot = SnapshotMetadata(50, 7, ConfState((1, 2, 3)))
-    return InstallSnapshot(2, 1, 7, snapshot, stamp=ID, known=KnownLogs(terms=terms))
+    return InstallSnapshot(2, 1, 7, snapshot, stamp=ID, known_logs=KnownLogs(terms=terms))
 
 
 @pytest.mark.parametrize(
@@ -66,11 +66,13 @@ def test_a_snapshot_is_not_fetched_if_a_later_term_began_within_the_committed_en
 
 def test_a_second_leader_of_one_term_is_not_followed() -> None:
     node = member()
-    first = Heartbeat(2, 1, 4, 3, known=KnownLogs(terms=(TermStart(4, 1, 55),)))
+    first = Heartbeat(2, 1, 4, 3, known_logs=KnownLogs(terms=(TermStart(4, 1, 55),)))
     assert hear(node, first)
     node = member(node.history)
     assert hear(node, first)
-    assert hear(node, structs.replace(first, known=KnownLogs(terms=(TermStart(4, 1, 66),)))) == []
+    assert (
+        hear(node, structs.replace(first, known_logs=KnownLogs(terms=(TermStart(4, 1, 66),)))) == []
+    )
     assert node.history.divergence == Divergence(2, 1, 3)
 
 

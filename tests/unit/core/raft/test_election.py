@@ -334,7 +334,9 @@ def test_a_leader_stays_only_if_it_can_commit_or_admit(
     node = leader_of(start_of(voters=tuple(range(1, size + 1))))
     for _ in range(25):
         for peer in range(2, 2 + voting + recovering):
-            node.step(HeartbeatResp(peer, 1, node.term, life=0 if peer < 2 + voting else 70 + peer))
+            node.step(
+                HeartbeatResp(peer, 1, node.term, log_id=0 if peer < 2 + voting else 70 + peer)
+            )
         node.tick()
         persist(node)
     assert node.is_leader == stays

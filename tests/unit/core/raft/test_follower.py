@@ -71,7 +71,7 @@ def test_heartbeat_beyond_the_log_commits_nothing() -> None:
     node = follower_of(start_of(1, 1))
     node.step(Heartbeat(2, 1, 5, 9, admits_logs=True))
     assert node.committed == 0
-    assert node.new_log() is not None
+    assert node.recovery_status() is not None
 
 
 def test_leader_is_heard() -> None:

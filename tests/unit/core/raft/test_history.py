@@ -14,8 +14,8 @@ from zetcd.core.raft.raw_node import RawNode
 from zetcd.messages.cluster import Member
 from zetcd.messages.raft import (
     Append,
-    FounderAnswer,
     FounderQuery,
+    FounderResponse,
     Greeting,
     HardState,
     Heartbeat,
@@ -23,7 +23,7 @@ from zetcd.messages.raft import (
     HistoryOrigin,
     HistoryState,
     InstallSnapshot,
-    Life,
+    LogIdentity,
     PeerMessage,
     PreVote,
     SnapshotMetadata,
@@ -44,7 +44,9 @@ def founder(node_id: int, count: int, digest: bytes = b"", **stored: object) -> 
         last_index=count,
         term_runs=(TermRun(1, 1),),
         tail=entries,
-        life=Life(10 + node_id, is_mute=True, restored_revision=9 if digest else 0),
+        log_identity=LogIdentity(
+            10 + node_id, is_recovering=True, restored_revision=9 if digest else 0
+        ),
         history=HistoryState(history, **stored),
     )
     return node_of(start, node_id=node_id, history_id=100 + node_id, started_ms=NOW_MS)
@@ -53,7 +55,7 @@ def founder(node_id: int, count: int, digest: bytes = b"", **stored: object) -> 
 def member(node_id: int, history: History, log_id: int = 0, voters=(1, 2, 3)) -> RawNode:
     """Return a member with a long log and a high term."""
     start = start_of(1, 1, 8, 9, 9, commit=5, applied=5, voters=voters)
-    start = replace(start, life=Life(log_id), history=HistoryState(history))
+    start = replace(start, log_identity=LogIdentity(log_id), history=HistoryState(history))
     return node_of(start, node_id=node_id, history_id=100 + node_id)
 
 
@@ -138,7 +140,9 @@ def test_of_two_ids_for_one_history_the_later_one_stays() -> None:
 def test_an_empty_log_stores_the_history_with_its_first_entries() -> None:
     leader, two = member(1, OLD), member(2, OLD)
     elect(leader, two)
-    new = node_of(RaftStart(life=Life(13, is_mute=True)), node_id=3, history_id=103)
+    new = node_of(
+        RaftStart(log_identity=LogIdentity(13, is_recovering=True)), node_id=3, history_id=103
+    )
     new.step(leader.greeting_for(3))
     assert ids(new) == [0], "only a leader's history is joined"
     new.step(Append(1, 3, leader.term, 0, 0, 0, bootstrap_entries([Member(1)]), stamp=700))
@@ -195,10 +199,10 @@ def test_no_snapshot_of_another_history_is_fetched_or_installed_later() -> None:
 def test_a_foreign_member_is_forgotten_when_it_falls_silent() -> None:
     node = member(1, OLD)
     node.step(Greeting(3, 1, 0, History(800), 83))
-    assert [each.history.id for each in node.foreign()] == [800]
+    assert [each.history.id for each in node.foreign_greetings()] == [800]
     for _ in range(100):
         node.tick()
-    assert node.foreign() == ()
+    assert node.foreign_greetings() == ()
 
 
 @pytest.mark.parametrize(("theirs", "accepted"), [(b"same", 12), (b"other", 0), (b"", 12)])
@@ -207,7 +211,7 @@ def test_restored_founders_must_have_the_same_content(theirs: bytes, accepted: i
     node = founder(1, 2, b"same")
     persist(node)
     node.step(FounderQuery(2, 1, 0, 12, 9, theirs))
-    assert of_type(persist(node), FounderAnswer) == [FounderAnswer(1, 2, 0, 11, accepted)]
+    assert of_type(persist(node), FounderResponse) == [FounderResponse(1, 2, 0, 11, accepted)]
 
 
 def test_only_its_own_history_or_one_forced_from_it_removes_a_member() -> None:
@@ -225,7 +229,7 @@ def test_a_member_that_was_removed_before_its_cluster_got_an_id_believes_that() 
 
 
 def test_an_empty_log_that_follows_an_old_version_writes_nothing_for_each_heartbeat() -> None:
-    node = node_of(RaftStart(life=Life(13, is_mute=True)), history_id=101)
+    node = node_of(RaftStart(log_identity=LogIdentity(13, is_recovering=True)), history_id=101)
     for _ in range(2):
         persist(node)
         node.step(Heartbeat(2, 1, 5, 40, admits_logs=True))
@@ -243,7 +247,7 @@ def test_empty_founders_that_hear_of_their_history_found_no_other() -> None:
         one.tick()
         two.tick()
         settle(one, two)
-    assert (one.new_log() is not None, two.new_log() is not None) == (True, True)
+    assert (one.recovery_status() is not None, two.recovery_status() is not None) == (True, True)
     assert one.history.older == survivor.greeting_for(1)
 
 

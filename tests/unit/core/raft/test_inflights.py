@@ -61,7 +61,7 @@ def test_missed_entries_have_a_smaller_window_than_new_ones() -> None:
     window = Inflights(messages_max=100, bytes_max=4 * CATCH_UP_BYTES_MAX)
     window.catch_up_index = 2
     window.add(1, CATCH_UP_BYTES_MAX)
-    window.note_received(1)
+    window.record_received(1)
     assert window.is_full
     window.free_le(1)
     window.add(2, CATCH_UP_BYTES_MAX)

@@ -98,8 +98,8 @@ def test_merge_replaces_a_conflicting_suffix() -> None:
     log = log_of(start_of(1, 1, 1, 1))
     assert log.try_merge(1, 1, entries(1, 2, first=2)) == 3
     assert [log.term_at(index) for index in (2, 3, 4)] == [1, 2, None]
-    assert (log.durable, log.handed) == (2, 2)
-    assert [one.index for one in log.take_unhanded()] == [3]
+    assert (log.durable, log.submitted) == (2, 2)
+    assert [one.index for one in log.take_unsubmitted()] == [3]
     log.check()
 
 
@@ -123,22 +123,22 @@ def test_handed_entries_are_handed_once() -> None:
     """Each write starts where the previous one ended."""
     log = log_of(start_of())
     log.append(entries(1, 1))
-    assert len(log.take_unhanded()) == 2
-    assert log.take_unhanded() == ()
+    assert len(log.take_unsubmitted()) == 2
+    assert log.take_unsubmitted() == ()
     log.append(entries(1, first=3))
-    assert [one.index for one in log.take_unhanded()] == [3]
+    assert [one.index for one in log.take_unsubmitted()] == [3]
 
 
 def test_durable_only_if_the_term_agrees() -> None:
     """A write acknowledgment is ignored if its entry has since been replaced."""
     log = log_of(start_of())
     log.append(entries(1, 1))
-    log.take_unhanded()
-    assert not log.note_durable(2, 9)
-    assert log.note_durable(1, 1)
+    log.take_unsubmitted()
+    assert not log.record_durable(2, 9)
+    assert log.record_durable(1, 1)
     assert log.unstable_bytes == ENTRY_OVERHEAD_BYTES
-    assert not log.note_durable(1, 1)
-    assert log.note_durable(2, 1)
+    assert not log.record_durable(1, 1)
+    assert log.record_durable(2, 1)
     log.check()
 
 
@@ -156,12 +156,12 @@ def test_memory_is_bounded_by_what_is_durable_and_committed() -> None:
     """Above the memory limit, only entries that are both committed and durable are evicted."""
     log = log_of(start_of(), tail_bytes_max=ENTRY_OVERHEAD_BYTES)
     log.append(entries(*[1] * 10))
-    log.take_unhanded()
+    log.take_unsubmitted()
     log.commit_to(10)
     assert log.tail.first_index == 1
-    log.note_durable(6, 1)
+    log.record_durable(6, 1)
     assert log.tail.first_index == 7
-    log.note_durable(10, 1)
+    log.record_durable(10, 1)
     assert log.tail.first_index == 10
     log.check()
 
@@ -193,6 +193,6 @@ def test_compact_stops_at_what_is_applied_and_durable() -> None:
 def test_agrees_with() -> None:
     """Entries may have been replaced since they were read from disk."""
     log = log_of(start_of(1, 1, 2))
-    assert log.agrees_with(entries(1, 2, first=2))
-    assert not log.agrees_with(entries(1, 1, first=2))
-    assert not log.agrees_with(entries(2, 2, first=3))
+    assert log.contains_entries(entries(1, 2, first=2))
+    assert not log.contains_entries(entries(1, 1, first=2))
+    assert not log.contains_entries(entries(2, 2, first=3))

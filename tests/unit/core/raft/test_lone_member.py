@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.core.raft.nodes import entries, node_of, persist
-from zetcd.core.raft.lone_member import alone, conf_after, others
+from zetcd.core.raft.lone_member import conf_after, other_members, sole_voter_append
 from zetcd.core.raft.options import RaftStart
 from zetcd.messages.codec import encode
 from zetcd.messages.raft import ConfChange, ConfChangeType, ConfState, EntryType, LogEntry
@@ -19,7 +19,7 @@ def test_the_members_at_the_end_of_a_log() -> None:
     )
     conf = conf_after(ConfState((1, 2), (3,)), [*entries(1, 1, 2), add, remove])
     assert conf == ConfState((2, 4), (3,))
-    assert others(conf, 3) == (2, 4)
+    assert other_members(conf, 3) == (2, 4)
 
 
 @pytest.mark.parametrize(
@@ -28,7 +28,7 @@ def test_the_members_at_the_end_of_a_log() -> None:
 def test_it_leads_as_soon_as_it_has_applied_its_log(conf: ConfState) -> None:
     """The member also applies entries not known to be committed, and becomes leader even if it was a learner."""
     log = entries(1, 1, 2)
-    written = alone(conf, 1, term=3, last_index=3)
+    written = sole_voter_append(conf, 1, term=3, last_index=3)
     assert written.hard_state is not None
     start = RaftStart(
         hard_state=written.hard_state,

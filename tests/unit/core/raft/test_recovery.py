@@ -17,7 +17,7 @@ from tests.unit.core.raft.nodes import (
 from zetcd.core.raft.membership import bootstrap_entries
 from zetcd.core.raft.options import RaftStart
 from zetcd.core.raft.raw_node import RawNode
-from zetcd.core.raft.recovery import NewLog
+from zetcd.core.raft.recovery import RecoveryStatus
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode
 from zetcd.messages.raft import (
@@ -27,14 +27,14 @@ from zetcd.messages.raft import (
     ConfChangeType,
     ConfState,
     EntryType,
-    FounderAnswer,
     FounderQuery,
+    FounderResponse,
     HardState,
     Heartbeat,
     HeartbeatResp,
     InstallSnapshot,
-    Life,
     LogEntry,
+    LogIdentity,
     PreVote,
     PreVoteResp,
     Vote,
@@ -45,7 +45,7 @@ from zetcd.messages.storage import TermRun
 MINE, OTHER, THIRD = 11, 22, 33
 
 
-def founder(count: int = 3, life: Life = Life(MINE, is_mute=True)) -> RawNode:  # noqa: B008 - frozen
+def founder(count: int = 3, life: LogIdentity = LogIdentity(MINE, is_recovering=True)) -> RawNode:  # noqa: B008 - frozen
     """Return member 1 of a new cluster, in the state recovered just after writing the bootstrap entries."""
     entries = bootstrap_entries([Member(each) for each in range(1, count + 1)])
     start = RaftStart(
@@ -53,14 +53,14 @@ def founder(count: int = 3, life: Life = Life(MINE, is_mute=True)) -> RawNode:  
         last_index=count,
         term_runs=(TermRun(1, 1),),
         tail=entries,
-        life=life,
+        log_identity=life,
     )
     return node_of(start)
 
 
 def recovering_member() -> RawNode:
     """Return member 1 of three, which has a new, empty log and follows leader 2 in term 5."""
-    start = RaftStart(life=Life(MINE, is_mute=True))
+    start = RaftStart(log_identity=LogIdentity(MINE, is_recovering=True))
     node = node_of(start)
     node.step(Heartbeat(2, 1, 5, 40, admits_logs=True))
     return node
@@ -75,39 +75,43 @@ def test_a_founder_asks_all_others_at_once_and_counts_when_all_have_accepted() -
     assert asked == [FounderQuery(1, 2, 0, MINE), FounderQuery(1, 3, 0, MINE)]
     node.campaign()
     assert persist(node) == []
-    node.step(FounderAnswer(2, 1, 0, OTHER, MINE))
-    assert node.new_log() == NewLog(is_founding=True, missing=(3,), refusing=())
+    node.step(FounderResponse(2, 1, 0, OTHER, MINE))
+    assert node.recovery_status() == RecoveryStatus(
+        is_bootstrapping=True, missing=(3,), refusing=()
+    )
     assert "it has a new log" in node.unfit_reason()
-    node.step(FounderAnswer(3, 1, 0, THIRD, MINE))
+    node.step(FounderResponse(3, 1, 0, THIRD, MINE))
     ready = node.ready()
     assert ready.append is not None
-    assert ready.append.life == Life(MINE, founders=((2, OTHER), (3, THIRD)))
+    assert ready.append.log_identity == LogIdentity(MINE, founders=((2, OTHER), (3, THIRD)))
     absorb(node, ready)
-    assert node.new_log() is None
+    assert node.recovery_status() is None
     node.campaign()
     assert of_type(persist(node), Vote)
 
 
 def test_a_restored_log_follows_no_leader_before_the_founders_have_accepted_it() -> None:
-    node = founder(life=Life(MINE, is_mute=True, restored_revision=70))
+    node = founder(life=LogIdentity(MINE, is_recovering=True, restored_revision=70))
     assert persist(node) == [FounderQuery(1, 2, 0, MINE, 70), FounderQuery(1, 3, 0, MINE, 70)]
-    node.step(FounderAnswer(2, 1, 0, OTHER, 0))
+    node.step(FounderResponse(2, 1, 0, OTHER, 0))
     node.step(Heartbeat(2, 1, 5, 3, admits_logs=True))
     assert (persist(node), node.leader) == ([], 0)
-    assert node.new_log() == NewLog(True, (2, 3), refusing=(2,), restored_revision=70)
+    assert node.recovery_status() == RecoveryStatus(
+        True, (2, 3), refusing=(2,), restored_revision=70
+    )
     # The other members have now been restored too.
-    node.step(FounderAnswer(2, 1, 0, OTHER + 1, MINE))
-    node.step(FounderAnswer(3, 1, 0, THIRD, MINE))
+    node.step(FounderResponse(2, 1, 0, OTHER + 1, MINE))
+    node.step(FounderResponse(3, 1, 0, THIRD, MINE))
     node.step(Heartbeat(2, 1, 2, 3, admits_logs=True))
-    assert (node.new_log(), node.leader) == (None, 2)
+    assert (node.recovery_status(), node.leader) == (None, 2)
 
 
 def test_founders_accept_each_other_only_if_they_begin_at_the_same_revision() -> None:
     for own, other, accepted in ((70, 70, OTHER), (70, 71, 0), (70, 0, 0), (0, 70, 0)):
-        node = founder(life=Life(MINE, is_mute=True, restored_revision=own))
+        node = founder(life=LogIdentity(MINE, is_recovering=True, restored_revision=own))
         persist(node)
         node.step(FounderQuery(2, 1, 0, OTHER, other))
-        assert of_type(persist(node), FounderAnswer) == [FounderAnswer(1, 2, 0, MINE, accepted)]
+        assert of_type(persist(node), FounderResponse) == [FounderResponse(1, 2, 0, MINE, accepted)]
 
 
 def test_a_lone_founder_counts_at_once() -> None:
@@ -121,11 +125,13 @@ def test_a_lone_founder_counts_at_once() -> None:
 def test_a_founder_that_refuses_or_is_silent_keeps_the_log_recovering() -> None:
     node = founder()
     persist(node)
-    node.step(FounderAnswer(2, 1, 0, OTHER, MINE))
-    node.step(FounderAnswer(3, 1, 0, THIRD, 0))
+    node.step(FounderResponse(2, 1, 0, OTHER, MINE))
+    node.step(FounderResponse(3, 1, 0, THIRD, 0))
     # This response refers to one of this member's earlier logs.
-    node.step(FounderAnswer(3, 1, 0, THIRD, MINE + 1))
-    assert node.new_log() == NewLog(is_founding=True, missing=(3,), refusing=(3,))
+    node.step(FounderResponse(3, 1, 0, THIRD, MINE + 1))
+    assert node.recovery_status() == RecoveryStatus(
+        is_bootstrapping=True, missing=(3,), refusing=(3,)
+    )
     node.tick()
     assert of_type(persist(node), FounderQuery) == [FounderQuery(1, 3, 0, MINE)]
 
@@ -134,23 +140,23 @@ def test_a_recovering_founder_accepts_anybody_and_asks_back() -> None:
     node = founder()
     persist(node)
     node.step(FounderQuery(2, 1, 0, OTHER))
-    assert persist(node) == [FounderAnswer(1, 2, 0, MINE, OTHER), FounderQuery(1, 2, 0, MINE)]
+    assert persist(node) == [FounderResponse(1, 2, 0, MINE, OTHER), FounderQuery(1, 2, 0, MINE)]
 
 
 def test_a_founder_that_counts_accepts_only_the_log_that_it_founded_with() -> None:
-    node = founder(life=Life(MINE, founders=((2, OTHER), (3, THIRD))))
+    node = founder(life=LogIdentity(MINE, founders=((2, OTHER), (3, THIRD))))
     persist(node)
     node.step(FounderQuery(2, 1, 0, OTHER))
     node.step(FounderQuery(3, 1, 0, THIRD + 1))
-    answers = [FounderAnswer(1, 2, 0, MINE, OTHER), FounderAnswer(1, 3, 0, MINE, 0)]
+    answers = [FounderResponse(1, 2, 0, MINE, OTHER), FounderResponse(1, 3, 0, MINE, 0)]
     assert persist(node) == answers
 
 
 def test_a_log_of_a_version_without_log_ids_counts_and_accepts_nobody() -> None:
-    node = founder(life=Life())
+    node = founder(life=LogIdentity())
     persist(node)
     node.step(FounderQuery(2, 1, 0, OTHER))
-    assert persist(node) == [FounderAnswer(1, 2, 0, 0, 0)]
+    assert persist(node) == [FounderResponse(1, 2, 0, 0, 0)]
     node.campaign()
     assert of_type(persist(node), Vote)
 
@@ -166,8 +172,8 @@ def test_a_recovering_member_gives_no_votes_and_says_why() -> None:
     refusals = persist(node)
     assert refusals == [
         # The response uses the requester's current term, because the requester would ignore an older term.
-        PreVoteResp(1, 2, 8, True, 3, 1, is_mute=True),
-        VoteResp(1, 2, 9, True, 3, 1, is_mute=True),
+        PreVoteResp(1, 2, 8, True, 3, 1, is_recovering=True),
+        VoteResp(1, 2, 9, True, 3, 1, is_recovering=True),
     ]
 
 
@@ -179,7 +185,9 @@ def test_a_recovering_member_takes_entries_without_acknowledging_them() -> None:
     assert node.committed == 1
     node.step(Heartbeat(2, 1, 5, 40, read_context=7, admits_logs=True))
     (answer,) = persist(node)
-    assert answer == HeartbeatResp(1, 2, 5, read_context=0, is_fit=False, agreed_index=1, life=MINE)
+    assert answer == HeartbeatResp(
+        1, 2, 5, read_context=0, is_fit=False, agreed_index=1, log_id=MINE
+    )
     assert not node.history.is_outdated, "the leader counts on the log that was lost"
 
 
@@ -190,19 +198,19 @@ def test_a_recovering_member_counts_once_it_has_the_entry_that_the_leader_names(
     node.step(admission)
     node.step(Append(2, 1, 5, 0, 0, 0, (LogEntry(EntryType.NORMAL, 5, 1),)))
     node.step(admission)
-    assert node.new_log() is not None
+    assert node.recovery_status() is not None
     node.step(Append(2, 1, 5, 1, 5, 0, (LogEntry(EntryType.NORMAL, 5, 2),)))
     node.step(admission)
-    assert node.new_log() is not None, "not on the disk yet"
+    assert node.recovery_status() is not None, "not on the disk yet"
     persist(node)
     node.step(Heartbeat(2, 1, 5, 0, 0, MINE + 1, 2, admits_logs=True))
-    assert node.new_log() is not None, "another log is meant"
+    assert node.recovery_status() is not None, "another log is meant"
     node.step(admission)
-    assert node.new_log() is None
+    assert node.recovery_status() is None
     node.step(Append(2, 1, 5, 2, 5, 0))
     ready = node.ready()
     assert ready.append is not None
-    assert ready.append.life == Life(MINE)
+    assert ready.append.log_identity == LogIdentity(MINE)
     # Nothing is acknowledged until the admission has been persisted.
     assert not of_type(ready.messages, AppendResp)
     assert AppendResp(1, 2, 5, 2) in absorb(node, ready)
@@ -213,9 +221,9 @@ def test_a_recovering_member_counts_if_a_snapshot_has_brought_the_entry_that_the
 ):
     for term, counts in ((5, True), (4, False)):
         start = start_of(5, snapshot=(8, term))
-        node = follower_of(replace(start, life=Life(MINE, is_mute=True)))
+        node = follower_of(replace(start, log_identity=LogIdentity(MINE, is_recovering=True)))
         node.step(Heartbeat(2, 1, 5, 0, 0, MINE, 7, admits_logs=True))
-        assert (node.new_log() is None) == counts
+        assert (node.recovery_status() is None) == counts
 
 
 def test_a_log_that_counts_says_how_far_it_is_to_a_leader_that_admits_it_again() -> None:
@@ -223,10 +231,10 @@ def test_a_log_that_counts_says_how_far_it_is_to_a_leader_that_admits_it_again()
 
     The leader also ignores all acknowledgments for indexes before its admission entry.
     """
-    node = follower_of(replace(start_of(4, 4), life=Life(MINE)))
+    node = follower_of(replace(start_of(4, 4), log_identity=LogIdentity(MINE)))
     admission = Heartbeat(2, 1, 5, 0, 0, MINE, 3, admits_logs=True)
     node.step(admission)
-    assert persist(node) == [HeartbeatResp(1, 2, 5, agreed_index=2, life=MINE)]
+    assert persist(node) == [HeartbeatResp(1, 2, 5, agreed_index=2, log_id=MINE)]
     node.step(Append(2, 1, 5, 2, 4, 0, (LogEntry(EntryType.NORMAL, 5, 3),)))
     assert persist(node) == [AppendResp(1, 2, 5, 3)]
     node.step(admission)
@@ -239,7 +247,7 @@ def test_a_log_that_counts_says_how_far_it_is_to_a_leader_that_admits_it_again()
 def test_a_recovering_member_acknowledges_what_is_committed_to_a_leader_that_sends_on_only_then() -> (
     None
 ):
-    node = node_of(RaftStart(life=Life(MINE, is_mute=True)))
+    node = node_of(RaftStart(log_identity=LogIdentity(MINE, is_recovering=True)))
     node.step(Heartbeat(2, 1, 5, 0))
     persist(node)
     log = (LogEntry(EntryType.NORMAL, 5, 1), LogEntry(EntryType.NORMAL, 5, 2))
@@ -249,12 +257,12 @@ def test_a_recovering_member_acknowledges_what_is_committed_to_a_leader_that_sen
     # The member must not confirm the read or acknowledge entry 2, which its acknowledgment could commit.
     assert persist(node) == [
         AppendResp(1, 2, 5, 1),
-        HeartbeatResp(1, 2, 5, is_fit=False, agreed_index=2, life=MINE),
+        HeartbeatResp(1, 2, 5, is_fit=False, agreed_index=2, log_id=MINE),
     ]
 
 
 def test_a_recovering_member_ends_the_term_of_a_leader_that_counts_on_the_lost_log() -> None:
-    node = node_of(RaftStart(life=Life(MINE, is_mute=True)))
+    node = node_of(RaftStart(log_identity=LogIdentity(MINE, is_recovering=True)))
     node.step(Heartbeat(2, 1, 5, 40))
     persist(node)
     assert (node.term, node.leader) == (6, 0)
@@ -275,33 +283,33 @@ def test_a_leader_admits_a_new_log_when_the_others_have_an_entry_from_after_the_
     node = leader_of()
     acknowledge(node, 1, 2, 3)
     persist(node)
-    node.step(HeartbeatResp(3, 1, node.term, life=THIRD))
+    node.step(HeartbeatResp(3, 1, node.term, log_id=THIRD))
     persist(node)
     last = node.status().last_index
     assert last == 2
-    assert beat(node)[3].admitted_life == 0
+    assert beat(node)[3].admitted_log_id == 0
     # A delayed acknowledgment from before the log was lost is ignored.
     acknowledge(node, 1, 3)
     assert node.status().progress[1].match_index == 0
     acknowledge(node, last, 2)
-    node.step(HeartbeatResp(3, 1, node.term, agreed_index=last, life=THIRD))
+    node.step(HeartbeatResp(3, 1, node.term, agreed_index=last, log_id=THIRD))
     persist(node)
-    assert beat(node)[3].admitted_life == 0, "the others do not know yet that it supersedes a log"
+    assert beat(node)[3].admitted_log_id == 0, "the others do not know yet that it supersedes a log"
     last += 1
     acknowledge(node, last, 2)
     persist(node)
     heartbeat = beat(node)[3]
-    assert (heartbeat.admitted_life, heartbeat.admitted_index) == (THIRD, last)
+    assert (heartbeat.admitted_log_id, heartbeat.admitted_index) == (THIRD, last)
     acknowledge(node, last, 3)
     assert node.status().progress[1].match_index == last
-    assert beat(node)[3].admitted_life == 0
+    assert beat(node)[3].admitted_log_id == 0
 
 
 def test_a_leader_goes_back_for_an_older_log_that_takes_the_place_of_a_new_one() -> None:
     """The member starts once without its disk mounted, then restarts with the disk mounted."""
     for was_streaming in (False, True):
         node = leader_of(start_of(4, 4, 4, 4))
-        node.step(HeartbeatResp(3, 1, node.term, agreed_index=5, life=THIRD))
+        node.step(HeartbeatResp(3, 1, node.term, agreed_index=5, log_id=THIRD))
         persist(node)
         if not was_streaming:
             node.report_unreachable(3)
@@ -320,7 +328,7 @@ def test_a_leader_goes_on_after_the_snapshot_of_a_log_that_it_takes_for_a_new_on
     The peer's current log has already been admitted.
     """
     node = leader_of(start_of(4, 4, snapshot=(3, 4)))
-    node.step(HeartbeatResp(3, 1, node.term, agreed_index=1, life=THIRD))
+    node.step(HeartbeatResp(3, 1, node.term, agreed_index=1, log_id=THIRD))
     assert of_type(persist(node), InstallSnapshot)
     acknowledge(node, 3, 3)
     (append,) = [each for each in of_type(persist(node), Append) if each.to == 3]
@@ -333,7 +341,7 @@ def test_a_leader_goes_on_after_the_snapshot_of_a_log_that_it_takes_for_a_new_on
 def test_a_recovering_member_does_not_help_to_commit() -> None:
     node = leader_of()
     for index in (1, 2):
-        node.step(HeartbeatResp(2, 1, node.term, agreed_index=index, life=OTHER))
+        node.step(HeartbeatResp(2, 1, node.term, agreed_index=index, log_id=OTHER))
         persist(node)
     assert node.committed == 0
     acknowledge(node, 2, 3)
@@ -348,16 +356,16 @@ def test_of_two_members_one_leads_alone_if_the_other_is_recovering() -> None:
     node = node_of(start_of(voters=(1, 2)), pre_vote=True)
     node.campaign()
     persist(node)
-    node.step(PreVoteResp(2, 1, node.term, rejected=True, is_mute=True))
+    node.step(PreVoteResp(2, 1, node.term, rejected=True, is_recovering=True))
     persist(node)
-    node.step(VoteResp(2, 1, node.term, rejected=True, is_mute=True))
+    node.step(VoteResp(2, 1, node.term, rejected=True, is_recovering=True))
     persist(node)
     assert node.is_leader
     for index in (0, 2):
-        node.step(HeartbeatResp(2, 1, node.term, agreed_index=index, life=OTHER))
+        node.step(HeartbeatResp(2, 1, node.term, agreed_index=index, log_id=OTHER))
         persist(node)
     heartbeat = beat(node)[2]
-    assert (heartbeat.admitted_life, heartbeat.admitted_index) == (OTHER, 3)
+    assert (heartbeat.admitted_log_id, heartbeat.admitted_index) == (OTHER, 3)
     assert node.committed == 0, "both must have it"
     acknowledge(node, 3, 2)
     assert node.committed == 3
@@ -370,7 +378,7 @@ def test_of_two_members_none_leads_alone_if_a_third_may_have_joined() -> None:
     persist(node)
     node.campaign()
     persist(node)
-    node.step(VoteResp(2, 1, node.term, rejected=True, is_mute=True))
+    node.step(VoteResp(2, 1, node.term, rejected=True, is_recovering=True))
     persist(node)
     assert not node.is_leader
 
@@ -379,7 +387,7 @@ def test_of_three_members_two_votes_are_needed_whoever_is_recovering() -> None:
     node = node_of(start_of(voters=(1, 2, 3)))
     node.campaign()
     persist(node)
-    node.step(VoteResp(2, 1, node.term, rejected=True, is_mute=True))
+    node.step(VoteResp(2, 1, node.term, rejected=True, is_recovering=True))
     persist(node)
     assert not node.is_leader
 

@@ -47,7 +47,7 @@ def test_it_votes_and_acknowledges_and_follows_changes_but_is_not_fit() -> None:
     node.step(Heartbeat(2, 1, 3, 13))
     (answer,) = persist(node)
     assert (answer.wanted_snapshot, answer.is_fit) == (10, False)
-    assert not node.has_no_source
+    assert not node.has_no_snapshot_source
 
 
 def test_it_loads_an_offered_snapshot_and_keeps_its_log() -> None:
@@ -71,7 +71,7 @@ def test_it_asks_only_after_apply_has_looked_for_the_own_checkpoint() -> None:
 
 
 def test_the_only_voter_has_no_source() -> None:
-    assert without_checkpoint((1,)).has_no_source
+    assert without_checkpoint((1,)).has_no_snapshot_source
 
 
 def test_the_leader_wants_a_checkpoint_that_is_new_enough_and_then_offers_it() -> None:

@@ -239,12 +239,12 @@ def news_after_commit(node: RawNode) -> list[int]:
 def test_news_of_a_commit_leave_at_once_unless_deferred() -> None:
     """By default, followers are notified of a commit immediately, as in etcd."""
     assert news_after_commit(streaming()) == [2, 3]
-    assert news_after_commit(streaming(defers_news=True)) == []
+    assert news_after_commit(streaming(defers_commit_updates=True)) == []
 
 
 def test_deferred_news_travel_with_the_next_entries() -> None:
     """The next append carries the commit index, so no separate notification is sent, even on the next tick."""
-    node = streaming(defers_news=True)
+    node = streaming(defers_commit_updates=True)
     news_after_commit(node)
     committed = node.committed
     node.propose([(NORMAL, b"b")])
@@ -255,11 +255,11 @@ def test_deferred_news_travel_with_the_next_entries() -> None:
 
 def test_deferred_news_leave_with_the_next_tick_once() -> None:
     """A commit notification is delayed by at most one tick."""
-    node = streaming(defers_news=True, heartbeat_ticks=5, election_ticks=50)
+    node = streaming(defers_commit_updates=True, heartbeat_ticks=5, election_ticks=50)
     news_after_commit(node)
     node.tick()
     told = appends(persist(node))
-    assert [(m.to, m.commit, m.is_news) for m in told] == [
+    assert [(m.to, m.commit, m.is_commit_update) for m in told] == [
         (2, node.committed, True),
         (3, node.committed, True),
     ]
@@ -270,8 +270,8 @@ def test_deferred_news_leave_with_the_next_tick_once() -> None:
 
 def test_a_peer_whose_clients_watch_hears_news_at_once() -> None:
     """A peer uses its heartbeat responses to report when its clients start and stop watching."""
-    node = streaming(defers_news=True)
-    node.step(HeartbeatResp(3, 1, node.term, is_awaited=True))
+    node = streaming(defers_commit_updates=True)
+    node.step(HeartbeatResp(3, 1, node.term, wants_commit_updates=True))
     persist(node)
     assert news_after_commit(node) == [3]
     node.step(HeartbeatResp(3, 1, node.term))
@@ -281,7 +281,7 @@ def test_a_peer_whose_clients_watch_hears_news_at_once() -> None:
 
 def test_a_peer_hears_at_once_of_what_it_has_forwarded() -> None:
     """The peer cannot respond to its waiting client until it has applied the entry itself."""
-    node = streaming(defers_news=True)
+    node = streaming(defers_commit_updates=True)
     node.step(ForwardProposal(2, 1, node.term, ((NORMAL, b"theirs"),)))
     persist(node)
     index = node.status().last_index
@@ -296,10 +296,10 @@ def test_a_peer_hears_at_once_of_what_it_has_forwarded() -> None:
 def test_a_follower_says_in_its_heartbeats_whether_its_clients_watch() -> None:
     """By default, a follower reports that none of its clients are watching."""
     node = follower_of()
-    for is_awaited in (False, True, False):
-        node.set_awaited(is_awaited=is_awaited)
+    for wants_commit_updates in (False, True, False):
+        node.set_wants_commit_updates(wants_commit_updates=wants_commit_updates)
         node.step(Heartbeat(2, 1, 5, 0))
-        assert persist(node) == [HeartbeatResp(1, 2, 5, 0, is_awaited)]
+        assert persist(node) == [HeartbeatResp(1, 2, 5, 0, wants_commit_updates)]
 
 
 def test_a_peer_that_leaves_much_unanswered_is_sent_one_message_a_tick() -> None:
@@ -350,11 +350,11 @@ def test_a_peer_that_lost_what_it_had_in_memory_is_probed_again() -> None:
 def test_the_oldest_unanswered_message_of_each_peer_is_known() -> None:
     node = leader_of(start_of(1, 1))
     acknowledge(node, 3, 2)
-    assert [(each.peer, each.bytes_count) for each in node.awaited_appends()] == [(3, 0)]
+    assert [(each.peer, each.bytes_count) for each in node.unacked_appends()] == [(3, 0)]
     for size in (1_000, 100_000):
         node.propose([(NORMAL, bytes(size))])
         persist(node)
-    oldest = node.awaited_appends()[0]
+    oldest = node.unacked_appends()[0]
     assert (oldest.peer, oldest.match_index, oldest.index) == (2, 3, 4)
     assert 1_000 <= oldest.bytes_count < 2_000
 

@@ -11,7 +11,7 @@ from tests.unit.core.raft.nodes import (
     of_type,
     start_of,
 )
-from zetcd.messages.raft import AppendResp, Heartbeat, HeartbeatResp, Life
+from zetcd.messages.raft import AppendResp, Heartbeat, HeartbeatResp, LogIdentity
 
 _LATE = 3
 
@@ -67,7 +67,7 @@ def test_a_stalled_leader_starts_no_transfer_to_a_follower_that_cannot_catch_up(
 
 
 def test_a_follower_that_lacks_the_probe_writes_once_and_reports_the_sync():
-    node = follower_of(replace(start_of(), life=Life(id=7)))
+    node = follower_of(replace(start_of(), log_identity=LogIdentity(id=7)))
 
     def heartbeat():
         node.step(Heartbeat(2, 1, 5, 0, admits_logs=True, probe_index=9))
@@ -76,7 +76,11 @@ def test_a_follower_that_lacks_the_probe_writes_once_and_reports_the_sync():
     first, second = heartbeat(), heartbeat()
     absorb(node, first)
     steps = (first, second, heartbeat())
-    assert [each.append and each.append.life for each in steps] == [Life(id=7), None, None]
+    assert [each.append and each.append.log_identity for each in steps] == [
+        LogIdentity(id=7),
+        None,
+        None,
+    ]
     assert [each.messages[0].has_backlog for each in steps] == [True, True, False]
 
 

@@ -6,14 +6,20 @@ import signal
 
 import pytest
 
-from zetcd.core.repair.policy import WINDOW_SECONDS, Found, Ledger, RepairPolicy, Seen
+from zetcd.core.repair.policy import (
+    WINDOW_SECONDS,
+    DamageReport,
+    Ledger,
+    ObservedState,
+    RepairPolicy,
+)
 from zetcd.errors import ExitCode
 from zetcd.messages.damage import DamageFound, LogDamage, Part
 from zetcd.messages.node import ActorRole
 
-STORE, LOG = (Found(DamageFound(each, "why")) for each in (Part.STORE, Part.LOG))
-WELL = Seen(9, 2, 9, log_counts=True, has_log=True, is_scrubbed=True)
-LOST = Seen(9, 2, has_log=True, log_damage=LogDamage("why", is_usable=False))
+STORE, LOG = (DamageReport(DamageFound(each, "why")) for each in (Part.STORE, Part.LOG))
+WELL = ObservedState(9, 2, 9, log_counts=True, has_log=True, is_scrubbed=True)
+LOST = ObservedState(9, 2, has_log=True, log_damage=LogDamage("why", is_usable=False))
 NOBODY: frozenset[ActorRole] = frozenset()
 
 
@@ -22,22 +28,24 @@ def policy() -> RepairPolicy:
     return RepairPolicy(Ledger(), 2)
 
 
-def repair(policy: RepairPolicy, found: Found, now: float, seen: Seen = WELL) -> None:
-    assert policy.found(found, now)
+def repair(
+    policy: RepairPolicy, found: DamageReport, now: float, seen: ObservedState = WELL
+) -> None:
+    assert policy.record_damage(found, now)
     if move := policy.next_move(NOBODY):
-        policy.moved(move)
+        policy.record_moved(move)
     assert len(policy.observe(seen, now)) == 1
 
 
 def test_a_store_is_moved_when_its_readers_are_gone_and_is_repaired_at_its_old_index(policy):
-    assert policy.found(STORE, 0)
-    assert not policy.found(Found(DamageFound(Part.STORE, "another reader")), 0)
-    assert ActorRole.GATEWAY in policy.held()
-    assert ActorRole.RAFT not in policy.held()
+    assert policy.record_damage(STORE, 0)
+    assert not policy.record_damage(DamageReport(DamageFound(Part.STORE, "another reader")), 0)
+    assert ActorRole.GATEWAY in policy.held_actors()
+    assert ActorRole.RAFT not in policy.held_actors()
     assert not policy.observe(WELL, 0)
     assert policy.next_move(frozenset({ActorRole.WATCH})) is None
-    policy.moved(policy.next_move(frozenset({ActorRole.RAFT})))
-    assert not policy.held()
+    policy.record_moved(policy.next_move(frozenset({ActorRole.RAFT})))
+    assert not policy.held_actors()
     assert not policy.observe(WELL._replace(applied=8), 1)
     assert policy.condition(1).part == "store"
     assert policy.observe(WELL, 2)
@@ -45,9 +53,9 @@ def test_a_store_is_moved_when_its_readers_are_gone_and_is_repaired_at_its_old_i
 
 
 def test_a_member_serves_while_wal_repairs_a_usable_log(policy):
-    policy.found(LOG, 0)
-    assert not policy.observe(WELL._replace(log_damage=LogDamage("why"), hears_leader=True), 0)
-    assert (policy.part, policy.held()) == (None, NOBODY)
+    policy.record_damage(LOG, 0)
+    assert not policy.observe(WELL._replace(log_damage=LogDamage("why"), has_active_leader=True), 0)
+    assert (policy.part, policy.held_actors()) == (None, NOBODY)
     assert policy.observe(WELL, 1)
 
 
@@ -55,26 +63,26 @@ def test_a_member_serves_while_wal_repairs_a_usable_log(policy):
     ("damage", "heard", "is_replaced"),
     [
         ({}, {}, False),
-        ({}, {"hears_leader": True}, True),
+        ({}, {"has_active_leader": True}, True),
         ({}, {"hears_candidate": True}, False),
         ({}, {"hears_candidate": True, "other_voters": 1}, True),
-        ({"may_pass": True}, {"hears_leader": True}, False),
-        ({"needed_index": 9}, {"hears_leader": True}, False),
-        ({"needed_index": 10}, {"hears_leader": True}, True),
+        ({"may_pass": True}, {"has_active_leader": True}, False),
+        ({"needed_index": 9}, {"has_active_leader": True}, False),
+        ({"needed_index": 10}, {"has_active_leader": True}, True),
     ],
 )
 def test_a_log_is_replaced_only_if_it_is_lost_and_can_be_admitted(
     policy, damage, heard, is_replaced
 ):
-    policy.found(LOG, 0)
+    policy.record_damage(LOG, 0)
     policy.observe(LOST._replace(log_damage=LogDamage(is_usable=False, **damage), **heard), 0)
     assert (policy.part, policy.stop_reason(0)) == (Part.LOG, "")
     assert (policy.next_move(NOBODY) is not None) is is_replaced
 
 
 def test_a_log_is_repaired_only_when_the_new_one_counts_also_after_a_restart(policy):
-    policy.found(LOG, 0)
-    policy.observe(LOST._replace(hears_leader=True), 0)
+    policy.record_damage(LOG, 0)
+    policy.observe(LOST._replace(has_active_leader=True), 0)
     policy = RepairPolicy(policy.ledger, 2)
     assert policy.next_move(NOBODY) is None
     assert not policy.observe(WELL._replace(log_counts=False), 1)
@@ -85,7 +93,7 @@ def test_a_log_is_repaired_only_when_the_new_one_counts_also_after_a_restart(pol
 def test_the_log_of_the_only_voter_stays_however_often_it_starts(policy):
     for hour in range(5):
         policy = RepairPolicy(policy.ledger, 2)
-        policy.found(LOG, hour * 4_000)
+        policy.record_damage(LOG, hour * 4_000)
         policy.observe(LOST._replace(other_voters=0), hour * 4_000)
         assert policy.stop_reason(hour * 4_000)
         assert (policy.next_move(NOBODY), policy.ledger.gave_up) == (None, "")
@@ -94,8 +102,8 @@ def test_the_log_of_the_only_voter_stays_however_often_it_starts(policy):
 @pytest.mark.parametrize(
     ("seconds", "seen", "gives_up"),
     [
-        (60, WELL._replace(can_be_spared=True), True),
-        (WINDOW_SECONDS + 1, WELL._replace(can_be_spared=True), False),
+        (60, WELL._replace(has_spare_quorum=True), True),
+        (WINDOW_SECONDS + 1, WELL._replace(has_spare_quorum=True), False),
         (60, WELL, False),
         (60, WELL._replace(is_scrubbed=False), True),
     ],
@@ -108,13 +116,13 @@ def test_the_fourth_accident_stops_a_member_that_is_spared_or_beyond_repair(
     for _ in range(40):
         repair(policy, STORE._replace(is_certain=False), 1, seen)
     assert policy.condition(1).is_at_limit
-    policy.found(STORE, seconds)
-    policy.moved(policy.next_move(NOBODY))
+    policy.record_damage(STORE, seconds)
+    policy.record_moved(policy.next_move(NOBODY))
     assert bool(policy.stop_reason(seconds)) is gives_up
 
 
 def test_damage_in_several_files_is_one_accident(policy):
-    first, second = (Found(DamageFound(Part.CHECKPOINT, "why", name)) for name in "ab")
+    first, second = (DamageReport(DamageFound(Part.CHECKPOINT, "why", name)) for name in "ab")
     for minute, found in enumerate((first, STORE, second, LOG)):
         repair(policy, found, 60 * minute)
     repair(policy, LOG, 4_000)
@@ -122,7 +130,9 @@ def test_damage_in_several_files_is_one_accident(policy):
 
 
 def test_waiting_for_a_snapshot_is_a_repair_of_the_store(policy):
-    policy.observe(Seen(0, 0, 9, log_counts=True, wants_snapshot=True, hears_leader=True), 0)
+    policy.observe(
+        ObservedState(0, 0, 9, log_counts=True, wants_snapshot=True, has_active_leader=True), 0
+    )
     assert (policy.part, policy.next_move(NOBODY)) == (Part.STORE, None)
 
 
@@ -141,17 +151,17 @@ def test_waiting_for_a_snapshot_is_a_repair_of_the_store(policy):
 def test_deaths(
     policy: RepairPolicy, role: ActorRole, exit_code: int, is_certain: bool | None
 ) -> None:
-    found = policy.suspicion(role, exit_code, 0, hung=False)
+    found = policy.suspected_damage(role, exit_code, 0, hung=False)
     assert (found and found.is_certain) is is_certain
 
 
 def test_readers_that_keep_failing_cost_one_rebuild_in_an_hour(policy: RepairPolicy) -> None:
-    assert policy.suspicion(ActorRole.APPLY, ExitCode.FAILED, 0, hung=False) is None
-    found = policy.suspicion(ActorRole.GATEWAY, -signal.SIGKILL, 5, hung=True)
+    assert policy.suspected_damage(ActorRole.APPLY, ExitCode.FAILED, 0, hung=False) is None
+    found = policy.suspected_damage(ActorRole.GATEWAY, -signal.SIGKILL, 5, hung=True)
     assert found is not None
     assert not found.is_certain
     repair(policy, found, 5)
-    assert policy.suspicion(ActorRole.APPLY, ExitCode.FAILED, 9, hung=False) is None
+    assert policy.suspected_damage(ActorRole.APPLY, ExitCode.FAILED, 9, hung=False) is None
 
 
 @pytest.mark.parametrize("can_be_spared", [True, False])
@@ -160,10 +170,10 @@ def test_peers_replace_a_suspected_store_only_after_a_second_failure(hung, can_b
     policy, sources = RepairPolicy(Ledger(), 2), []
     exit_code = -signal.SIGKILL if hung else -signal.SIGSEGV
     for now in (1.0, 2.0):
-        policy.observe(WELL._replace(has_peer_source=True, can_be_spared=can_be_spared), now)
-        if found := policy.suspicion(ActorRole.WATCH, exit_code, now, hung=hung):
-            policy.found(found, now)
+        policy.observe(WELL._replace(has_peer_source=True, has_spare_quorum=can_be_spared), now)
+        if found := policy.suspected_damage(ActorRole.WATCH, exit_code, now, hung=hung):
+            policy.record_damage(found, now)
             move = policy.next_move(frozenset())
-            policy.moved(move)
+            policy.record_moved(move)
             sources.append(move.has_peer_source)
     assert sources == ([can_be_spared] if hung else [False, can_be_spared])

@@ -146,7 +146,7 @@ class Stage:
         """Run one turn and return its responses in the order in which they were sent."""
         for number in [0, *self.hub.gateways]:
             room = 0 if number in self.stuck_gateways else ROOM_BYTES
-            self.hub.set_room(number, room)
+            self.hub.set_capacity(number, room)
         self.hub.check()
         responses: list[WatchResponse] = []
         for gateway, session_id, bodies in self.hub.ready(self.now):

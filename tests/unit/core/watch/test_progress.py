@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.unit.core.watch.stage import Stage
-from zetcd.core.watch.progress import INTERVAL_MIN, JITTER, TIMERS_PER_TURN_MAX
+from zetcd.core.watch.progress import INTERVAL_MIN, JITTER, TIMERS_PER_ITERATION_MAX
 from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchProgressRequest
 
 
@@ -19,7 +19,7 @@ def test_the_interval_has_jitter_and_a_floor() -> None:
 
 def test_timers_of_removed_watchers_do_not_pile_up() -> None:
     stage = Stage(progress_interval=600)
-    for _ in range(3 * TIMERS_PER_TURN_MAX):
+    for _ in range(3 * TIMERS_PER_ITERATION_MAX):
         stage.say(WatchCreateRequest(1, b"a", progress_notify=True))
         stage.say(
             WatchCancelRequest(1, stage.hub.gateways[0].sessions[1].streams[1].next_watch_id - 1)
@@ -28,7 +28,7 @@ def test_timers_of_removed_watchers_do_not_pile_up() -> None:
         stage.credit[0, 1, 1][0] += 2
         stage.hub.gateways[0].sessions[1].streams[1].credit_messages += 2
         stage.fresh.clear()
-    assert len(stage.hub.progress_timers) <= TIMERS_PER_TURN_MAX + 1
+    assert len(stage.hub.progress_timers) <= TIMERS_PER_ITERATION_MAX + 1
     assert stage.hub.progress_watchers_count == 0
 
 

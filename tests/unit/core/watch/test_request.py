@@ -33,7 +33,7 @@ def test_only_a_create_opens_a_stream() -> None:
 
 
 def test_a_client_that_asks_on_without_reading_loses_its_stream_only() -> None:
-    stage = Stage(answers_waiting_max=3)
+    stage = Stage(responses_waiting_max=3)
     stage.say(WatchCreateRequest(1, b"a"))
     stage.say(WatchCreateRequest(2, b"a"))
     stage.settle()

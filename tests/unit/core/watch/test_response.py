@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from tests.unit.core.watch.stage import MemoryStore, decode_response
 from zetcd.core.watch.response import Composer, PreparedEvent, array_header
-from zetcd.core.watch.stream import Gateway, Session, Stream
+from zetcd.core.watch.stream import GatewayState, Session, Stream
 from zetcd.core.watch.watcher import Variant
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import Event, EventType, KeyValue, ResponseHeader
@@ -36,8 +36,8 @@ def composer(complete: int, chunk: int = 1 << 20, fragment: int = 1 << 20) -> Co
 
 def bodies(events: list[PreparedEvent], made_by: Composer, variant: Variant = PLAIN) -> list[bytes]:
     """Return the response bodies that a stream sends for these events, using watch id 7."""
-    gateway = Gateway(0)
-    gateway.room_bytes = 1 << 40
+    gateway = GatewayState(0)
+    gateway.free_bytes = 1 << 40
     session = Session(gateway, 1)
     stream = Stream(session, 1, (1 << 30, 1 << 40))
     for chunk in made_by.chunks(events, variant):

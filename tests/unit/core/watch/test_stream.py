@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.unit.core.watch.stage import decode_response
 from zetcd.core.watch.response import Chunk
-from zetcd.core.watch.stream import Gateway, Session, Stream, is_complete_at
+from zetcd.core.watch.stream import GatewayState, Session, Stream, is_complete_at
 from zetcd.core.watch.watcher import Watcher
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
@@ -13,8 +13,8 @@ DELIVERY = 1 << 20
 
 
 def stream_with(credit: tuple[int, int], room_bytes: int = 1 << 30) -> Stream:
-    gateway = Gateway(0)
-    gateway.room_bytes = room_bytes
+    gateway = GatewayState(0)
+    gateway.free_bytes = room_bytes
     return Stream(Session(gateway, 1), 1, credit)
 
 
@@ -25,11 +25,11 @@ def answer(watch_id: int) -> WatchResponse:
 def test_answers_wait_for_credit_and_are_numbered_when_they_leave() -> None:
     stream = stream_with((1, 1000))
     for watch_id in range(3):
-        stream.answer(answer(watch_id), DELIVERY)
-    assert len(stream.answers) == 2
+        stream.respond(answer(watch_id), DELIVERY)
+    assert len(stream.responses) == 2
     assert not stream.can_send_events()
     stream.grant(5, 0, 10, 10_000)
-    stream.flush_answers(DELIVERY)
+    stream.flush_responses(DELIVERY)
     (delivery,) = stream.session.take()
     decoded = [decode_response(body) for _, body in delivery.bodies]
     assert [(r.sequence, r.watch_id) for r in decoded] == [(1, 0), (2, 1), (3, 2)]

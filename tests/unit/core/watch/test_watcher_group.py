@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from zetcd.core.watch.interval import prefix_end
-from zetcd.core.watch.stream import Gateway, Session, Stream
+from zetcd.core.watch.stream import GatewayState, Session, Stream
 from zetcd.core.watch.watcher import Watcher
 from zetcd.core.watch.watcher_group import PREFIX_BYTES_MAX, WatcherGroup
 from zetcd.messages.watch import WatchCreateRequest
 
 
 def watcher(key: bytes, end: bytes = b"") -> Watcher:
-    stream = Stream(Session(Gateway(0), 1), 1, (1, 1))
+    stream = Stream(Session(GatewayState(0), 1), 1, (1, 1))
     return Watcher(stream, 0, WatchCreateRequest(1, key, end), 1)
 
 

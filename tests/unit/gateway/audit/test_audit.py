@@ -11,9 +11,14 @@ from tests.unit.gateway.auth.test_guard import ENABLE, SCENE, GuardedStage
 from tests.unit.gateway.auth.test_limits import watch
 from zetcd.errors import AuthFailed, CannotAudit, PermissionDenied, Timeout
 from zetcd.gateway.audit.audit import Audit
-from zetcd.gateway.audit.backlog import BURST_SECONDS, STALLED_SECONDS, WAITING_BYTES_MAX, Backlog
+from zetcd.gateway.audit.backlog import (
+    BURST_SECONDS,
+    STALLED_SECONDS,
+    WAITING_BYTES_MAX,
+    AuditBacklog,
+)
 from zetcd.gateway.audit.lines import FIELD_BYTES_MAX, ITEMS_MAX
-from zetcd.gateway.pending import INSIDE, Pending
+from zetcd.gateway.pending import INTERNAL_CREDENTIALS, Pending
 from zetcd.messages.auth import AuthDisableRequest, AuthenticateRequest, Caller
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody
@@ -45,7 +50,7 @@ def audit_with(read_share: float = 1.0, random: float = 0.0, **backlog) -> Audit
         read_share=read_share,
         random=lambda: random,
         wall_seconds=lambda: 1.5,
-        backlog=Backlog(**backlog),
+        backlog=AuditBacklog(**backlog),
     )
     audit.origin_of = lambda number, _: ("grpc", f"there:{number}")
     return audit
@@ -69,7 +74,7 @@ def lines(audit: Audit, now: float = 100.0) -> list[dict[str, Any]]:
 
 def test_a_whole_line() -> None:
     audit = audit_with()
-    audit.answered(pending_of(PUT, "al"), PutResponse(HEADER))
+    audit.succeeded(pending_of(PUT, "al"), PutResponse(HEADER))
     line = {
         "ts": "1970-01-01T00:00:01.500Z",
         "member": "m",
@@ -82,7 +87,7 @@ def test_a_whole_line() -> None:
         "revision": 9,
     }
     assert lines(audit) == [line]
-    audit.answered_encoded(pending_of(PUT, "al"), encode(PutResponse(HEADER)))
+    audit.succeeded_encoded(pending_of(PUT, "al"), encode(PutResponse(HEADER)))
     assert lines(audit) == [line]
 
 
@@ -113,9 +118,9 @@ def test_whoever_is_refused_by_the_gateway_is_named() -> None:
 def test_a_share_of_the_reads_is_written() -> None:
     for random, count in ((0.09, 1), (0.1, 0)):
         audit = audit_with(0.1, random)
-        audit.answered(pending_of(GET), RangeResponse(HEADER))
+        audit.succeeded(pending_of(GET), RangeResponse(HEADER))
         assert len(lines(audit)) == count
-        audit.answered(pending_of(PUT), PutResponse(HEADER))
+        audit.succeeded(pending_of(PUT), PutResponse(HEADER))
         assert len(lines(audit)) == 1
 
 
@@ -125,8 +130,8 @@ def test_whoever_does_not_wait_is_written_too_but_not_the_member_itself() -> Non
     (line,) = lines(audit)
     assert (line["result"], line["key"]) == ("CANCELED", "a")
     own = pending_of(GET)
-    own.credentials = INSIDE
-    audit.answered(own, RangeResponse(HEADER))
+    own.credentials = INTERNAL_CREDENTIALS
+    audit.succeeded(own, RangeResponse(HEADER))
     assert lines(audit) == []
 
 
@@ -134,8 +139,8 @@ def test_watches_are_written_when_they_are_judged() -> None:
     audit, verdicts = audit_with(), []
     request = WatchCreateRequest(1, b"a")
     for verdict in (Caller("al"), Caller(), PermissionDenied()):
-        audit.note_verdict((7, Certificate(), request), verdicts.append, verdict)
-        audit.note_verdict((7, Certificate(), GET), verdicts.append, verdict)
+        audit.record_authorization((7, Certificate(), request), verdicts.append, verdict)
+        audit.record_authorization((7, Certificate(), GET), verdicts.append, verdict)
     assert len(verdicts) == 6
     found = [(each["user"], each["result"]) for each in lines(audit)]
     assert found == [("al", "ok"), ("cn", "ok"), ("cn", "PERMISSION_DENIED")]
@@ -143,10 +148,10 @@ def test_watches_are_written_when_they_are_judged() -> None:
 
 def test_one_batch_is_on_its_way_at_a_time() -> None:
     audit = audit_with()
-    audit.answered(pending_of(PUT), PutResponse(HEADER))
+    audit.succeeded(pending_of(PUT), PutResponse(HEADER))
     first = audit.take(100.0)
     assert first is not None
-    audit.answered(pending_of(PUT), PutResponse(HEADER))
+    audit.succeeded(pending_of(PUT), PutResponse(HEADER))
     assert audit.take(200.0) is None
     assert audit.backlog.unwritten() == first
     audit.backlog.written()
@@ -163,13 +168,13 @@ FLOOD = WAITING_BYTES_MAX // (4 * FIELD_BYTES_MAX)
 def test_changes_that_nobody_writes_are_lost_and_administrative_ones_have_their_own_room() -> None:
     audit = audit_with()
     for _ in range(FLOOD):
-        audit.answered(pending_of(LONG_PUT), PutResponse(HEADER))
+        audit.succeeded(pending_of(LONG_PUT), PutResponse(HEADER))
     lost_count = audit.backlog.lost_count
     assert lost_count > 0
-    audit.answered(pending_of(AuthDisableRequest()), PutResponse(HEADER))
+    audit.succeeded(pending_of(AuthDisableRequest()), PutResponse(HEADER))
     audit.failed(pending_of(AuthenticateRequest("al", "secret")), AuthFailed())
     assert [each["request"] for each in lines(audit)[-2:]] == ["AuthDisable", "Authenticate"]
-    audit.answered(pending_of(LONG_PUT), PutResponse(HEADER))
+    audit.succeeded(pending_of(LONG_PUT), PutResponse(HEADER))
     assert audit.backlog.lost_count == lost_count
 
 
@@ -178,9 +183,9 @@ def test_no_flood_of_refusals_and_reads_displaces_a_change() -> None:
     read = pending_of(RangeRequest(LONG_PUT.key))
     for _ in range(FLOOD):
         audit.failed(read, PermissionDenied())
-        audit.answered(read, RangeResponse(HEADER))
+        audit.succeeded(read, RangeResponse(HEADER))
         audit.cancelled(pending_of(LONG_PUT))
-    audit.answered(pending_of(PUT), PutResponse(HEADER))
+    audit.succeeded(pending_of(PUT), PutResponse(HEADER))
     proposed = pending_of(PUT)
     proposed.is_proposed = True
     audit.failed(proposed, Timeout())
@@ -212,7 +217,7 @@ def test_refusals_above_their_rate_are_counted_in_one_line() -> None:
 def test_required_lines_are_kept_and_requests_are_refused_until_they_are_written() -> None:
     audit = audit_with(read_share=0, is_required=True)
     for _ in range(FLOOD):
-        audit.answered(pending_of(LONG_PUT), PutResponse(HEADER))
+        audit.succeeded(pending_of(LONG_PUT), PutResponse(HEADER))
     assert audit.backlog.is_blocked
     batch = audit.take(1.0)
     assert batch.count == FLOOD

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.property.test_codec import message_of
-from zetcd.gateway.audit.lines import described, has_written, is_read, is_vital, text_of
+from zetcd.gateway.audit.lines import describe_request, has_written, is_read, is_vital, text_of
 from zetcd.messages.auth import (
     AuthEnableRequest,
     AuthenticateRequest,
@@ -109,13 +109,13 @@ LINES: list[tuple[Message, dict[str, object]]] = [
 
 @pytest.mark.parametrize(("request_", "line"), LINES, ids=lambda each: type(each).__name__)
 def test_what_a_line_says(request_: Message, line: dict[str, object]) -> None:
-    assert described(request_) == line
+    assert describe_request(request_) == line
 
 
 def test_a_transaction_shows_what_was_executed() -> None:
     inner = TxnResponse(HEADER, succeeded=False, responses=(RangeResponse(HEADER),))
     response = TxnResponse(HEADER, True, (DeleteRangeResponse(HEADER, 0), inner))
-    line = described(TXN, response)
+    line = describe_request(TXN, response)
     assert line["succeeded"] is True
     assert [each["key"] for each in line["operations"]] == ["c", "d", "g"]  # type: ignore[attr-defined]
     assert not has_written(TXN, response)
@@ -175,4 +175,4 @@ def _with_secrets(message: Message) -> Message:
 @given(data=st.data())
 def test_no_line_ever_holds_a_secret(kind: type[Message], data: st.DataObject) -> None:
     request = _with_secrets(data.draw(message_of(kind, 0)))
-    assert SECRET not in str(described(request))
+    assert SECRET not in str(describe_request(request))

@@ -26,7 +26,7 @@ def noted(request: Message, response: Message | None = None, parts_bytes: int = 
     pending = Pending(None, 7, request, started=10.0, deadline=99.0)
     pending.parts_bytes = parts_bytes
     slow = SlowRequests(0.3)
-    slow.note(pending, 10.5, response)
+    slow.record(pending, 10.5, response)
     ([found], omitted) = slow.take()
     assert (found.seconds, found.request_id, omitted) == (0.5, 7, 0)
     assert slow.take() == ([], 0)
@@ -64,9 +64,9 @@ def test_in_an_overload_only_some_are_kept_each_second() -> None:
     slow = SlowRequests(0.3)
     pending = Pending(None, 7, PutRequest(b"a"), started=10.0, deadline=99.0)
     for _ in range(100):
-        slow.note(pending, 11.0)
+        slow.record(pending, 11.0)
     kept, omitted = slow.take()
     assert len(kept) + omitted == 100
     assert 0 < len(kept) < 50
-    slow.note(pending, 12.0)
+    slow.record(pending, 12.0)
     assert len(slow.take()[0]) == 1

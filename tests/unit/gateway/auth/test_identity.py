@@ -226,4 +226,4 @@ def test_what_is_remembered_is_bounded_and_what_is_used_stays(
         for _ in range(3):
             stage.wall += 1
             stage.caller(stage.log_in())
-    assert len(stage.identity._known) + len(stage.identity._known_before) <= 8
+    assert len(stage.identity._cache) + len(stage.identity._previous_cache) <= 8

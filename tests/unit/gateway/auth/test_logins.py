@@ -81,7 +81,7 @@ def test_who_knows_the_password_gets_a_token() -> None:
     question = PasswordCheck(1, "al", "right", HASH, pending.deadline)
     assert stage.logins.take() == [question]
     assert stage.logins.take() == []
-    stage.logins.checked(PasswordChecked(1, is_right=True))
+    stage.logins.on_password_checked(PasswordChecked(1, is_match=True))
     (response,) = stage.answers.responses
     assert isinstance(response, AuthenticateResponse)
     assert response.header == ResponseHeader(9, 2)
@@ -99,7 +99,7 @@ def test_unknown_users_and_those_without_password_are_refused_like_a_wrong_one()
         b"",
     ]
     for question in questions:
-        stage.logins.checked(PasswordChecked(question.request_id))
+        stage.logins.on_password_checked(PasswordChecked(question.request_id))
     assert [type(error) for error in stage.answers.errors] == [AuthFailed] * 3
 
 
@@ -115,7 +115,7 @@ def test_a_password_that_changed_meanwhile_is_looked_at_again() -> None:
     stage.authenticate("al")
     stage.change(state(6), User("al", b"$2a$10$new", since=6))
     stage.logins.take()
-    stage.logins.checked(PasswordChecked(1, is_right=True))
+    stage.logins.on_password_checked(PasswordChecked(1, is_match=True))
     assert not stage.answers.responses
     (question,) = stage.logins.take()
     assert question.request_id == 2
@@ -131,7 +131,7 @@ def test_a_new_password_is_replaced_by_its_hash_before_anybody_else_sees_it() ->
     assert [type(each) for each in stage.logins.take()] == [PasswordHash, PasswordHash]
     assert not went_on
     for number in (1, 2):
-        stage.logins.hashed(PasswordHashed(number, HASH))
+        stage.logins.on_password_hashed(PasswordHashed(number, HASH))
     assert went_on == [
         UserAddRequest("bo", password_hash=HASH),
         UserChangePasswordRequest("al", password_hash=HASH),
@@ -156,11 +156,11 @@ def test_what_is_refused_afterwards_is_the_answer() -> None:
         raise AuthFailed
 
     stage.logins.hash(stage.begin(UserAddRequest("bo", "x")), refuse)
-    stage.logins.hashed(PasswordHashed(1, HASH))
+    stage.logins.on_password_hashed(PasswordHashed(1, HASH))
     stage.logins.hash(stage.begin(UserAddRequest("bo", "x")), refuse)
-    stage.logins.hashed(PasswordHashed(2, error=RequestTooManyRequests.number))
+    stage.logins.on_password_hashed(PasswordHashed(2, error=RequestTooManyRequests.number))
     stage.authenticate("al")
-    stage.logins.checked(PasswordChecked(3, error=RequestTooManyRequests.number))
+    stage.logins.on_password_checked(PasswordChecked(3, error=RequestTooManyRequests.number))
     assert [type(error) for error in stage.answers.errors] == [
         AuthFailed,
         RequestTooManyRequests,
@@ -175,10 +175,10 @@ def test_a_new_password_actor_is_asked_for_all_who_still_wait() -> None:
     given_up.is_open = False
     stage.logins.password_restarted()
     assert [each.request_id for each in stage.logins.take()] == [2]
-    stage.logins.checked(PasswordChecked(1, is_right=True))
+    stage.logins.on_password_checked(PasswordChecked(1, is_match=True))
     assert waiting.is_open
-    stage.logins.checked(PasswordChecked(2, is_right=True))
-    stage.logins.checked(PasswordChecked(2, is_right=True))
+    stage.logins.on_password_checked(PasswordChecked(2, is_match=True))
+    stage.logins.on_password_checked(PasswordChecked(2, is_match=True))
     assert len(stage.answers.responses) == 1
 
 

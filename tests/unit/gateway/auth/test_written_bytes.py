@@ -9,7 +9,7 @@ from tests.unit.gateway.auth.test_limits import LARGE, limit, refusal
 from tests.unit.gateway.stage import ALICE, Stage
 from zetcd.errors import NoLeader, RateLimited
 from zetcd.gateway.auth.limit_accounts import REFUSAL_SECONDS
-from zetcd.gateway.pending import NOTHING, Pending
+from zetcd.gateway.pending import NO_CREDENTIALS, Pending
 from zetcd.messages.base import Message
 from zetcd.messages.kv import PutRequest, PutResponse, TxnRequest
 from zetcd.messages.limits import ExtendedLimitSetRequest, Limit
@@ -87,11 +87,11 @@ def test_a_copy_pays_for_the_known_value_before_its_result() -> None:
 def test_a_call_pays_with_its_steps_and_is_refused_only_at_its_start() -> None:
     limits, now = limited(10).gateway.service.limits, 1000.0
     for _ in range(2):
-        limits.admit_call(NOTHING, LARGE, now)
+        limits.admit_call(NO_CREDENTIALS, LARGE, now)
     for step in (-1, -2):
         assert limits.admit_write(Pending(None, step, LARGE, started=now, deadline=now + 1))
     with pytest.raises(RateLimited):
-        limits.admit_call(NOTHING, SMALL, now)
+        limits.admit_call(NO_CREDENTIALS, SMALL, now)
 
 
 def test_a_refusal_comes_before_the_deadline_of_a_grpc_client() -> None:

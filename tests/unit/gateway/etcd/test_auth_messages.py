@@ -12,7 +12,7 @@ from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import auth_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.readers import READERS
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.messages import auth
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
@@ -145,11 +145,11 @@ RESPONSES: list[tuple[auth.AuthResponse, ProtoMessage]] = [
 
 @pytest.mark.parametrize(("response", "message"), RESPONSES)
 def test_a_response_keeps_its_fields(response: auth.AuthResponse, message: ProtoMessage) -> None:
-    responses = Responses(1, 2)
+    responses = ResponseEncoder(1, 2)
     assert responses.encode(response) == responses.header(HEADER) + message.SerializeToString()
 
 
 def test_every_response_is_written() -> None:
-    responses = Responses(1, 2)
+    responses = ResponseEncoder(1, 2)
     for kind in get_args(auth.AuthResponse):
         assert responses.encode(kind(HEADER)) == responses.header(HEADER)

@@ -16,7 +16,7 @@ from zetcd.gateway import batching
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.service import Service
+from zetcd.gateway.service import RequestPipeline
 from zetcd.gateway.transport.grpc import Transport
 from zetcd.messages.base import Message
 from zetcd.messages.codec import decoder_of
@@ -34,7 +34,7 @@ class Writer:
     def __init__(self, info: LeaderInfo = NOBODY) -> None:
         self.now = 100.0
         self.replies = EtcdReplies(Outbox(Transport([])))
-        self.service = Service(options_of(), self.replies, awaits_leader=True)
+        self.service = RequestPipeline(options_of(), self.replies, awaits_leader=True)
         self.service.step(info, self.now)
         self.errors: dict[int, ZetcdError] = {}
         self._last_id = 0
@@ -65,7 +65,7 @@ class Writer:
             if isinstance(each, Propose)
         ]
 
-    def answered(self, pending: Pending, response: Message) -> None:
+    def on_response(self, pending: Pending, response: Message) -> None:
         raise AssertionError(f"{pending} was answered with {response}")
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
@@ -94,8 +94,8 @@ def test_what_was_refused_for_want_of_a_leader_is_proposed_again_in_order() -> N
     writer.service.step(ProposeRefused(batch_id, NoLeader.number), writer.now)
     writer.put(b"c")
     assert writer.turn() == []
-    assert writer.service.wake_at() == pytest.approx(writer.now + batching.AGAIN_SECONDS)
-    [(again_id, keys)] = writer.turn(batching.AGAIN_SECONDS)
+    assert writer.service.wake_at() == pytest.approx(writer.now + batching.RETRY_SECONDS)
+    [(again_id, keys)] = writer.turn(batching.RETRY_SECONDS)
     assert again_id != batch_id
     assert keys == [b"a", b"b", b"c"]
     assert not writer.errors
@@ -108,7 +108,7 @@ def test_what_raft_has_no_room_for_waits_and_is_proposed_again() -> None:
     refusal = ProposeRefused(batch_id, RequestTooManyRequests.number)
     writer.service.step(refusal, writer.now)
     assert writer.turn() == []
-    assert [keys for _, keys in writer.turn(batching.AGAIN_SECONDS)] == [[b"a"]]
+    assert [keys for _, keys in writer.turn(batching.RETRY_SECONDS)] == [[b"a"]]
     assert not writer.errors
 
 

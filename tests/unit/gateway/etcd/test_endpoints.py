@@ -18,23 +18,23 @@ from zetcd.commands.etcd.translation import translate
 from zetcd.config import config_from_table
 from zetcd.errors import NoLeader, ZetcdError
 from zetcd.gateway.etcd.console_files import FOLDER
-from zetcd.gateway.etcd.debug import PPROF_PATHS, Process, vars_answer
+from zetcd.gateway.etcd.debug import PPROF_PATHS, ProcessInfo, vars_response
 from zetcd.gateway.etcd.endpoints import Endpoints, endpoints
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.grpc import Transport
 from zetcd.gateway.transport.http import (
-    HttpAnswer,
     HttpOptions,
     HttpRequest,
+    HttpResponse,
     HttpTransport,
-    Surface,
+    ListenerKind,
 )
 from zetcd.health.serving import ServingState
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest, RangeResponse, ResponseHeader
-from zetcd.messages.node import Figure, LeaderInfo, NodeFigures, Role
+from zetcd.messages.node import LeaderInfo, MetricSample, MetricsResponse, Role
 from zetcd.telemetry.metrics import CONTENT_TYPE, sample
 
 TEXT = "text/plain; charset=utf-8"
@@ -61,9 +61,9 @@ class Member:
     @property
     def standing(self) -> ServingState:
         standing = ServingState()
-        standing.note_store(self.store_index)
+        standing.record_store(self.store_index)
         leader = int(self.has_leader)
-        standing.note_raft(
+        standing.record_raft(
             LeaderInfo(1, leader, Role.FOLLOWER, self.is_learner, self.missing, self.is_recovering)
         )
         return standing
@@ -80,11 +80,11 @@ class Member:
         self.scrapes.append(request_id)
         return 2.0
 
-    def variables(self, samples: Sequence[Figure]) -> HttpAnswer:
+    def variables(self, samples: Sequence[MetricSample]) -> HttpResponse:
         info = LeaderInfo(5, 0xB, Role.FOLLOWER)
-        return vars_answer(Process(77, ("zetcd", "x")), 0xA, info, samples)
+        return vars_response(ProcessInfo(77, ("zetcd", "x")), 0xA, info, samples)
 
-    def own_metrics(self) -> tuple[Figure, ...]:
+    def own_metrics(self) -> tuple[MetricSample, ...]:
         return (sample("etcd_server_version", 1, "3.6.14"),)
 
 
@@ -92,7 +92,11 @@ class Probe(Browser):
     """A test HTTP client that is connected to the endpoints of a fake member."""
 
     def __init__(
-        self, member: Member, surface: Surface = Surface.CLIENT, *, has_debug: bool = False
+        self,
+        member: Member,
+        surface: ListenerKind = ListenerKind.CLIENT,
+        *,
+        has_debug: bool = False,
     ) -> None:
         super().__init__(surface)
         self.transport = HttpTransport({}, endpoints(has_debug=has_debug), replace(HttpOptions()))
@@ -116,7 +120,7 @@ class Probe(Browser):
             pending = self.member.reads.pop()
             error = given.pop(0) if given else None
             if error is None:
-                self.member.replies.answer(
+                self.member.replies.respond(
                     pending, RangeResponse(ResponseHeader(1, 1), (), False, 0)
                 )
             else:
@@ -364,17 +368,17 @@ def scrape(probe: Probe, method: str = "GET") -> int:
 
 
 def test_metrics_are_those_of_the_node() -> None:
-    probe = Probe(Member(), Surface.METRICS)
+    probe = Probe(Member(), ListenerKind.METRICS)
     request_id = scrape(probe)
     assert probe.endpoints.wake_at() == 2.0
-    probe.endpoints.node_metrics(NodeFigures(request_id, (sample("etcd_mvcc_put_total", 3),)))
+    probe.endpoints.node_metrics(MetricsResponse(request_id, (sample("etcd_mvcc_put_total", 3),)))
     probe.listen()
     status, headers, body = probe.answer()
     assert (status, headers["content-type"]) == (200, CONTENT_TYPE)
     assert b"\netcd_mvcc_put_total 3\n" in body
     assert b'\netcd_server_version{server_version="3.6.14"} 1\n' in body
     # A duplicate or late response is ignored.
-    probe.endpoints.node_metrics(NodeFigures(request_id, ()))
+    probe.endpoints.node_metrics(MetricsResponse(request_id, ()))
     assert probe.listen() == []
 
 
@@ -382,7 +386,7 @@ def test_metrics_are_those_of_the_node() -> None:
 def test_metrics_do_not_look_at_the_method(method: str) -> None:
     """The Prometheus handler that etcd uses also ignores the HTTP method."""
     probe = Probe(Member())
-    probe.endpoints.node_metrics(NodeFigures(scrape(probe, method), ()))
+    probe.endpoints.node_metrics(MetricsResponse(scrape(probe, method), ()))
     probe.listen()
     status, headers, body = probe.answer()
     assert (status, headers["content-type"]) == (200, CONTENT_TYPE)
@@ -390,8 +394,8 @@ def test_metrics_do_not_look_at_the_method(method: str) -> None:
 
 
 def test_the_metrics_listener_knows_nothing_of_options() -> None:
-    probe = Probe(Member(), Surface.METRICS)
-    probe.endpoints.node_metrics(NodeFigures(scrape(probe, "OPTIONS"), ()))
+    probe = Probe(Member(), ListenerKind.METRICS)
+    probe.endpoints.node_metrics(MetricsResponse(scrape(probe, "OPTIONS"), ()))
     probe.listen()
     status, _, body = probe.answer()
     assert status == 200
@@ -418,7 +422,7 @@ def test_a_scrape_that_is_given_up() -> None:
 
 
 def test_the_metrics_listener_has_no_version() -> None:
-    probe = Probe(Member(), Surface.METRICS)
+    probe = Probe(Member(), ListenerKind.METRICS)
     assert probe.say(request_of("GET", "/version")) == []
     assert probe.answer()[0] == 404
     assert probe.ask("/livez")[0] == 200
@@ -440,7 +444,7 @@ def test_variables_have_the_shape_of_expvar() -> None:
         sample("etcd_server_proposals_committed_total", 9),
         sample("etcd_server_proposals_applied_total", 8),
     )
-    probe.endpoints.node_metrics(NodeFigures(member.scrapes[0], samples))
+    probe.endpoints.node_metrics(MetricsResponse(member.scrapes[0], samples))
     probe.listen()
     status, headers, body = probe.answer()
     assert (status, headers["content-type"]) == (200, "application/json; charset=utf-8")
@@ -486,7 +490,7 @@ def test_there_are_no_profiles_and_that_is_said() -> None:
 
 @pytest.mark.parametrize("path", sorted(PPROF_PATHS))
 def test_without_being_asked_for_and_for_monitoring_there_is_no_debugging(path: str) -> None:
-    for probe in (Probe(Member()), Probe(Member(), Surface.METRICS, has_debug=True)):
+    for probe in (Probe(Member()), Probe(Member(), ListenerKind.METRICS, has_debug=True)):
         assert probe.say(request_of("GET", path)) == []
         assert probe.status() == 404
 
@@ -545,7 +549,7 @@ def test_what_is_not_there(path, options):
 
 
 def test_a_listener_for_metrics_has_no_console_and_files_cannot_be_posted():
-    browser = Browser(Surface.METRICS, console="read")
+    browser = Browser(ListenerKind.METRICS, console="read")
     browser.say(request_of("GET", "/console/", "", OWN))
     assert browser.answer()[0] == 404
     assert get("/console/", method="POST")[0] == 405

@@ -12,7 +12,7 @@ from tests.unit.gateway.stage import options_of
 from zetcd.errors import Code
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.requests import txn_request
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.transport.http import writing
 from zetcd.gateway.transport.http.json_messages import to_json
 from zetcd.messages.auth import RoleAddRequest, UserAddRequest
@@ -62,7 +62,7 @@ def at_once(request):
         [LogEntry(EntryType.NORMAL, 5, stage.index + 1, data)], 0.0
     )
     response = UnionDecoder(UnaryResponse).decode(output.results[0].results.bodies[0])
-    return pb.TxnResponse.FromString(Responses(77, stage.options.node_id).encode(response))
+    return pb.TxnResponse.FromString(ResponseEncoder(77, stage.options.node_id).encode(response))
 
 
 @pytest.mark.parametrize("request_", [READ, WRITE], ids=["read", "write"])

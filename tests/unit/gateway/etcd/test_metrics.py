@@ -107,7 +107,7 @@ def test_times_are_reported_where_they_are_measured() -> None:
 
 def test_health() -> None:
     health = HealthMetrics(success=2, failures=1)
-    health.note("readyz", "non_learner", is_good=False)
+    health.record("readyz", "non_learner", is_good=False)
     found = health_metrics(health)
     assert value_of(found, "etcd_server_health_success") == 2
     assert value_of(found, "etcd_server_health_failures") == 1

@@ -18,10 +18,10 @@ from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.gateway.etcd import ranges
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.etcd.ranges import RangeAsker
-from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.etcd.ranges import RangeResponder
+from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.traffic import Traffic
+from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.transport.http.json_messages import to_json
 from zetcd.messages.base import Message
 from zetcd.messages.kv import (
@@ -35,7 +35,7 @@ from zetcd.messages.kv import (
 )
 
 HEADER = ResponseHeader(7, 3)
-PART_BYTES = ranges.KEPT_BYTES_MAX // 2
+PART_BYTES = ranges.BUFFERED_BYTES_MAX // 2
 PART = RangeResponse(HEADER, (KeyValue(b"k", 1, 1, 1, bytes(PART_BYTES), 0),))
 REST = RangeResponse(HEADER, (), False, 1)
 
@@ -51,8 +51,10 @@ def test_many_large_answers_at_once_are_not_all_kept() -> None:
         again.append(request_id)
 
     outbox = Outbox(peer.transport)
-    asker = RangeAsker(peer.transport, outbox, Responses(1, 2), read_again, Traffic(FailureLog()))
-    readers = ranges.ALL_KEPT_BYTES_MAX // PART_BYTES + 10
+    asker = RangeResponder(
+        peer.transport, outbox, ResponseEncoder(1, 2), read_again, TrafficSampler(FailureLog())
+    )
+    readers = ranges.TOTAL_BUFFERED_BYTES_MAX // PART_BYTES + 10
     peer.send(*(call(2 * number + 1, path=UNARY.path) for number in range(readers)))
     request = RangeRequest(b"k", b"l")
     pendings = [
@@ -61,7 +63,7 @@ def test_many_large_answers_at_once_are_not_all_kept() -> None:
     for pending in pendings:
         assert asker.part(pending, PART)
     for pending in pendings:
-        asker.answered(pending, REST)
+        asker.on_response(pending, REST)
     assert 10 <= len(again) <= 12
     assert again == [pending.request_id for pending in pendings[-len(again) :]]
     peer.open_window(0, 2**30)
@@ -71,7 +73,7 @@ def test_many_large_answers_at_once_are_not_all_kept() -> None:
     # A response that has been sent no longer counts against the limit.
     (last,) = pendings[:1]
     assert asker.part(last, PART)
-    asker.answered(last, REST)
+    asker.on_response(last, REST)
     assert len(again) <= 12
 
 
@@ -105,7 +107,7 @@ def test_the_header_of_a_stream_comes_with_its_last_keys(limit):
 @pytest.fixture
 def large(monkeypatch):
     """Return a stage with enough keys that listing them requires two passes."""
-    monkeypatch.setattr(ranges, "KEPT_BYTES_MAX", 10_000)
+    monkeypatch.setattr(ranges, "BUFFERED_BYTES_MAX", 10_000)
     stage = EtcdStage(options_of(fragment_bytes=4096))
     stage.fill(3_000, bytes(100))
     return stage
@@ -150,7 +152,7 @@ def test_over_http_it_is_etcds_error_if_it_names_its_revision(large):
 
 @pytest.mark.interpreted
 def test_over_http_a_list_beyond_the_size_of_a_whole_response_is_sent_in_parts(monkeypatch):
-    monkeypatch.setattr(ranges, "KEPT_BYTES_MAX", 10_000)
+    monkeypatch.setattr(ranges, "BUFFERED_BYTES_MAX", 10_000)
     limits = {"read_memory_bytes_max": 65_536, "write_response_bytes_max": 65_536}
     stage = EtcdStage(options_of(fragment_bytes=4096, **limits))
     stage.fill(1_000, bytes(100))

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from zetcd.gateway.etcd.key_messages import encoded_kvs
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.etcd.responses import Responses, key_value
+from zetcd.gateway.etcd.responses import ResponseEncoder, key_value
 from zetcd.messages.cluster import HashKVResponse
 from zetcd.messages.kv import KeyValue, PutResponse, RangeResponse, ResponseHeader, TxnResponse
 
@@ -17,7 +17,7 @@ HEADER = ResponseHeader(7, 3)
 
 def test_only_the_outermost_transaction_has_a_revision() -> None:
     nested = TxnResponse(HEADER, True, (PutResponse(HEADER),))
-    data = Responses(1, 2).encode(TxnResponse(HEADER, True, (nested,)))
+    data = ResponseEncoder(1, 2).encode(TxnResponse(HEADER, True, (nested,)))
     response = pb.TxnResponse.FromString(data)
     assert response.header == pb.ResponseHeader(cluster_id=1, member_id=2, revision=7, raft_term=3)
     inner = response.responses[0].response_txn
@@ -28,7 +28,7 @@ def test_only_the_outermost_transaction_has_a_revision() -> None:
 
 @pytest.mark.parametrize(("compacted", "shown"), [(0, -1), (4, 4)])
 def test_a_store_that_was_never_compacted_says_so_as_etcd_does(compacted: int, shown: int) -> None:
-    data = Responses(1, 2).encode(HashKVResponse(HEADER, 11, compacted, 7))
+    data = ResponseEncoder(1, 2).encode(HashKVResponse(HEADER, 11, compacted, 7))
     response = pb.HashKVResponse.FromString(data)
     assert (response.hash, response.compact_revision, response.hash_revision) == (11, shown, 7)
 
@@ -62,14 +62,14 @@ def test_a_range_is_what_protobuf_writes(kvs: list[KeyValue], more: bool, count:
     message = pb.RangeResponse(
         header=header, kvs=[key_value(kv) for kv in kvs], more=more, count=count
     )
-    data = Responses(1, 2).encode(RangeResponse(HEADER, tuple(kvs), more, count))
+    data = ResponseEncoder(1, 2).encode(RangeResponse(HEADER, tuple(kvs), more, count))
     assert data == message.SerializeToString()
 
 
 @given(st.lists(st.tuples(st.integers(0, 2**63 - 1), st.integers(0, 2**63 - 1)), max_size=5))
 @example([(0, 0), (0, 1), (1, 1), (1, 0), (1, 0)])
 def test_a_header_is_what_protobuf_writes(headers: list[tuple[int, int]]) -> None:
-    responses = Responses(2**64 - 1, 2)
+    responses = ResponseEncoder(2**64 - 1, 2)
     for revision, term in headers:
         header = ResponseHeader(revision, term)
         message = pb.PutResponse(header=responses.header_message(header))

@@ -378,7 +378,7 @@ def test_sessions_end_with_their_keys() -> None:
     for routing_id, key in ((ALICE, b"first"), (BOB, b"second")):
         stage.gateway.step_client(routing_id, hello, stage.now, KeyOwner(key, "al"))
     stage.turn()
-    stage.gateway.withdraw_keys({b"first", b"third"})
+    stage.gateway.revoke_keys({b"first", b"third"})
     stage.turn()
     assert [header.type for header, _ in stage.received(ALICE)][-1] == FrameType.GOAWAY
     assert [header.type for header, _ in stage.received(BOB)] == [FrameType.WELCOME]
@@ -437,7 +437,7 @@ def test_a_stopping_member_answers_what_it_took_and_takes_nothing_new() -> None:
     assert not stage.gateway.is_idle, "GOAWAY would cross the client's next write"
     stage.turn(0.1)
     assert stage.gateway.is_idle
-    stage.gateway.say_goodbye()
+    stage.gateway.close_clients()
     stage.turn()
     [(header, body)] = stage.received()
     assert header.type == FrameType.GOAWAY
@@ -457,7 +457,7 @@ def test_goaway_names_the_first_request_that_is_never_read(
     put = encode(PutRequest(b"a"))
     for request_id in request_ids:
         stage.frame(ALICE, pack_frame(FrameType.REQ, request_id, put))
-    stage.gateway.say_goodbye()
+    stage.gateway.close_clients()
     stage.turn()
     [(_, body)] = stage.received()
     assert isinstance(body, GoAway)

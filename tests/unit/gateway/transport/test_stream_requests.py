@@ -14,13 +14,13 @@ import uvloop
 from tests.unit.gateway.stage import options_of
 from zetcd.gateway.etcd import EtcdGateway
 from zetcd.gateway.transport.grpc_server import GrpcServer
-from zetcd.gateway.transport.http import HttpAnswer, HttpEvent, HttpRequest
+from zetcd.gateway.transport.http import HttpEvent, HttpRequest, HttpResponse
 from zetcd.gateway.transport.http_server import HttpServer
 
 pytestmark = pytest.mark.skipif(shutil.which("curl") is None, reason="needs curl")
 
 PATIENCE_SECONDS = 20
-LARGE = HttpAnswer(200, "text/plain", bytes(3_000_000))
+LARGE = HttpResponse(200, "text/plain", bytes(3_000_000))
 VERSION = b'{"etcdserver":"0.1.0","etcdcluster":"not_decided","storage":"3.6.0"}'
 
 

@@ -71,7 +71,7 @@ class WithHub:
         self.hub.resynchronise()
         for each in messages:
             self.hub.step(each)
-        self.hub.set_room(0, 1 << 30)
+        self.hub.set_capacity(0, 1 << 30)
         deliveries = self.hub.ready(self.now)
         self.history.release()
         for each in deliveries:

@@ -15,7 +15,7 @@ def deliver(stream, revision, watch_id, **fields):
 
 
 def create(stream, **options):
-    stream.unanswered.append(Watcher(WatchCreateRequest(1, b"k", **options)))
+    stream.outstanding.append(Watcher(WatchCreateRequest(1, b"k", **options)))
     deliver(stream, 10, len(stream.watchers), created=True)
 
 

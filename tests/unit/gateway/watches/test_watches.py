@@ -11,7 +11,7 @@ from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, 
 from tests.unit.gateway.watches.stage import PROGRESS, GrpcStage, NativeStage, cancel, create
 from zetcd.api.http2.frames import WINDOW_UPDATE
 from zetcd.core.apply.tables import Identity, initialise
-from zetcd.core.watch.request import REMOVALS_PER_TURN_MAX
+from zetcd.core.watch.request import REMOVALS_PER_ITERATION_MAX
 from zetcd.errors import Code
 from zetcd.gateway.etcd.proto import v3election_pb2
 from zetcd.gateway.native import watch_frames
@@ -52,12 +52,12 @@ def test_a_burst_is_taken_in_slices_and_in_turn_with_other_clients(kind):
     assert [each.what for each in other.read()] == ["created"]
     stage.run()
     assert [each.watch_id for each in crowd.read()] == list(range(MANY))
-    assert stage.turn_messages_max <= watches.MESSAGES_PER_TURN_MAX
+    assert stage.turn_messages_max <= watches.MESSAGES_PER_ITERATION_MAX
     crowd.disconnect()
     stage.turn()
     stage.serve_watch()
     assert stage.watchers_count == 1
-    assert stage.hub.watchers_total == 1 + MANY - REMOVALS_PER_TURN_MAX
+    assert stage.hub.watchers_total == 1 + MANY - REMOVALS_PER_ITERATION_MAX
     assert stage.hub.next_timer(stage.now) == stage.now
     stage.hub.check()
     stage.run()
@@ -68,14 +68,14 @@ def test_requests_wait_while_watch_answers_nothing_or_takes_nothing(kind):
     stage = kind()
     client = stage.client()
     client.send(*[create(start_revision=9)] * MANY, *map(cancel, range(MANY)))
-    stage.gateway.watches.has_room = False
+    stage.gateway.watches.has_capacity = False
     stage.turn()
     assert not stage.to_watch
     assert stage.gateway.wake_at() > stage.now
-    stage.gateway.watches.has_room = True
+    stage.gateway.watches.has_capacity = True
     for _ in range(30):
         stage.turn()
-    assert stage.watchers_count == watches.UNANSWERED_MAX
+    assert stage.watchers_count == watches.OUTSTANDING_MAX
     stage.run()
     assert [each.what for each in client.read()] == ["created"] * MANY + ["canceled"] * MANY
 
@@ -150,10 +150,10 @@ def test_too_many_waiting_events_end_only_the_native_session_with_the_most(monke
 
 def test_watch_is_held_back_only_while_clients_read_what_waits():
     pacing, much = Pacing(), 2 * WAITING_BYTES_MAX
-    assert pacing.takes_more(WAITING_BYTES_MAX, 0.0)
+    assert pacing.can_send_more(WAITING_BYTES_MAX, 0.0)
     for second in range(5):
-        assert not pacing.takes_more(much - second * 2_000_000, second * 0.9)
-    assert pacing.takes_more(much - 8_000_000, 5.0)
+        assert not pacing.can_send_more(much - second * 2_000_000, second * 0.9)
+    assert pacing.can_send_more(much - 8_000_000, 5.0)
 
 
 # --- limits, permissions, restarts ------------------------------------------------------------------

@@ -6,10 +6,17 @@ import pytest
 
 from tests.datadriven.health_text import NOW, described, view_of
 from zetcd.health import assess
-from zetcd.health.overview import Archive, Event, MemberDetails, Overview, Process, TimelinePoint
+from zetcd.health.overview import (
+    ArchiveStatus,
+    Event,
+    MemberDetails,
+    Overview,
+    ProcessInfo,
+    TimelinePoint,
+)
 from zetcd.health.overview.events import EVENTS_MAX, Events
 from zetcd.health.overview.text import overview_text
-from zetcd.health.overview.timeline import Sample, Timeline, Total, measured
+from zetcd.health.overview.timeline import Sample, Timeline, Total, with_metrics
 
 THREE = "a leader\nb\nc"
 
@@ -18,7 +25,7 @@ def events_of(*steps):
     """Return the events in chronological order, omitting the startup and first leader events."""
     events = Events("a", 0)
     for second, text in ((0, THREE), *steps):
-        events.viewed(view_of(described(text)), second)
+        events.record_view(view_of(described(text)), second)
     return [(each.time, each.text) for each in events.newest_first()][::-1][2:]
 
 
@@ -71,19 +78,19 @@ def test_a_replay_is_no_peak_of_writes_and_a_restart_no_negative_rate():
 @pytest.mark.parametrize(
     ("process", "total", "problem"),
     [
-        (Process("apply-0", "ready"), Total(2.4, 10), "apply-0 is slow: a batch takes 240 ms."),
-        (Process("apply-0", "ready"), Total(2.4, 1), ""),
-        (Process("apply-0", "ready"), Total(0.1, 10), ""),
-        (Process("apply-0", "waiting"), Total(), "apply-0 is not ready."),
+        (ProcessInfo("apply-0", "ready"), Total(2.4, 10), "apply-0 is slow: a batch takes 240 ms."),
+        (ProcessInfo("apply-0", "ready"), Total(2.4, 1), ""),
+        (ProcessInfo("apply-0", "ready"), Total(0.1, 10), ""),
+        (ProcessInfo("apply-0", "waiting"), Total(), "apply-0 is not ready."),
         (
-            Process("watch-0", "ready", cpu_percent=97),
+            ProcessInfo("watch-0", "ready", cpu_percent=97),
             Total(9, 10),
             "watch-0 is busy: it is using 97",
         ),
     ],
 )
 def test_which_process_is_slow(process, total, problem):
-    found = measured(process, {"apply": total}, None).problem
+    found = with_metrics(process, {"apply": total}, None).problem
     assert (found[: len(problem)] if problem else found) == problem
 
 
@@ -94,8 +101,8 @@ def test_the_text_has_processes_archive_charts_and_events_without_control_charac
         memory_bytes=0,
         connections=0,
         fsync_ms=None,
-        processes=(measured(Process("gateway-0", "ready"), {}, 1),),
-        archive=Archive(3, NOW, 0, "never proved", False, ("prune",)),
+        processes=(with_metrics(ProcessInfo("gateway-0", "ready"), {}, 1),),
+        archive=ArchiveStatus(3, NOW, 0, "never proved", False, ("prune",)),
     )
     overview = Overview(
         time=NOW,

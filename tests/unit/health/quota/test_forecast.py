@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from zetcd.health.quota.forecast import Forecaster, Reading, Retention
+from zetcd.health.quota.forecast import Forecaster, Retention, StoreSample
 
 HOUR = 3600
 STEP = 60
@@ -42,9 +42,9 @@ def forecasts(hours, *, start=10, live=0, history=0, every=0, keeps=0, retention
         used = live_now + sum(changes)
         if used >= 100:
             break
-        forecaster.read(Reading(int(used * PERCENT), revision, compacted), now)
+        forecaster.record_size(StoreSample(int(used * PERCENT), revision, compacted), now)
         if forecaster.needs_measuring:
-            forecaster.measured(int(live_now * PERCENT), int(sum(changes) * PERCENT), now)
+            forecaster.record_live_size(int(live_now * PERCENT), int(sum(changes) * PERCENT), now)
         if forecast := forecaster.forecast(now):
             found.append((now / HOUR, used, forecast))
     return found
@@ -108,16 +108,16 @@ def test_the_forecast_ends_soon_after_the_growth():
 def test_a_store_with_much_room_is_not_measured():
     forecaster = Forecaster(100 * PERCENT, Retention(), 0)
     for now in range(0, 2 * HOUR, STEP):
-        forecaster.read(Reading(50 * PERCENT + now, 1 + now), now)
+        forecaster.record_size(StoreSample(50 * PERCENT + now, 1 + now), now)
         assert not forecaster.needs_measuring
-    forecaster.read(Reading(80 * PERCENT, 3 * HOUR), 2 * HOUR)
+    forecaster.record_size(StoreSample(80 * PERCENT, 3 * HOUR), 2 * HOUR)
     assert forecaster.needs_measuring
 
 
 def test_growth_since_the_last_measurement_is_not_taken_for_history():
     forecaster = Forecaster(100 * PERCENT, Retention(), 0)
-    forecaster.read(Reading(80 * PERCENT, 1), 0)
-    forecaster.measured(35 * PERCENT, 5 * PERCENT, 0)
+    forecaster.record_size(StoreSample(80 * PERCENT, 1), 0)
+    forecaster.record_live_size(35 * PERCENT, 5 * PERCENT, 0)
     assert forecaster.live_bytes == 70 * PERCENT
-    forecaster.read(Reading(100 * PERCENT, 2), 2)
+    forecaster.record_size(StoreSample(100 * PERCENT, 2), 2)
     assert forecaster.live_bytes == 90 * PERCENT

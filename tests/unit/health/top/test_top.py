@@ -10,7 +10,7 @@ from tests.wording import mentions
 from zetcd.commands.zetcdctl.top import top_text
 from zetcd.health.top import top_of
 from zetcd.health.top.advice import shell_word
-from zetcd.health.top.flows import folded
+from zetcd.health.top.flows import merge_flows
 from zetcd.health.top.write_history import WriteHistory
 from zetcd.messages.limits import Limit
 from zetcd.messages.top import Flow, GatewayTraffic, MemberTraffic, StorePressure, Usage
@@ -83,8 +83,8 @@ def test_the_writer_that_filled_the_store_is_named_days_later():
     history = WriteHistory()
     # Over one day, the user "shop" writes eight times the size of the store, and compaction keeps up.
     for now in range(10, 86_401, 10):
-        history.note({("shop", "a", b"/shop/"): Usage(received_bytes=100_000)}, 10, now)
-    history.note({("batch", "b", b"/import/"): Usage(received_bytes=9e7)}, 10, 86_410)
+        history.record({("shop", "a", b"/shop/"): Usage(received_bytes=100_000)}, 10, now)
+    history.record({("batch", "b", b"/import/"): Usage(received_bytes=9e7)}, 10, 86_410)
     writes = history.report({}, 0, 86_410 + 48 * 3600)
     assert len(writes) == 10
     found = top_of_store(writes)
@@ -133,7 +133,7 @@ def test_tables_are_short_and_add_up():
 def test_a_client_with_many_prefixes_and_many_clients_fold_into_few_flows():
     table = {("u", "a", b"/flood/%d/x/" % n): Usage(10) for n in range(300)}
     table |= {(f"u{n}", f"a{n}", b"/apps/"): Usage(1) for n in range(300)}
-    few = folded(table, 32)
+    few = merge_flows(table, 32)
     assert len(few) <= 32
     assert sum(each.calls for each in few.values()) == 3_300
     assert few["u", "a", b"/flood/"].calls > 2_800

@@ -14,7 +14,7 @@ from tests.datadriven.health_text import NOW, described, view_of
 from zetcd.common.version import LOG_VERSION, first_release_with
 from zetcd.errors import BadFrame
 from zetcd.health import Status, Writes, assess, most_informed
-from zetcd.health.replacement import Action, Order, next_move
+from zetcd.health.replacement import Action, ReplaceRequest, next_step
 from zetcd.health.verdict import from_json
 from zetcd.health.verdict.text import verdict_text
 from zetcd.messages.damage import RepairCondition
@@ -86,7 +86,10 @@ def test_a_change_of_the_members_is_advised_only_if_a_quorum_remains():
             assert verdict.writes is Writes.WORK
             assert can_write([*voters, target] if verb == "promote" else voters)
             if verb == "replace":
-                assert next_move(Order(who), verdict, view.members, ()).action is Action.REMOVE
+                assert (
+                    next_step(ReplaceRequest(who), verdict, view.members, ()).action
+                    is Action.REMOVE
+                )
     assert advised == {"promote", "remove", "replace"}
 
 

@@ -20,8 +20,8 @@ from zetcd.messages.raft import (
     ConfState,
     EntryType,
     HardState,
-    Life,
     LogEntry,
+    LogIdentity,
     SnapshotMetadata,
 )
 from zetcd.messages.storage import StorageAppend
@@ -75,7 +75,7 @@ class MemberFiles:
         *,
         marks: Sequence[int] = (),
         released: int = 0,
-        life: Life | None = None,
+        life: LogIdentity | None = None,
     ) -> None:
         """Write a log with checkpoint marks at the indexes in ``marks``, then release entries up to ``released``.
 
@@ -84,7 +84,7 @@ class MemberFiles:
         options = LogOptions(cluster_id=CLUSTER_ID, member_id=MEMBER_ID, segment_bytes=8192)
         storage = open_log(OSFileSystem(), str(self.paths.wal_dir), options)
         if life is not None:
-            storage.append([StorageAppend(life=life)])
+            storage.append([StorageAppend(log_identity=life)])
         for each in entries:
             storage.append([StorageAppend((each,), HardState(1, 0, min(commit, each.index)))])
         for mark in marks:
@@ -99,7 +99,7 @@ class MemberFiles:
         directory = str(self.paths.wal_dir)
         set_log_aside(OSFileSystem(), directory, f"{directory}/damaged/log-1")
         options = LogOptions(
-            cluster_id=CLUSTER_ID, member_id=MEMBER_ID, segment_bytes=8192, place=lambda: 1
+            cluster_id=CLUSTER_ID, member_id=MEMBER_ID, segment_bytes=8192, directory_id=lambda: 1
         )
         open_log(OSFileSystem(), directory, options).close()
         self.write_log(entries, commit=len(entries))

@@ -8,7 +8,7 @@ from zetcd.core.mvcc.state import StoreState
 from zetcd.core.wal.log_index import Location, LogIndex
 from zetcd.core.wal.record import CheckpointRecord, EntriesRecord, HardStateRecord
 from zetcd.messages.raft import ConfState, HardState, SnapshotMetadata
-from zetcd.offline.check.plan import EMPTY_BASE, Base, Comparison, plan_replay
+from zetcd.offline.check.plan import EMPTY_BASE, Base, ComparisonMode, plan_replay
 
 
 def log(first: int = 1, last: int = 100, commit: int = 90, term: int = 3) -> LogIndex:
@@ -33,26 +33,26 @@ def test_a_store_within_the_log_is_compared_at_its_own_index(
     applied: int, compared: int, end: int
 ) -> None:
     plan = plan_replay(log(), [], store(applied, 3 if applied else 0), prefers_oldest=False)
-    assert plan[:4] == (EMPTY_BASE, Comparison.EXACT, compared, end)
+    assert plan[:4] == (EMPTY_BASE, ComparisonMode.EXACT, compared, end)
 
 
 def test_a_store_beyond_the_log_is_compared_up_to_what_the_log_knows_as_committed() -> None:
     plan = plan_replay(log(), [], store(120), prefers_oldest=False)
-    assert plan[:4] == (EMPTY_BASE, Comparison.HISTORY, 90, 90)
+    assert plan[:4] == (EMPTY_BASE, ComparisonMode.HISTORY, 90, 90)
 
 
 def test_an_uncommitted_entry_of_another_term_is_no_corruption() -> None:
     # The followers committed a different entry at this index, and it was applied before it reached the local log on
     # disk.
     plan = plan_replay(log(), [], store(95, term=4), prefers_oldest=False)
-    assert plan.comparison is Comparison.HISTORY
+    assert plan.comparison is ComparisonMode.HISTORY
     assert not plan.is_corrupt
 
 
 def test_a_committed_entry_of_another_term_is_corruption() -> None:
     plan = plan_replay(log(), [], store(90, term=4), prefers_oldest=False)
     assert plan.is_corrupt
-    assert plan.comparison is Comparison.NONE
+    assert plan.comparison is ComparisonMode.NONE
 
 
 def test_the_newest_base_not_after_the_store_is_taken_or_the_oldest_if_asked() -> None:
@@ -65,7 +65,7 @@ def test_the_newest_base_not_after_the_store_is_taken_or_the_oldest_if_asked() -
 
 def test_a_store_at_its_base_needs_no_entry() -> None:
     plan = plan_replay(log(first=41), [Base(40, 3, "c40")], store(40), prefers_oldest=False)
-    assert plan[:4] == (Base(40, 3, "c40"), Comparison.EXACT, 40, 90)
+    assert plan[:4] == (Base(40, 3, "c40"), ComparisonMode.EXACT, 40, 90)
 
 
 def test_a_base_of_another_term_than_the_committed_log_is_not_taken() -> None:
@@ -77,7 +77,7 @@ def test_a_store_before_every_base_is_not_compared_but_the_log_is_replayed() -> 
     plan = plan_replay(log(first=41), [Base(50, 3, "c50")], store(45), prefers_oldest=False)
     assert (plan.base, plan.comparison, plan.is_corrupt) == (
         Base(50, 3, "c50"),
-        Comparison.NONE,
+        ComparisonMode.NONE,
         False,
     )
     assert plan.end_index == 90
@@ -91,9 +91,9 @@ def test_a_log_that_nothing_leads_up_to_is_corruption() -> None:
 
 def test_a_base_beyond_the_log_is_enough_by_itself() -> None:
     plan = plan_replay(log(first=41), [Base(130, 4, "c130")], store(140, 4), prefers_oldest=False)
-    assert plan[:4] == (Base(130, 4, "c130"), Comparison.HISTORY, 130, 130)
+    assert plan[:4] == (Base(130, 4, "c130"), ComparisonMode.HISTORY, 130, 130)
 
 
 def test_without_a_store_the_log_is_replayed_alone() -> None:
     plan = plan_replay(log(), [], None, prefers_oldest=False)
-    assert plan[:4] == (EMPTY_BASE, Comparison.NONE, 0, 90)
+    assert plan[:4] == (EMPTY_BASE, ComparisonMode.NONE, 0, 90)

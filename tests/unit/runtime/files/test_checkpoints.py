@@ -364,7 +364,7 @@ def test_the_crash_test_notices_a_mark_before_its_checkpoint_is_durable(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Verify that the crash test can fail, by renaming a checkpoint into place without syncing."""
-    monkeypatch.setattr(CheckpointFiles, "give_name", _give_name_without_sync)
+    monkeypatch.setattr(CheckpointFiles, "rename_to_final", _give_name_without_sync)
     failures = 0
     for number in range(calls_of_a_life()):
         disk, acknowledged = MemoryFileSystem(), list[int]()

@@ -15,13 +15,13 @@ import pytest
 
 from tests.doubles.files import MemoryFileSystem
 from zetcd.errors import DiskFailed, WalCorruption
-from zetcd.messages.raft import EntryType, HardState, History, HistoryState, Life, LogEntry
+from zetcd.messages.raft import EntryType, HardState, History, HistoryState, LogEntry, LogIdentity
 from zetcd.messages.storage import StorageAppend
-from zetcd.runtime.files.damaged_files import has_later_format, remove_dispensable, set_log_aside
+from zetcd.runtime.files.damaged_files import has_later_format, prune_damaged, set_log_aside
 from zetcd.runtime.files.log_scan import segment_names
 from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
 
-OPTIONS = LogOptions(1, 2, segment_bytes=4096, place=lambda: 7)
+OPTIONS = LogOptions(1, 2, segment_bytes=4096, directory_id=lambda: 7)
 HISTORY = History(id=99)
 
 
@@ -29,8 +29,8 @@ def written() -> tuple[MemoryFileSystem, LogStorage]:
     """Return a disk with a multi-segment log that belongs to an admitted member."""
     disk = MemoryFileSystem()
     log = open_log(disk, "/wal", OPTIONS)
-    state, life = HistoryState(HISTORY), Life(log.life.id)
-    log.append([StorageAppend(hard_state=HardState(2), life=life, history=state)])
+    state, life = HistoryState(HISTORY), LogIdentity(log.log_identity.id)
+    log.append([StorageAppend(hard_state=HardState(2), log_identity=life, history=state)])
     for index in range(1, 9):
         log.append([StorageAppend((LogEntry(EntryType.NORMAL, 2, index, b"d" * 900),))])
     return disk, log
@@ -47,7 +47,7 @@ def test_a_lost_last_batch_is_damage_but_not_in_a_copy() -> None:
     disk.replace_content(last_segment(disk), content[: content.rindex(b"zWB1")])
     with pytest.raises(WalCorruption, match="was previously synced up to"):
         open_log(disk, "/wal", OPTIONS)
-    assert open_log(disk, "/wal", replace(OPTIONS, place=lambda: 8)).last_index == 7
+    assert open_log(disk, "/wal", replace(OPTIONS, directory_id=lambda: 8)).last_index == 7
 
 
 def test_a_torn_write_is_cut_even_if_the_note_has_reached_the_disk() -> None:
@@ -119,5 +119,5 @@ def test_a_later_format_is_told_from_a_flipped_bit_in_the_version() -> None:
 def test_the_newest_files_of_each_part_are_kept_for_a_week(tmp_path: Path) -> None:
     for name in ("store-1", "store-2", "store-3", "store-4", "checkpoint-1"):
         (tmp_path / "damaged" / name).mkdir(parents=True)
-    assert [each.name for each in remove_dispensable(tmp_path, time.time())] == ["store-1"]
-    assert len(remove_dispensable(tmp_path, time.time() + 8 * 86_400)) == 4
+    assert [each.name for each in prune_damaged(tmp_path, time.time())] == ["store-1"]
+    assert len(prune_damaged(tmp_path, time.time() + 8 * 86_400)) == 4

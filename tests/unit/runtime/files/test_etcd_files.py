@@ -16,7 +16,7 @@ from zetcd.commands.zetcdutl.files import UnreadableFile, store_in
 from zetcd.config import Config, config_from_table
 from zetcd.core.etcd_snapshot.bolt import BoltWriter
 from zetcd.errors import DataDirMismatch
-from zetcd.runtime.files.etcd_files import keep_etcd_out, refuse_data_of_etcd
+from zetcd.runtime.files.etcd_files import block_etcd, refuse_etcd_data
 
 LOG = "0000000000000000-0000000000000000.wal"
 
@@ -31,7 +31,7 @@ def test_files_of_an_etcd_are_refused(tmp_path: Path, file: str) -> None:
     (tmp_path / file).touch()
     config = config_of(tmp_path)
     with pytest.raises(DataDirMismatch) as caught:
-        refuse_data_of_etcd(config)
+        refuse_etcd_data(config)
     command = caught.value.detail.partition("run: ")[2].partition(
         "   and then start with data-dir "
     )
@@ -50,7 +50,7 @@ def test_a_member_of_several_imports_what_the_others_do(tmp_path: Path) -> None:
         tmp_path, **{"initial-cluster": "default=tcp://127.0.0.1:2380,b=tcp://10.0.0.2:2380"}
     )
     with pytest.raises(DataDirMismatch, match="choose one member's directory"):
-        refuse_data_of_etcd(config)
+        refuse_etcd_data(config)
 
 
 def test_the_log_of_an_etcd_is_refused_where_the_log_should_be(tmp_path: Path) -> None:
@@ -58,16 +58,16 @@ def test_the_log_of_an_etcd_is_refused_where_the_log_should_be(tmp_path: Path) -
     (tmp_path / "wal" / LOG).touch()
     config = config_of(tmp_path / "data", **{"wal-dir": str(tmp_path / "wal")})
     with pytest.raises(DataDirMismatch, match=r"wal-dir .* contains an etcd log"):
-        refuse_data_of_etcd(config)
+        refuse_etcd_data(config)
 
 
 def test_a_member_of_ours_starts_whatever_is_beside(tmp_path: Path) -> None:
-    refuse_data_of_etcd(config_of(tmp_path))
+    refuse_etcd_data(config_of(tmp_path))
     (tmp_path / "member" / "snap").mkdir(parents=True)
     (tmp_path / "member" / "snap" / "db").touch()
     (tmp_path / "wal").mkdir()
     (tmp_path / "wal" / "00000001-0000000000000001.wal").touch()
-    refuse_data_of_etcd(config_of(tmp_path))
+    refuse_etcd_data(config_of(tmp_path))
 
 
 @pytest.mark.parametrize("buckets", [[], [b"meta"]])
@@ -79,15 +79,15 @@ def test_the_blank_store_of_a_refused_etcd_is_not_data(tmp_path: Path, buckets) 
             writer.begin_bucket(name)
             writer.end_bucket()
         writer.finish()
-    keep_etcd_out(tmp_path, tmp_path / "wal")
+    block_etcd(tmp_path, tmp_path / "wal")
     assert (tmp_path / "member/wal/zetcd.wal").read_bytes() == b""
-    refuse_data_of_etcd(config_of(tmp_path))
+    refuse_etcd_data(config_of(tmp_path))
     with pytest.raises(UnreadableFile, match="blank"):
         store_in(tmp_path)
 
 
 def test_the_marker_is_not_put_among_the_files_of_a_log(tmp_path: Path) -> None:
-    keep_etcd_out(tmp_path, tmp_path / "member/wal")
+    block_etcd(tmp_path, tmp_path / "member/wal")
     (tmp_path / "member/wal" / LOG).touch()
-    keep_etcd_out(tmp_path, tmp_path / "wal")
+    block_etcd(tmp_path, tmp_path / "wal")
     assert [each.name for each in (tmp_path / "member/wal").iterdir()] == [LOG]

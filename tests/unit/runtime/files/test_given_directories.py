@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 
 from tests.wording import mentions
 from zetcd.errors import DataDirMismatch
-from zetcd.runtime.files.given_directories import take_directory
+from zetcd.runtime.files.given_directories import prepare_directory
 
 NOBODY = 65_534
 
@@ -22,7 +22,7 @@ def mode_of(path: Path) -> int:
 def test_a_missing_directory_is_made_for_this_user_alone(tmp_path: Path) -> None:
     tmp_path.chmod(0o2775)
     with capture_logs() as lines:
-        take_directory(tmp_path / "a" / "b", "data-dir")
+        prepare_directory(tmp_path / "a" / "b", "data-dir")
     assert mode_of(tmp_path / "a" / "b") & 0o777 == 0o700
     assert lines == []
 
@@ -38,8 +38,8 @@ def test_others_are_shut_out_of_what_is_for_a_member(
     if content:
         (path / content).mkdir()
     with capture_logs() as lines:
-        take_directory(path, "data-dir")
-        take_directory(path, "data-dir")
+        prepare_directory(path, "data-dir")
+        prepare_directory(path, "data-dir")
     assert mode_of(path) == mode & ~0o077
     assert [(each["log_level"], each["mode"]) for each in lines] == [("warning", f"{mode:04o}")]
 
@@ -53,7 +53,7 @@ def test_what_others_need_stays_open_and_is_warned_of(tmp_path: Path) -> None:
     temporary.chmod(0o1777)
     for path, mode in ((shared, 0o755), (temporary, 0o1777)):
         with capture_logs() as lines:
-            take_directory(path, "wal-dir")
+            prepare_directory(path, "wal-dir")
         assert mode_of(path) == mode
         assert [each["mend"] for each in lines] == [f"chmod 700 {path}"]
         assert lines[0]["setting"] == "wal-dir"
@@ -63,18 +63,18 @@ def test_a_link_leads_to_the_directory(tmp_path: Path) -> None:
     disk, link = tmp_path / "disk", tmp_path / "data"
     disk.mkdir(mode=0o700)
     link.symlink_to(disk)
-    take_directory(link, "data-dir")
+    prepare_directory(link, "data-dir")
     disk.rmdir()
     with pytest.raises(DataDirMismatch, match=f"a symlink to {disk}, .*; mount"):
-        take_directory(link, "data-dir")
+        prepare_directory(link, "data-dir")
 
 
 def test_a_file_is_refused(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with pytest.raises(DataDirMismatch, match=r"wal-dir .*file is not a directory"):
-        take_directory(tmp_path / "file", "wal-dir")
+        prepare_directory(tmp_path / "file", "wal-dir")
     with pytest.raises(DataDirMismatch, match=": Not a directory"):
-        take_directory(tmp_path / "file" / "data", "wal-dir")
+        prepare_directory(tmp_path / "file" / "data", "wal-dir")
 
 
 def as_nobody(path: Path) -> str:
@@ -86,7 +86,7 @@ def as_nobody(path: Path) -> str:
         os.setresgid(NOBODY, NOBODY, NOBODY)
         os.setresuid(NOBODY, NOBODY, NOBODY)
         try:
-            take_directory(path, "data-dir")
+            prepare_directory(path, "data-dir")
         except DataDirMismatch as error:
             os.write(writer, error.detail.encode())
         finally:

@@ -36,7 +36,7 @@ def finish(files: GradualFileSystem) -> None:
 
 
 def test_the_name_goes_at_once_and_the_blocks_step_by_step(file: Path) -> None:
-    files = GradualFileSystem(room_bytes_min=0)
+    files = GradualFileSystem(free_bytes_min=0)
     files.unlink(str(file))
     assert not file.exists()
     seen = []
@@ -48,7 +48,7 @@ def test_the_name_goes_at_once_and_the_blocks_step_by_step(file: Path) -> None:
 
 
 def test_a_reader_keeps_the_whole_file(file: Path) -> None:
-    files = GradualFileSystem(room_bytes_min=0)
+    files = GradualFileSystem(free_bytes_min=0)
     with file.open("rb") as reader:
         files.unlink(str(file))
         finish(files)
@@ -56,7 +56,7 @@ def test_a_reader_keeps_the_whole_file(file: Path) -> None:
 
 
 def test_a_reader_whose_open_ends_after_the_removal_keeps_the_whole_file(file: Path) -> None:
-    files = GradualFileSystem(room_bytes_min=0)
+    files = GradualFileSystem(free_bytes_min=0)
     files.unlink(str(file))
     (path,) = held(file)
     with path.open("rb") as reader:
@@ -73,7 +73,7 @@ def test_a_failed_sync_of_the_directory_is_raised_and_not_tried_again(
         sizes_at_syncs.append(held_sizes(file))
         raise OSError(errno.EIO, "the disk fails")
 
-    files = GradualFileSystem(room_bytes_min=0)
+    files = GradualFileSystem(free_bytes_min=0)
     monkeypatch.setattr(os, "fsync", fail)
     with pytest.raises(OSError, match="the disk fails"):
         files.unlink(str(file))
@@ -83,7 +83,7 @@ def test_a_failed_sync_of_the_directory_is_raised_and_not_tried_again(
 
 @pytest.mark.parametrize("link", [os.link, os.symlink])
 def test_another_name_keeps_the_whole_file(file: Path, link) -> None:
-    files = GradualFileSystem(room_bytes_min=0)
+    files = GradualFileSystem(free_bytes_min=0)
     link(file, file.with_name("link"))
     files.unlink(str(file.with_name("link")))
     finish(files)
@@ -92,12 +92,12 @@ def test_another_name_keeps_the_whole_file(file: Path, link) -> None:
 
 
 def test_a_disk_with_little_room_gets_everything_at_once(file: Path) -> None:
-    GradualFileSystem(room_bytes_min=sys.maxsize).unlink(str(file))
+    GradualFileSystem(free_bytes_min=sys.maxsize).unlink(str(file))
     assert (file.exists(), held_sizes(file)) == (False, [])
 
 
 def test_only_some_files_wait(file: Path) -> None:
-    files = GradualFileSystem(room_bytes_min=0)
+    files = GradualFileSystem(free_bytes_min=0)
     for _ in range(FILES_MAX + 2):
         file.write_bytes(CONTENT)
         files.unlink(str(file))

@@ -8,14 +8,14 @@ import pytest
 
 from tests.doubles.files import MemoryFileSystem
 from zetcd.core.checkpoint.checkpoint_format import (
+    CheckpointDescription,
     CheckpointInfo,
     CheckpointName,
-    Description,
     Trailer,
     encode_description,
     encode_trailer,
 )
-from zetcd.core.checkpoint.receiving import NOTHING, Held, Received
+from zetcd.core.checkpoint.receiving import NOTHING, PartialCheckpoint, ReceivedChunk
 from zetcd.errors import CorruptCheckpoint
 from zetcd.messages.raft import ConfState, SnapshotMetadata
 from zetcd.runtime.files.checkpoints import CheckpointFiles
@@ -29,7 +29,7 @@ TABLES = bytes(range(256)) * 40
 def whole() -> tuple[bytes, bytes]:
     """Return a checkpoint and its digest."""
     packed = encode_description(
-        Description(CLUSTER_ID, SnapshotMetadata(10, 1, ConfState((1,))), 5, 0)
+        CheckpointDescription(CLUSTER_ID, SnapshotMetadata(10, 1, ConfState((1,))), 5, 0)
     )
     digest = hashlib.sha256(TABLES + packed).digest()
     return TABLES + packed + encode_trailer(Trailer(len(packed), len(TABLES), digest)), digest
@@ -42,7 +42,7 @@ def files_on(disk: MemoryFileSystem) -> CheckpointFiles:
 def receive(incoming: IncomingCheckpoint, first: int, last: int) -> None:
     content, digest = whole()
     for offset in range(first, last, 500):
-        incoming.append(Received(digest, offset, content[offset : min(offset + 500, last)]))
+        incoming.append(ReceivedChunk(digest, offset, content[offset : min(offset + 500, last)]))
 
 
 def verified(incoming: IncomingCheckpoint) -> None:
@@ -68,7 +68,7 @@ def test_the_next_process_goes_on_where_it_was_left() -> None:
     disk = MemoryFileSystem()
     receive(IncomingCheckpoint(files_on(disk), NAME), 0, 3000)
     incoming = IncomingCheckpoint(files_on(disk), NAME)
-    assert incoming.held == Held(whole()[1], 3000)
+    assert incoming.held == PartialCheckpoint(whole()[1], 3000)
     receive(incoming, 3000, len(whole()[0]))
     verified(incoming)
     incoming.finish()

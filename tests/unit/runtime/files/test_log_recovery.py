@@ -19,18 +19,18 @@ from zetcd.messages.raft import (
     HardState,
     History,
     HistoryState,
-    Life,
     LogEntry,
+    LogIdentity,
     SnapshotMetadata,
 )
 from zetcd.messages.storage import StorageAppend
-from zetcd.runtime.files.birth import birth_mark
+from zetcd.runtime.files.birth import file_fingerprint
 from zetcd.runtime.files.durable import ReadFailed
 from zetcd.runtime.files.history_file import write_history_state
 from zetcd.runtime.files.log_scan import segment_names
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 
-OPTIONS = LogOptions(1, 2, segment_bytes=2048, place=lambda: 7, skips_damage=True)
+OPTIONS = LogOptions(1, 2, segment_bytes=2048, directory_id=lambda: 7, skips_damage=True)
 COUNTS = HistoryState(History(id=99), counts_since=1)
 
 
@@ -38,7 +38,13 @@ def written(seed: int, options: LogOptions = OPTIONS):
     """Return a disk and a closed log that contains votes, overwritten entries and checkpoint marks."""
     disk, rng, state = MemoryFileSystem(), random.Random(seed), HardState(2)
     with closing(open_log(disk, "/wal", options)) as log:
-        log.append([StorageAppend(hard_state=state, life=Life(log.life.id), history=COUNTS)])
+        log.append(
+            [
+                StorageAppend(
+                    hard_state=state, log_identity=LogIdentity(log.log_identity.id), history=COUNTS
+                )
+            ]
+        )
         for _ in range(12):
             first = log.last_index + 1
             if rng.random() < 0.3:
@@ -78,7 +84,7 @@ def test_no_flipped_bit_changes_the_vote_or_the_end_of_a_log_that_opens(seed):
                 outcomes.add("refused")
                 continue
             outcomes.add("opened")
-            assert (log.hard_state, log.life) == (before.hard_state, before.life)
+            assert (log.hard_state, log.log_identity) == (before.hard_state, before.log_identity)
             assert log.last_index == before.last_index
             assert log.read(log.first_index, 99, 1 << 20) == entries[log.first_index - 1 :]
             assert max(log.snapshot.index, log.recovered.needed_index) >= log.first_index - 1
@@ -94,9 +100,9 @@ def assert_is_repaired(disk, log, mark):
     log.drop_through(log.recovered.damaged_segment)
     left = disk.crash(lambda _path, _page: False)
     after = open_log(left, "/wal", replace(OPTIONS, skips_damage=False))
-    assert (after.hard_state, after.life, after.last_index) == (
+    assert (after.hard_state, after.log_identity, after.last_index) == (
         log.hard_state,
-        log.life,
+        log.log_identity,
         log.last_index,
     )
 
@@ -106,8 +112,8 @@ def test_only_its_own_history_file_proves_that_a_log_with_a_gap_counts():
     (name,) = segment_names(disk, "/wal")
     content = disk.content_of(f"/wal/{name}")
     flip(disk, name, content.index(b"zWB1", 513))
-    assert open_log(disk.process_crash(), "/wal", OPTIONS).life == log.life
-    for log_id, state in ((log.life.id, changed(COUNTS, counts_since=0)), (5, COUNTS)):
+    assert open_log(disk.process_crash(), "/wal", OPTIONS).log_identity == log.log_identity
+    for log_id, state in ((log.log_identity.id, changed(COUNTS, counts_since=0)), (5, COUNTS)):
         write_history_state(disk, "/wal", log_id, state)
         with pytest.raises(WalCorruption):
             open_log(disk, "/wal", OPTIONS)
@@ -126,7 +132,7 @@ def test_a_bad_sector_is_a_gap_but_never_a_torn_end():
 
 def test_a_file_keeps_its_mark_when_its_owner_is_set_and_a_copy_has_another(tmp_path):
     (path := tmp_path / "lock").touch()
-    mark = birth_mark(path)
+    mark = file_fingerprint(path)
     os.chown(path, os.getuid(), os.getgid())
     path.chmod(0o660)
-    assert birth_mark(path) == mark != birth_mark(shutil.copy2(path, tmp_path / "copy"))
+    assert file_fingerprint(path) == mark != file_fingerprint(shutil.copy2(path, tmp_path / "copy"))

@@ -17,8 +17,8 @@ from zetcd.messages.raft import (
     ConfState,
     EntryType,
     HardState,
-    Life,
     LogEntry,
+    LogIdentity,
     SnapshotMetadata,
 )
 from zetcd.messages.storage import StorageAppend, TermRun
@@ -697,14 +697,16 @@ def test_a_new_log_is_recovering_until_told_otherwise_and_says_so_in_every_segme
     disk: MemoryFileSystem,
 ) -> None:
     storage = opened(disk)
-    assert storage.life == storage.state().life == Life(7, is_mute=True)
-    admitted = Life(7, founders=((2, 9),))
-    storage.append([StorageAppend(life=admitted)])
+    assert (
+        storage.log_identity == storage.state().log_identity == LogIdentity(7, is_recovering=True)
+    )
+    admitted = LogIdentity(7, founders=((2, 9),))
+    storage.append([StorageAppend(log_identity=admitted)])
     for index in range(1, 4):
         storage.append([appended(index, index, data=bytes(3000))])
     storage.append([StorageAppend(snapshot=SnapshotMetadata(2, 1, ConfState((1,))))])
     assert storage.release(2)
-    assert reopened(disk, storage).life == admitted
+    assert reopened(disk, storage).log_identity == admitted
 
 
 @pytest.mark.parametrize("keeps_pages", [False, True])

@@ -9,7 +9,7 @@ from zetcd.errors import DataDirMismatch
 from zetcd.messages.raft import ConfState, EntryType, HardState, LogEntry, SnapshotMetadata
 from zetcd.messages.storage import StorageAppend
 from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
-from zetcd.runtime.files.log_tail import LogTail
+from zetcd.runtime.files.log_tail import LogTailer
 
 DIRECTORY = "/wal"
 
@@ -36,7 +36,7 @@ def storage(disk: MemoryFileSystem) -> LogStorage:
 def test_what_is_appended_is_read_across_segments(
     disk: MemoryFileSystem, storage: LogStorage
 ) -> None:
-    tail = LogTail(disk, DIRECTORY, 1)
+    tail = LogTailer(disk, DIRECTORY, 1)
     for last in range(1, 60):
         append(storage, last, last, commit=last - 1)
         tail.advance()
@@ -49,7 +49,7 @@ def test_entries_that_are_replaced_are_replaced(
     disk: MemoryFileSystem, storage: LogStorage
 ) -> None:
     append(storage, 1, 9)
-    tail = LogTail(disk, DIRECTORY, 1)
+    tail = LogTailer(disk, DIRECTORY, 1)
     tail.advance()
     append(storage, 6, 7, term=2)
     tail.advance()
@@ -62,7 +62,7 @@ def test_it_begins_where_it_is_asked_to_and_forgets(
 ) -> None:
     for index in range(1, 60):
         append(storage, index, index)
-    tail = LogTail(disk, DIRECTORY, 40)
+    tail = LogTailer(disk, DIRECTORY, 40)
     tail.advance()
     assert 1 < tail.index.first_index <= 40
     tail.forget(50)
@@ -78,7 +78,7 @@ def test_a_batch_that_is_half_there_is_read_later(
     disk: MemoryFileSystem, storage: LogStorage
 ) -> None:
     append(storage, 1, 1)
-    tail = LogTail(disk, DIRECTORY, 1)
+    tail = LogTailer(disk, DIRECTORY, 1)
     tail.advance()
     (name,) = (each for each in disk.list_names(DIRECTORY) if each.endswith(".wal"))
     file = disk.open(f"{DIRECTORY}/{name}")
@@ -97,7 +97,7 @@ def test_a_batch_that_is_half_there_is_read_later(
 
 def test_a_snapshot_replaces_the_log(disk: MemoryFileSystem, storage: LogStorage) -> None:
     append(storage, 1, 5)
-    tail = LogTail(disk, DIRECTORY, 1)
+    tail = LogTailer(disk, DIRECTORY, 1)
     tail.advance()
     storage.append([StorageAppend(snapshot=SnapshotMetadata(20, 3, ConfState((2,))))])
     tail.advance()
@@ -107,7 +107,7 @@ def test_a_snapshot_replaces_the_log(disk: MemoryFileSystem, storage: LogStorage
 def test_without_a_log_there_is_nothing_to_read(disk: MemoryFileSystem) -> None:
     disk.make_directory("/empty")
     with pytest.raises(DataDirMismatch, match=r"no write-ahead log .*/empty"):
-        LogTail(disk, "/empty", 1)
+        LogTailer(disk, "/empty", 1)
 
 
 def test_pages_after_the_end_of_the_log_are_not_read(disk: MemoryFileSystem) -> None:
@@ -115,6 +115,6 @@ def test_pages_after_the_end_of_the_log_are_not_read(disk: MemoryFileSystem) -> 
     append(storage, 1, 3)
     ((name, end),) = storage.segment_ends()
     disk.spoil(f"{DIRECTORY}/{name}", end + PAGE_BYTES)
-    tail = LogTail(disk, DIRECTORY, 1)
+    tail = LogTailer(disk, DIRECTORY, 1)
     tail.advance()
     assert tail.entries(1, 4, 1 << 20) == tuple(map(entry, range(1, 4)))

@@ -42,7 +42,7 @@ def test_a_file_that_was_moved_away_is_let_go(file: RotatingFile, path: Path) ->
     file.write(b"b\n")
     assert contents(path) == {"moved": "a\n", "log": "b\n"}
     path.unlink()
-    file.follow()
+    file.close_if_rotated()
     assert not [each for each in psutil.Process().open_files() if each.path.startswith(str(path))]
 
 

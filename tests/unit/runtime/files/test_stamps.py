@@ -13,38 +13,43 @@ from pathlib import Path
 import pytest
 
 from zetcd.errors import DataDirMismatch
-from zetcd.runtime.files.stamps import Parts, refuse_mixed_parts, stamp_start, stamp_stop
+from zetcd.runtime.files.stamps import (
+    MemberDirectories,
+    refuse_mixed_directories,
+    stamp_start,
+    stamp_stop,
+)
 
 
-def start(parts: Parts) -> None:
+def start(parts: MemberDirectories) -> None:
     """Simulate the effects of starting a member on its data directory."""
-    refuse_mixed_parts(parts)
+    refuse_mixed_directories(parts)
     parts.wal_dir.mkdir(parents=True, exist_ok=True)
     stamp_start(parts)
     fill(parts)
 
 
-def fill(parts: Parts) -> None:
+def fill(parts: MemberDirectories) -> None:
     for directory in (parts.wal_dir, parts.store_dir, parts.member_dir / "snap"):
         directory.mkdir(parents=True, exist_ok=True)
     (parts.wal_dir / "00000000-0000000000000001.wal").touch()
     (parts.store_dir / "data.mdb").touch()
 
 
-def stopped(directory: Path) -> Parts:
-    parts = Parts(directory, directory / "wal")
+def stopped(directory: Path) -> MemberDirectories:
+    parts = MemberDirectories(directory, directory / "wal")
     start(parts)
     stamp_stop(parts)
     return parts
 
 
-def refusal(parts: Parts) -> str:
+def refusal(parts: MemberDirectories) -> str:
     def files() -> dict[Path, object]:
         return {each: each.is_file() and each.read_bytes() for each in parts.data_dir.rglob("*")}
 
     before = files()
     with pytest.raises(DataDirMismatch) as caught:
-        refuse_mixed_parts(parts)
+        refuse_mixed_directories(parts)
     assert files() == before
     return caught.value.detail
 
@@ -54,7 +59,7 @@ def type_advice(text: str) -> None:
     subprocess.run(["sh", "-c", command], check=True)
 
 
-def exchange(parts: Parts, name: str, source: Path) -> None:
+def exchange(parts: MemberDirectories, name: str, source: Path) -> None:
     shutil.rmtree(parts.data_dir / name)
     shutil.copytree(source / name, parts.data_dir / name)
 
@@ -89,7 +94,7 @@ def test_the_store_may_be_removed_and_everything_may_be_copied(tmp_path: Path) -
 
 @pytest.mark.parametrize("is_stamped", [True, False])
 def test_the_data_can_be_kept_without_member(tmp_path: Path, is_stamped: bool) -> None:
-    parts = Parts(tmp_path / "it's", tmp_path / "log disk")
+    parts = MemberDirectories(tmp_path / "it's", tmp_path / "log disk")
     (start if is_stamped else fill)(parts)
     shutil.rmtree(parts.member_dir)
     stamp_stop(parts)
@@ -127,7 +132,7 @@ def test_what_etcdutl_restored_is_to_be_imported(tmp_path: Path) -> None:
 
 
 def test_a_crash_between_two_stamps_keeps_no_member_from_starting(tmp_path: Path) -> None:
-    parts = Parts(tmp_path, tmp_path / "wal")
+    parts = MemberDirectories(tmp_path, tmp_path / "wal")
     fill(parts)
     # A stamp without padding is replaced, and a directory at the temporary file's path makes that fail.
     for stamp in (parts.log_stamp, parts.member_stamp) * 2 + (parts.log_stamp,):
@@ -165,7 +170,7 @@ def test_a_damaged_stamp_is_written_again(tmp_path: Path) -> None:
     parts = stopped(tmp_path)
     parts.member_stamp.write_bytes(b"\xff" * 5_000)
     start(parts)
-    refuse_mixed_parts(parts)
+    refuse_mixed_directories(parts)
     assert parts.member_stamp.read_bytes() == parts.log_stamp.read_bytes()
 
 

@@ -30,7 +30,7 @@ def handed_at(times: list[float], file_bytes: int) -> tuple[list[int], int]:
     behind, handed = WriteBehind(file, STEP_BYTES_MIN, 0.0), []
     for now in times:
         behind.advance(now)
-        handed.append(behind.handed_bytes)
+        handed.append(behind.submitted_bytes)
     return handed, system.calls.get("drop_cache", 0)
 
 

@@ -28,7 +28,7 @@ MAP_BYTES = 1 << 26
 
 def opened(directory: Path, *, slice_pairs_max: int = 3) -> DefragmentableStore:
     directory.mkdir(exist_ok=True)
-    lmdb_trust.open_directory(directory, lmdb_trust.witness(directory))
+    lmdb_trust.open_directory(directory, lmdb_trust.trust_token(directory))
     backend = LmdbBackend(directory, map_bytes=MAP_BYTES)
     return DefragmentableStore(backend, directory, MAP_BYTES, slice_pairs_max=slice_pairs_max)
 
@@ -170,7 +170,7 @@ def test_free_pages_go_back_to_the_file_system_and_a_restart_believes_the_new_fi
     assert contents(store) == held
     assert [each.name for each in tmp_path.iterdir()] == ["db"]
     store.close()
-    assert lmdb_trust.is_trusted(tmp_path / "db", lmdb_trust.witness(tmp_path / "db"))
+    assert lmdb_trust.is_trusted(tmp_path / "db", lmdb_trust.trust_token(tmp_path / "db"))
     again = opened(tmp_path / "db")
     assert contents(again) == held
     # Defragmentation can be repeated any number of times.

@@ -15,10 +15,10 @@ import pytest
 
 from tests.unit.core.repair.scrub.stores import filled
 from zetcd.core.mvcc.backend import Table
-from zetcd.core.repair.scrub import scrub_whole
+from zetcd.core.repair.scrub import scrub_all
 from zetcd.errors import DiskFailed
 from zetcd.messages.kv import PutRequest
-from zetcd.runtime.files.disk_errors import described
+from zetcd.runtime.files.disk_errors import describe_error
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.failures import disk_failure, is_damage
 from zetcd.runtime.lmdb.saved_file import load_file
@@ -73,7 +73,9 @@ def test_the_file_and_the_mend_are_named(tmp_path: Path, number: int) -> None:
 
 
 def test_an_error_without_advice_is_shown_as_it_is() -> None:
-    assert described(OSError(errno.EIO, "Input/output error")) == "[Errno 5] Input/output error"
+    assert (
+        describe_error(OSError(errno.EIO, "Input/output error")) == "[Errno 5] Input/output error"
+    )
 
 
 def test_too_many_open_files_are_no_matter_of_the_disk(tmp_path: Path) -> None:
@@ -120,5 +122,5 @@ def test_a_page_that_fails_while_a_cursor_is_opened_is_damage(tmp_path: Path) ->
                     # Corrupt the header field that marks the start of free space in the index's only page.
                     os.pwrite(stored.fileno(), b"\xff\xff", start + 12)
         with pytest.raises(lmdb.Error) as raised, backend.read() as transaction:
-            scrub_whole(transaction)
+            scrub_all(transaction)
     assert is_damage(raised.value)

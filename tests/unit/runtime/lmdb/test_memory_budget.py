@@ -3,7 +3,7 @@
 import pytest
 
 from zetcd.config.sections import MIB
-from zetcd.runtime.lmdb.memory_budget import budget_of, usable_room
+from zetcd.runtime.lmdb.memory_budget import budget_of, usable_space
 
 
 def budget(free, tmpfs=1 << 20):
@@ -32,12 +32,12 @@ def test_members_that_share_a_limit_take_at_most_a_quarter_of_the_remaining_rese
 
 @pytest.mark.parametrize(("tmpfs", "index", "usable"), [(64, 5, 64), (64, 12, 32), (128, 30, 128)])
 def test_only_a_small_tmpfs_keeps_extra_room_for_a_large_index(tmpfs, index, usable):
-    assert usable_room(tmpfs * MIB, index * MIB) == usable * MIB
+    assert usable_space(tmpfs * MIB, index * MIB) == usable * MIB
 
 
 def test_a_copy_that_is_alone_has_the_whole_budget_and_a_second_one_needs_room_to_grow():
     found = budget(2012)
-    assert found.admits_copy(500 * MIB, 0)
-    assert not found.admits_copy(501 * MIB, 0)
-    assert found.admits_copy(300 * MIB, 300 * MIB)
-    assert not found.admits_copy(350 * MIB, 350 * MIB)
+    assert found.fits_copy(500 * MIB, 0)
+    assert not found.fits_copy(501 * MIB, 0)
+    assert found.fits_copy(300 * MIB, 300 * MIB)
+    assert not found.fits_copy(350 * MIB, 350 * MIB)

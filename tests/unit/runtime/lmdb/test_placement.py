@@ -34,7 +34,7 @@ from zetcd.runtime.lmdb.memory_directory import (
     with_memory_directory,
 )
 from zetcd.runtime.lmdb.placement import placement_of
-from zetcd.runtime.lmdb.places import home_of
+from zetcd.runtime.lmdb.places import active_dir_of
 
 
 @pytest.fixture
@@ -86,8 +86,8 @@ def has_row(config: Config) -> bool:
 
 def is_on_disk(running: Config) -> bool:
     disk = Path(running.disk_store_dir())
-    assert (home_of(running) == disk) is (disk / "data.mdb").exists()
-    return home_of(running) == disk
+    assert (active_dir_of(running) == disk) is (disk / "data.mdb").exists()
+    return active_dir_of(running) == disk
 
 
 def test_a_store_outlives_a_kill_a_stop_and_a_change_of_the_setting(
@@ -128,7 +128,7 @@ def restore_changed_files(disk: Path) -> None:
 
 
 def open_on_disk(disk: Path) -> None:
-    assert not lmdb_trust.open_directory(disk, lmdb_trust.witness(disk))
+    assert not lmdb_trust.open_directory(disk, lmdb_trust.trust_token(disk))
 
 
 def force_new_cluster(disk: Path) -> None:
@@ -166,7 +166,7 @@ def test_a_stop_saves_nothing_into_a_directory_that_was_replaced(killed: Config)
 
 def test_a_damaged_store_is_saved_and_stays_distrusted(killed: Config) -> None:
     with with_memory_directory(killed) as running:
-        lmdb_trust.demand_checkpoint(home_of(running), 9)
+        lmdb_trust.require_checkpoint(active_dir_of(running), 9)
         distrust_store(running)
         save_store(running)
         assert is_on_disk(running)

@@ -98,7 +98,7 @@ def test_who_is_distrusted_does_not_become_clean(tmp_path: Path) -> None:
 def test_a_demanded_checkpoint_is_still_demanded_of_a_damaged_file(tmp_path: Path) -> None:
     """An older checkpoint would be missing entries that are no longer in the log."""
     lmdb_trust.open_directory(tmp_path / "db", "here")
-    lmdb_trust.demand_checkpoint(tmp_path / "db", 7)
+    lmdb_trust.require_checkpoint(tmp_path / "db", 7)
     lmdb_trust.distrust(tmp_path / "db")
     assert lmdb_trust.required_index(tmp_path / "db") == 7
 
@@ -113,19 +113,19 @@ def test_a_removed_directory_is_distrusted_and_does_not_disturb_the_stop(tmp_pat
 def test_another_directory_has_another_witness(tmp_path: Path) -> None:
     """A copy of the directory must not be mistaken for the original that the dead process wrote to."""
     (tmp_path / "copy").mkdir()
-    assert lmdb_trust.witness(tmp_path) == lmdb_trust.witness(tmp_path)
-    assert lmdb_trust.witness(tmp_path) != lmdb_trust.witness(tmp_path / "copy")
+    assert lmdb_trust.trust_token(tmp_path) == lmdb_trust.trust_token(tmp_path)
+    assert lmdb_trust.trust_token(tmp_path) != lmdb_trust.trust_token(tmp_path / "copy")
 
 
 def test_a_copy_of_an_open_store_that_is_copied_back_is_not_believed(tmp_path: Path) -> None:
     directory = tmp_path / "db"
     directory.mkdir()
-    lmdb_trust.open_directory(directory, lmdb_trust.witness(directory))
+    lmdb_trust.open_directory(directory, lmdb_trust.trust_token(directory))
     lmdb_trust.add_sentinel(directory)
     shutil.copytree(directory, tmp_path / "copy")
-    assert lmdb_trust.is_trusted(directory, lmdb_trust.witness(directory))
+    assert lmdb_trust.is_trusted(directory, lmdb_trust.trust_token(directory))
     shutil.copytree(tmp_path / "copy", directory, dirs_exist_ok=True)
-    assert not lmdb_trust.is_trusted(directory, lmdb_trust.witness(directory))
+    assert not lmdb_trust.is_trusted(directory, lmdb_trust.trust_token(directory))
 
 
 # --- mounts ---------------------------------------------------------------------------------------

@@ -12,15 +12,15 @@ import zmq
 
 from tests.ports import free_port
 from tests.wording import mentions
-from zetcd.core.membership import Joining
+from zetcd.core.membership import JoinConfig
 from zetcd.errors import CannotJoin, PortInUse
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import UnionDecoder, encode
-from zetcd.messages.node import MembersAnswer, MembersQuery, PeerJoin
+from zetcd.messages.node import MembersQuery, MembersResponse, PeerJoin
 from zetcd.runtime.peers.links import KIND_JOIN, ZmqPeerLinks
-from zetcd.runtime.peers.member_query import ask_who_i_am
+from zetcd.runtime.peers.member_query import query_identity
 
-Respond = Callable[[MembersQuery], MembersAnswer | bytes | None]
+Respond = Callable[[MembersQuery], MembersResponse | bytes | None]
 
 
 def free_url() -> str:
@@ -66,12 +66,12 @@ class PlayedMember:
 def test_the_members_say_who_a_node_is() -> None:
     own = free_url()
 
-    def respond(query: MembersQuery) -> MembersAnswer:
+    def respond(query: MembersQuery) -> MembersResponse:
         assert query.peer_urls == (own,)
-        return MembersAnswer(0xC, 1, 9, (Member(1, "a", (member.url,)), Member(7, "", (own,))))
+        return MembersResponse(0xC, 1, 9, (Member(1, "a", (member.url,)), Member(7, "", (own,))))
 
     with PlayedMember(1, respond) as member:
-        found = ask_who_i_am(Joining.of("b", {"a": (member.url,), "b": (own,)}), (own,))
+        found = query_identity(JoinConfig.of("b", {"a": (member.url,), "b": (own,)}), (own,))
     assert found[:2] == (0xC, 7)
     with socket.socket() as probe:
         # The port must have been released, because the node is about to bind it.
@@ -83,38 +83,40 @@ def test_the_members_say_who_a_node_is() -> None:
 def test_one_that_is_down_and_one_that_talks_nonsense_do_not_matter() -> None:
     own, down = free_url(), free_url()
 
-    def respond(_query: MembersQuery) -> MembersAnswer:
+    def respond(_query: MembersQuery) -> MembersResponse:
         members = (
             Member(1, "a", (member.url,)),
             Member(2, "c", (down,)),
             Member(3, "d", (odd.url,)),
             Member(7, "", (own,)),
         )
-        return MembersAnswer(0xC, 1, 9, members)
+        return MembersResponse(0xC, 1, 9, members)
 
     cluster = {"b": (own,), "c": (down,)}
     with PlayedMember(1, respond) as member, PlayedMember(3, lambda _: b"\xc1") as odd:
         cluster |= {"a": (member.url,), "d": (odd.url,)}
-        assert ask_who_i_am(Joining.of("b", cluster), (own,))[:2] == (0xC, 7)
+        assert query_identity(JoinConfig.of("b", cluster), (own,))[:2] == (0xC, 7)
 
 
 def test_members_that_do_not_know_the_node_are_believed_after_a_while() -> None:
     own = free_url()
 
-    def respond(_query: MembersQuery) -> MembersAnswer:
-        return MembersAnswer(0xC, 1, 9, (Member(1, "a", (member.url,)),))
+    def respond(_query: MembersQuery) -> MembersResponse:
+        return MembersResponse(0xC, 1, 9, (Member(1, "a", (member.url,)),))
 
     with (
         PlayedMember(1, respond) as member,
         pytest.raises(CannotJoin, match="member count is unequal"),
     ):
-        ask_who_i_am(Joining.of("b", {"a": (member.url,), "b": (own,)}), (own,))
+        query_identity(JoinConfig.of("b", {"a": (member.url,), "b": (own,)}), (own,))
 
 
 def test_nobody_answers() -> None:
     own, down = free_url(), free_url()
     with pytest.raises(CannotJoin, match=f"the given URLs: no response from {down} within"):
-        ask_who_i_am(Joining.of("b", {"a": (down,), "b": (own,)}), (own,), patience_seconds=0.5)
+        query_identity(
+            JoinConfig.of("b", {"a": (down,), "b": (own,)}), (own,), patience_seconds=0.5
+        )
 
 
 @pytest.mark.slow
@@ -122,21 +124,21 @@ def test_a_node_waits_longer_for_a_member_that_hears_it_but_cannot_resolve_its_n
     own = free_url()
     named = own.replace("127.0.0.1", "localhost")
     with PlayedMember(1, lambda _query: None) as member, pytest.raises(CannotJoin) as raised:
-        ask_who_i_am(Joining("b", (named,), (member.url,)), (own,), patience_seconds=1)
+        query_identity(JoinConfig("b", (named,), (member.url,)), (own,), patience_seconds=1)
     assert mentions(str(raised.value), "9 s", f"connected to {member.url}", named)
 
 
 def test_a_name_that_does_not_exist_is_named() -> None:
-    joining = Joining.of("b", {"a": ("tcp://a..b:2380",), "b": (free_url(),)})
+    joining = JoinConfig.of("b", {"a": ("tcp://a..b:2380",), "b": (free_url(),)})
     with pytest.raises(
         CannotJoin, match=r"no response from .* within 0\.5 s; a\.\.b: invalid host name"
     ):
-        ask_who_i_am(joining, joining.peer_urls, patience_seconds=0.5)
+        query_identity(joining, joining.peer_urls, patience_seconds=0.5)
 
 
 def test_nobody_to_ask() -> None:
     with pytest.raises(CannotJoin, match="does not list any other members"):
-        ask_who_i_am(Joining.of("b", {"b": ("tcp://127.0.0.1:1",)}), (), patience_seconds=0.1)
+        query_identity(JoinConfig.of("b", {"b": ("tcp://127.0.0.1:1",)}), (), patience_seconds=0.1)
 
 
 def test_a_port_in_use() -> None:
@@ -145,29 +147,29 @@ def test_a_port_in_use() -> None:
         other.listen()
         own = f"tcp://127.0.0.1:{other.getsockname()[1]}"
         with pytest.raises(PortInUse, match="listen-peer-urls"):
-            ask_who_i_am(Joining.of("b", {"a": ("tcp://127.0.0.1:1",), "b": (own,)}), (own,))
+            query_identity(JoinConfig.of("b", {"a": ("tcp://127.0.0.1:1",), "b": (own,)}), (own,))
 
 
 def test_a_node_that_knows_only_whom_to_ask_finds_itself_by_its_urls() -> None:
     own = free_url()
     other = Member(2, "c", (free_url(),))
 
-    def respond(_query: MembersQuery) -> MembersAnswer:
-        return MembersAnswer(
+    def respond(_query: MembersQuery) -> MembersResponse:
+        return MembersResponse(
             0xC, 1, 9, (Member(1, "a", (member.url,)), other, Member(7, "", (own,)))
         )
 
     with PlayedMember(1, respond) as member:
-        assert ask_who_i_am(Joining("b", (own,), (member.url,)), (own,))[:2] == (0xC, 7)
+        assert query_identity(JoinConfig("b", (own,), (member.url,)), (own,))[:2] == (0xC, 7)
 
 
 def test_names_and_addresses_are_the_same_when_they_lead_to_the_same() -> None:
     own = free_url()
     named = own.replace("127.0.0.1", "localhost")
 
-    def respond(_query: MembersQuery) -> MembersAnswer:
-        return MembersAnswer(0xC, 1, 9, (Member(1, "a", (member.url,)), Member(7, "", (own,))))
+    def respond(_query: MembersQuery) -> MembersResponse:
+        return MembersResponse(0xC, 1, 9, (Member(1, "a", (member.url,)), Member(7, "", (own,))))
 
     with PlayedMember(1, respond) as member:
         cluster = {"a": (member.url.replace("127.0.0.1", "localhost"),), "b": (named,)}
-        assert ask_who_i_am(Joining.of("b", cluster), (own,))[:2] == (0xC, 7)
+        assert query_identity(JoinConfig.of("b", cluster), (own,))[:2] == (0xC, 7)

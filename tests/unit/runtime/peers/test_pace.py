@@ -6,7 +6,7 @@ import asyncio
 
 import uvloop
 
-from zetcd.runtime.peers.pace import PeerPace
+from zetcd.runtime.peers.pace import ReconnectBackoff
 from zetcd.runtime.peers.routes import Channel, Destination
 
 HERE = Destination(Channel.RAFT, "127.0.0.1", 1)
@@ -15,16 +15,16 @@ OTHER = Destination(Channel.RAFT, "127.0.0.1", 2)
 
 def test_refusals_make_pauses_and_a_good_connection_ends_them() -> None:
     async def play() -> None:
-        pace, loop = PeerPace(), asyncio.get_running_loop()
+        pace, loop = ReconnectBackoff(), asyncio.get_running_loop()
         began = loop.time()
         for _ in range(3):
             # Three simultaneous refusals count as one.
             for _ in range(3):
-                pace.lost(HERE, is_refusal=True)
+                pace.record_disconnect(HERE, is_refusal=True)
             await pace.wait(HERE)
         assert loop.time() - began >= 0.65
-        pace.lost(HERE, is_refusal=True)
-        pace.lost(HERE, is_refusal=False)
+        pace.record_disconnect(HERE, is_refusal=True)
+        pace.record_disconnect(HERE, is_refusal=False)
         # There is no delay after the backoff is reset, or for a peer that never refused. The coroutine does not even
         # yield.
         for each in (HERE, OTHER):
@@ -41,9 +41,9 @@ def test_refusals_make_pauses_and_a_good_connection_ends_them() -> None:
 
 def test_only_so_many_are_remembered() -> None:
     async def play() -> None:
-        pace = PeerPace()
+        pace = ReconnectBackoff()
         for port in range(10_000):
-            pace.lost(Destination(Channel.RAFT, "h", port), is_refusal=True)
+            pace.record_disconnect(Destination(Channel.RAFT, "h", port), is_refusal=True)
         assert len(pace._pauses) <= 256
 
     asyncio.run(play())

@@ -22,7 +22,7 @@ from zetcd.runtime.peers.snapshot_lanes import (
     LaneFetcher,
     LaneListener,
     SnapshotLanes,
-    names_member,
+    is_member_url,
 )
 from zetcd.runtime.peers.snapshot_socket import ZmqSnapshotFetcher, ZmqSnapshotListener
 
@@ -51,7 +51,7 @@ class End:
             assert time.monotonic() < deadline, "waited too long"
             self.links.inbox.poll(10)
         assert frames[0].kind == KIND_SNAPSHOT
-        self.lanes.arrived(SnapshotFrame(frames[0].sender, bytes(frames[0].body)))
+        self.lanes.enqueue(SnapshotFrame(frames[0].sender, bytes(frames[0].body)))
 
     def close(self) -> None:
         self.links.close()
@@ -75,7 +75,7 @@ def ends() -> Iterator[tuple[End, End]]:
 
 def test_a_snapshot_is_fetched_at_the_peer_port(ends: tuple[End, End]) -> None:
     receiver, sender = ends
-    receiver.fetcher.connect(next(filter(names_member, sender.listener.urls)))
+    receiver.fetcher.connect(next(filter(is_member_url, sender.listener.urls)))
     assert receiver.fetcher.send(REQUEST)
     sender.carry()
     ((who, request),) = sender.listener.receive(10)
@@ -87,7 +87,7 @@ def test_a_snapshot_is_fetched_at_the_peer_port(ends: tuple[End, End]) -> None:
 
 def test_what_an_earlier_try_had_asked_for_is_dropped(ends: tuple[End, End]) -> None:
     receiver, sender = ends
-    url = next(filter(names_member, sender.listener.urls))
+    url = next(filter(is_member_url, sender.listener.urls))
     for _ in range(2):
         receiver.fetcher.connect(url)
         assert receiver.fetcher.send(REQUEST)
@@ -103,12 +103,12 @@ def test_a_new_try_is_not_answered_on_a_blocked_connection(ends: tuple[End, End]
     _, sender = ends
     sender.lanes.set_members(MemberTable((Member(1, "", (free_url(),)),)))
     first, second = (SnapshotFrame(1, each.to_bytes(4, "big") + encode(REQUEST)) for each in (1, 2))
-    sender.lanes.arrived(first)
+    sender.lanes.enqueue(first)
     while sender.lanes.send(1, 1, CHUNK):
         pass
-    sender.lanes.arrived(first)
+    sender.lanes.enqueue(first)
     assert not sender.lanes.send(1, 1, CHUNK)
-    sender.lanes.arrived(second)
+    sender.lanes.enqueue(second)
     assert sender.lanes.send(1, 2, CHUNK)
 
 
@@ -135,6 +135,6 @@ def test_who_is_not_known_is_not_sent_to_and_nonsense_is_ignored(ends: tuple[End
     receiver.fetcher.connect("member://7")
     assert not receiver.fetcher.send(REQUEST)
     for body in (b"", b"\0\0\0\1", b"\0\0\0\1\xc1", b"\0\0\0\1" + encode(MemberTable(()))):
-        receiver.lanes.arrived(SnapshotFrame(2, body))
+        receiver.lanes.enqueue(SnapshotFrame(2, body))
     assert receiver.fetcher.receive(10) == []
     assert receiver.listener.receive(10) == []

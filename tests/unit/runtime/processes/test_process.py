@@ -86,8 +86,8 @@ def test_only_a_stopped_or_ended_process_is_stopped() -> None:
 def test_a_policy_that_somebody_has_chosen_is_left_alone() -> None:
     program = "import os; from zetcd.runtime.processes.process import *; {}; print(os.sched_getscheduler(0))"
     reset = "os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))"
-    usual = program.format(f"{reset}; let_others_go_first()")
+    usual = program.format(f"{reset}; use_batch_scheduling()")
     assert int(run(usual).stdout) == os.SCHED_BATCH
     choose = "os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))"
-    chosen = program.format(f"{choose}; let_others_go_first()")
+    chosen = program.format(f"{choose}; use_batch_scheduling()")
     assert int(run(chosen).stdout) == os.SCHED_IDLE

@@ -43,7 +43,9 @@ def test_only_unexplained_crashes_cast_suspicion_on_the_store(tmp_path, error, i
     code = exit_code_after(error, Config(data_dir=str(tmp_path)), ActorRole.SNAPSHOT)
     assert code not in FATAL_EXIT_CODES
     policy = RepairPolicy(Ledger(), 0)
-    found = [policy.suspicion(ActorRole.SNAPSHOT, code, now, hung=False) for now in (1, 2, 3)]
+    found = [
+        policy.suspected_damage(ActorRole.SNAPSHOT, code, now, hung=False) for now in (1, 2, 3)
+    ]
     assert any(found) is is_suspected
 
 

@@ -7,7 +7,7 @@ import select
 import signal
 from collections.abc import Callable
 
-from zetcd.runtime.processes.stop_signals import arrived, stop_signals
+from zetcd.runtime.processes.stop_signals import received_signals, stop_signals
 
 
 def exit_code_of(function: Callable[[], bool]) -> int:
@@ -26,10 +26,10 @@ def exit_code_of(function: Callable[[], bool]) -> int:
 def test_signals_are_read_in_order() -> None:
     def function() -> bool:
         with stop_signals() as descriptor:
-            before = arrived(descriptor)
+            before = received_signals(descriptor)
             for number in (signal.SIGTERM, signal.SIGINT):
                 os.kill(os.getpid(), number)
-            found = arrived(descriptor)
+            found = received_signals(descriptor)
             return before == () and found == (signal.SIGTERM, signal.SIGINT)
 
     assert exit_code_of(function) == 0
@@ -39,7 +39,7 @@ def test_an_interrupt_may_be_left_to_the_parent() -> None:
     def function() -> bool:
         with stop_signals(ignores_interrupt=True) as descriptor:
             os.kill(os.getpid(), signal.SIGINT)
-            return arrived(descriptor) == ()
+            return received_signals(descriptor) == ()
 
     assert exit_code_of(function) == 0
 
@@ -51,7 +51,7 @@ def test_a_hang_up_stops_nothing_without_a_terminal() -> None:
         os.setsid()
         with stop_signals() as descriptor:
             os.kill(os.getpid(), signal.SIGHUP)
-            return arrived(descriptor) == ()
+            return received_signals(descriptor) == ()
 
     assert exit_code_of(function) == 0
 
@@ -66,10 +66,10 @@ def test_only_the_end_of_the_terminal_stops() -> None:
             signal.signal(signal.SIGHUP, signal.SIG_DFL)
             with stop_signals() as descriptor:
                 os.kill(os.getpid(), signal.SIGHUP)
-                is_ignored = arrived(descriptor) == ()
+                is_ignored = received_signals(descriptor) == ()
                 os.write(to_parent, b"now")
                 select.select([descriptor], [], [])
-                code = 0 if is_ignored and arrived(descriptor) == (signal.SIGHUP,) else 1
+                code = 0 if is_ignored and received_signals(descriptor) == (signal.SIGHUP,) else 1
         finally:
             os._exit(code)
     assert os.read(from_child, 3) == b"now"
@@ -84,7 +84,7 @@ def test_a_hang_up_that_was_ignored_stays_ignored() -> None:
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
         with stop_signals() as descriptor:
             os.kill(os.getpid(), signal.SIGHUP)
-            return arrived(descriptor) == ()
+            return received_signals(descriptor) == ()
 
     assert exit_code_of(function) == 0
 

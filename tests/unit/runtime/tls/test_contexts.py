@@ -16,7 +16,7 @@ from tests.certificates import Authority, Issued, client_context, shake_hands
 from zetcd.config import Config, ConfigError, TransportSecurity
 from zetcd.runtime.tls.contexts import (
     HTTP_PROTOCOLS,
-    Admission,
+    CertificatePolicy,
     PeerCertificate,
     WatchedFiles,
     check_files,
@@ -55,7 +55,7 @@ def test_http2_is_agreed_upon(authority: Authority, server: Issued) -> None:
     side = server_side(Config(), security_of(server))
     ours, _ = shake_hands(side.context, context_of(authority))
     assert ours.selected_alpn_protocol() == "h2"
-    assert not side.admission.is_certificate_needed
+    assert not side.policy.is_certificate_needed
 
 
 def test_who_can_speak_both_is_answered_in_http_2(authority: Authority, server: Issued) -> None:
@@ -73,19 +73,19 @@ def test_authorities_demand_certificates(
 ) -> None:
     side = server_side(Config(), security_of(server, trusted_ca_file=str(authority.file)))
     ours, theirs = shake_hands(side.context, context_of(authority))
-    assert side.admission.refusal_of(ours) == "tls: client didn't provide a certificate"
+    assert side.policy.refusal_of(ours) == "tls: client didn't provide a certificate"
     with pytest.raises(ssl.SSLError, match="alert certificate required"):
         theirs.read()
     stranger = Authority(tmp_path, "stranger").issue("client")
     ours, theirs = shake_hands(side.context, context_of(authority, stranger))
-    assert side.admission.refusal_of(ours).startswith("tls: failed to verify certificate")
+    assert side.policy.refusal_of(ours).startswith("tls: failed to verify certificate")
     with pytest.raises(ssl.SSLError, match="alert unknown ca"):
         theirs.read()
     ours, _ = shake_hands(side.context, context_of(authority, authority.issue("client")))
     certificate = ours.getpeercert()
     assert certificate is not None
     assert common_name(dict(certificate)) == "client"
-    assert not side.admission.refusal_of(ours)
+    assert not side.policy.refusal_of(ours)
 
 
 def chained(issued: Issued, *above: Authority) -> Issued:
@@ -102,7 +102,7 @@ def test_an_intermediate_authority_may_be_the_only_one_that_is_known(
     between = Authority(tmp_path, "between", authority)
     side = server_side(Config(), security_of(server, trusted_ca_file=str(between.file)))
     ours, _ = shake_hands(side.context, context_of(authority, between.issue("client")))
-    assert not side.admission.refusal_of(ours)
+    assert not side.policy.refusal_of(ours)
     # Outgoing connections follow the same trust rules.
     security = security_of(server, trusted_ca_file=str(between.file))
     theirs = security_of(between.issue("member", hosts=("localhost",)))
@@ -118,9 +118,9 @@ def test_what_a_revoked_authority_has_signed_is_refused(
     side = server_side(Config(), security_of(server, **trusts))
     client = chained(between.issue("client"), between)
     ours, _ = shake_hands(side.context, context_of(authority, client))
-    assert "revoked" in side.admission.refusal_of(ours)
+    assert "revoked" in side.policy.refusal_of(ours)
     ours, _ = shake_hands(side.context, context_of(authority, authority.issue("other")))
-    assert not side.admission.refusal_of(ours)
+    assert not side.policy.refusal_of(ours)
 
 
 @pytest.mark.parametrize(
@@ -138,7 +138,7 @@ def test_certificates_are_for_what_they_say(
     ours, _ = shake_hands(
         side.context, context_of(authority, authority.issue("client", uses=(use,)))
     )
-    assert bool(side.admission.refusal_of(ours)) == is_refused
+    assert bool(side.policy.refusal_of(ours)) == is_refused
 
 
 @pytest.mark.parametrize(
@@ -190,7 +190,7 @@ CERTIFICATE: PeerCertificate = {
     "subjectAltName": (("DNS", "*.example.com"), ("DNS", "host"), ("IP Address", "10.0.0.1")),
     "serialNumber": "11",
 }
-EVERYBODY = Admission(True, (), (), frozenset())
+EVERYBODY = CertificatePolicy(True, (), (), frozenset())
 
 
 @pytest.mark.parametrize(
@@ -211,7 +211,9 @@ EVERYBODY = Admission(True, (), (), frozenset())
         (dataclasses.replace(EVERYBODY, allowed_hostname=("x",)), CERTIFICATE, "allowed host"),
     ],
 )
-def test_admission(admission: Admission, certificate: PeerCertificate | None, part: str) -> None:
+def test_admission(
+    admission: CertificatePolicy, certificate: PeerCertificate | None, part: str
+) -> None:
     refusal = admission.refusal(certificate)
     assert part in refusal
     assert bool(refusal) == bool(part)

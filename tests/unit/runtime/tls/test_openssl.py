@@ -39,7 +39,7 @@ def refusal(authority, client, trusted=None, **more):
     server = authority.issue("server", hosts=("localhost",))
     side = server_side(Config(), security_of(server, trusted, **more))
     ours, _ = shake_hands(side.context, client_side(Config(), security_of(client, trusted)))
-    return side.admission.refusal_of(ours)
+    return side.policy.refusal_of(ours)
 
 
 def self_signed(directory, *options):

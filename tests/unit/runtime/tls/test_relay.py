@@ -26,9 +26,9 @@ from zetcd.errors import PortInUse
 from zetcd.runtime.peers.names import NameCache
 from zetcd.runtime.peers.routes import Channel, Destination, PeerRoutes
 from zetcd.runtime.peers.snapshot_socket import ZmqSnapshotFetcher
-from zetcd.runtime.peers.times import PeerTimes
+from zetcd.runtime.peers.times import PeerTimeouts
 from zetcd.runtime.peers.tunnel import with_tunnel
-from zetcd.runtime.tls.contexts import admission_of, client_side
+from zetcd.runtime.tls.contexts import certificate_policy, client_side
 from zetcd.runtime.tls.peer_connector import PeerConnector
 from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts
 from zetcd.runtime.tls.relay import PeerRelay
@@ -339,8 +339,8 @@ def test_an_address_is_used_only_if_the_member_there_names_the_host(named, host,
         names = NameCache(lambda _name: ("127.0.0.9",))
         destination = Destination(Channel.RAFT, host, port_of(there))
         try:
-            far = await PeerConnector(names, hosts, PeerTimes()).connect(
-                destination, context, admission_of(security)
+            far = await PeerConnector(names, hosts, PeerTimeouts()).connect(
+                destination, context, certificate_policy(security)
             )
         except ConnectionRefusedError:
             return False

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from zetcd.telemetry.metrics import DEFINITIONS
-from zetcd.telemetry.metrics.definitions import Kind, exponential
+from zetcd.telemetry.metrics.definitions import MetricType, exponential
 
 ROOT = Path(__file__).parents[4]
 GOLDEN = ROOT / "tests" / "testdata" / "metrics" / "names.txt"
@@ -22,7 +22,7 @@ def test_names_are_prometheus_names() -> None:
         assert re.fullmatch(r"[a-z_][a-z0-9_]*", each.name)
         assert all(re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", label) for label in each.labels)
         assert each.help.endswith(".")
-        assert bool(each.buckets) == (each.kind is Kind.HISTOGRAM)
+        assert bool(each.buckets) == (each.kind is MetricType.HISTOGRAM)
         assert list(each.buckets) == sorted(set(each.buckets))
 
 

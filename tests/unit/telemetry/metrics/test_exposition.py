@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 
-from zetcd.messages.node import Figure
+from zetcd.messages.node import MetricSample
 from zetcd.telemetry.metrics import Histogram, exposition, histogram_sample, sample
 from zetcd.telemetry.metrics.exposition import number
 
 FSYNC = "etcd_disk_wal_fsync_duration_seconds"
 
 
-def lines_of(*samples: Figure) -> list[str]:
+def lines_of(*samples: MetricSample) -> list[str]:
     return exposition(samples).decode().splitlines()
 
 
@@ -75,7 +75,7 @@ def test_labels_are_escaped() -> None:
 
 
 def test_what_another_version_reports_is_left_out() -> None:
-    assert exposition([Figure("etcd_no_such_thing", 1.0)]) == b"\n"
+    assert exposition([MetricSample("etcd_no_such_thing", 1.0)]) == b"\n"
 
 
 def test_numbers_can_be_read_back() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from zetcd.messages.codec import decoder_of, encode
-from zetcd.messages.node import NodeFigures
+from zetcd.messages.node import MetricsResponse
 from zetcd.telemetry.metrics import Histogram, histogram_sample, sample
 
 
@@ -31,5 +31,5 @@ def test_samples_can_be_sent_whatever_was_counted() -> None:
         sample("etcd_mvcc_put_total", 2**53),
         histogram_sample("zetcd_wal_batch_entries", histogram),
     ):
-        message = NodeFigures(1, (each,))
-        assert decoder_of(NodeFigures).decode(encode(message)) == message
+        message = MetricsResponse(1, (each,))
+        assert decoder_of(MetricsResponse).decode(encode(message)) == message

@@ -76,17 +76,17 @@ def encode_meta(page_id: int, meta: Meta) -> bytes:
 
 def decode_meta(page: bytes) -> Meta | None:
     """Decode a meta page, or return None if it is invalid or its version is not `VERSION`."""
-    meta = _whole_meta(page)
+    meta = _decode_any_meta(page)
     return meta if meta is not None and meta.version == VERSION else None
 
 
 def other_version(page: bytes) -> int | None:
     """Return the version of a valid meta page if it differs from `VERSION`, or None otherwise."""
-    meta = _whole_meta(page)
+    meta = _decode_any_meta(page)
     return meta.version if meta is not None and meta.version != VERSION else None
 
 
-def _whole_meta(page: bytes) -> Meta | None:
+def _decode_any_meta(page: bytes) -> Meta | None:
     """Decode a meta page of any version, or return None if it is invalid or has a bad checksum."""
     if len(page) < PAGE.size + META.size + CHECKSUM.size:
         return None

@@ -121,8 +121,8 @@ class BoltWriter:
         self._last_key = key
         size = LEAF_ELEMENT.size + len(key) + len(value)
         leaf = self._leaf
-        room = PAGE_BYTES if len(leaf.pairs) >= _PAIRS_MIN else BUFFER_BYTES
-        if leaf.pairs and leaf.size + size > room:
+        capacity = PAGE_BYTES if len(leaf.pairs) >= _PAIRS_MIN else BUFFER_BYTES
+        if leaf.pairs and leaf.size + size > capacity:
             self._end_leaf()
             leaf = self._leaf
         leaf.pairs.append((key, value, flags))

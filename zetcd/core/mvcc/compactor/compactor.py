@@ -31,7 +31,7 @@ class Compactor(Protocol):
     #: The time at which `poll` should next be called. Callers must not modify this.
     next_at: float
 
-    def poll(self, standing: CompactorInput, now: float) -> Revision | None:
+    def poll(self, serving_state: CompactorInput, now: float) -> Revision | None:
         """Sample the current revision, and return the revision to compact at, or None if no compaction is due.
 
         Call this method whenever ``next_at`` is reached, even if this member is not the leader.
@@ -58,25 +58,25 @@ class PeriodicCompactor:
         self._is_first = True
         self.next_at = now
 
-    def poll(self, standing: CompactorInput, now: float) -> Revision | None:
+    def poll(self, serving_state: CompactorInput, now: float) -> Revision | None:
         self.next_at = now + self._pause
-        self._note_done(standing.compact_revision, now)
-        self._samples.append(standing.current_revision)
+        self._record_done(serving_state.compact_revision, now)
+        self._samples.append(serving_state.current_revision)
         revision = self._samples[0]
         wait = self._period if self._is_first else self._interval
         # Allow some slack, so that a rounding error does not delay the compaction by a whole sampling interval.
         is_due = now - self._done_at >= wait - self._pause / 2
-        if not (standing.is_leading and is_due) or revision in (self._done, 0):
+        if not (serving_state.is_leading and is_due) or revision in (self._done, 0):
             return None
         self._is_first = False
-        if revision <= standing.compact_revision:
+        if revision <= serving_state.compact_revision:
             # A client has already compacted up to this revision. Treat the compaction as complete, as etcd does.
             self._done, self._done_at = revision, now
             return None
         self._proposed = revision
         return revision
 
-    def _note_done(self, compact_revision: Revision, now: float) -> None:
+    def _record_done(self, compact_revision: Revision, now: float) -> None:
         """Mark the proposed compaction as complete once it has been applied to the store."""
         if self._proposed and compact_revision >= self._proposed:
             self._done, self._done_at = self._proposed, now - self._pause
@@ -91,9 +91,9 @@ class RevisionCompactor:
         self._retention = retention
         self.next_at = now + INTERVAL_SECONDS
 
-    def poll(self, standing: CompactorInput, now: float) -> Revision | None:
+    def poll(self, serving_state: CompactorInput, now: float) -> Revision | None:
         self.next_at = now + INTERVAL_SECONDS
-        revision = standing.current_revision - self._retention
-        if not standing.is_leading or revision <= max(standing.compact_revision, 0):
+        revision = serving_state.current_revision - self._retention
+        if not serving_state.is_leading or revision <= max(serving_state.compact_revision, 0):
             return None
         return revision

@@ -43,7 +43,7 @@ Limits
 """
 
 from zetcd.core.repair.divergence.decision import Comparisons
-from zetcd.core.repair.divergence.round import Outcome, Round, RoundResult
+from zetcd.core.repair.divergence.round import ComparisonOutcome, Round, RoundResult
 from zetcd.core.repair.divergence.schedule import RandomSource, Schedule
 
-__all__ = ["Comparisons", "Outcome", "RandomSource", "Round", "RoundResult", "Schedule"]
+__all__ = ["ComparisonOutcome", "Comparisons", "RandomSource", "Round", "RoundResult", "Schedule"]

@@ -27,14 +27,14 @@ class Decision(NamedTuple):
 class Comparisons:
     """Tracks the results of previous comparison rounds, including rounds run by other members."""
 
-    __slots__ = ("_agreed_at", "_repairs", "_was_unclear")
+    __slots__ = ("_agreed_at", "_repairs", "_was_inconclusive")
 
     def __init__(self) -> None:
         #: For each member, the latest index at which its digest was complete and matched the majority digest.
         self._agreed_at: dict[NodeID, Index] = {}
         #: For each member, the number of repairs requested since its digest last matched.
         self._repairs: dict[NodeID, int] = {}
-        self._was_unclear = False
+        self._was_inconclusive = False
 
     def decide(self, result: RoundResult, named: Collection[NodeID] = ()) -> Decision:
         """Decide how to act on a round run by this member.
@@ -42,8 +42,8 @@ class Comparisons:
         ``named`` lists the members that already have an active alarm.
         """
         suspects = result.comparison.suspects
-        was_unclear, self._was_unclear = self._was_unclear, UNKNOWN_MEMBER in suspects
-        if self._was_unclear:
+        was_unclear, self._was_inconclusive = self._was_inconclusive, UNKNOWN_MEMBER in suspects
+        if self._was_inconclusive:
             # No digest has a majority. If a member did not respond, wait one more round in case it is restarting.
             return Decision() if result.failures and not was_unclear else Decision(alarms=suspects)
         if UNKNOWN_MEMBER in named:
@@ -55,7 +55,7 @@ class Comparisons:
         differing = [each for each in suspects if each not in unrepaired and each not in named]
         return Decision(tuple((each, self.suspect_from(each)) for each in differing), unrepaired)
 
-    def note(self, result: DigestResult) -> None:
+    def record(self, result: DigestResult) -> None:
         """Record the result of a comparison round, as announced by the leader."""
         for member_id in result.agreeing:
             self._repairs.pop(member_id, None)

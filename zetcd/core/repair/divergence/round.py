@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, TypeAlias
 from zetcd.common.scalars import Index, NodeID, RequestID, Revision
 from zetcd.messages.cluster import Member
 from zetcd.messages.digest import DigestQuery
-from zetcd.messages.node import HashAnswer, HashProgress, HashQuery
+from zetcd.messages.node import HashProgress, HashQuery, HashReply
 
 #: How often a query is resent until a final response arrives.
 REPEAT_SECONDS: Final = 1.0
@@ -41,11 +41,11 @@ class MemberHash(NamedTuple):
     users_hash: int = 0
     #: The auth revision at which ``users_hash`` was computed, or 0 if the member's version does not support users.
     users_revision: int = 0
-    #: See `HashAnswer.is_copy`.
+    #: See `HashReply.is_copy`.
     is_copy: bool = False
 
 
-class Outcome(Enum):
+class ComparisonOutcome(Enum):
     """The outcome of a comparison."""
 
     EQUAL = "equal"
@@ -57,7 +57,7 @@ class Outcome(Enum):
 class Comparison(NamedTuple):
     """The result of `compare_hashes`."""
 
-    outcome: Outcome
+    outcome: ComparisonOutcome
     #: The sorted ids of the members with a mismatched hash, or just `UNKNOWN_MEMBER` if no hash has a majority.
     suspects: tuple[NodeID, ...] = ()
 
@@ -81,8 +81,10 @@ def compare_hashes(hashes: Sequence[MemberHash], voters: Collection[NodeID]) -> 
     for group in (*histories.values(), *users.values()):
         suspects.update(dict.fromkeys(_suspects(group, voters, copies)))
     if suspects:
-        return Comparison(Outcome.DIFFERENT, tuple(sorted(suspects)))
-    return Comparison(Outcome.EQUAL if len(histories) <= 1 else Outcome.INCOMPARABLE)
+        return Comparison(ComparisonOutcome.DIFFERENT, tuple(sorted(suspects)))
+    return Comparison(
+        ComparisonOutcome.EQUAL if len(histories) <= 1 else ComparisonOutcome.INCOMPARABLE
+    )
 
 
 def _suspects(
@@ -91,13 +93,13 @@ def _suspects(
     """Return the members in ``group`` whose hash differs from the majority hash."""
     if len(set(group.values())) == 1:
         return ()
-    right = _right_hash(group, voters, copies)
+    right = _majority_hash(group, voters, copies)
     if right is None:
         return (UNKNOWN_MEMBER,)
     return tuple(member_id for member_id, found in group.items() if found != right)
 
 
-def _right_hash(
+def _majority_hash(
     group: _Hashes, voters: Collection[NodeID], copies: Collection[NodeID]
 ) -> int | None:
     """Return the hash shared by all members or by a majority of voters, or None if there is no such hash.
@@ -129,35 +131,35 @@ class RoundResult(NamedTuple):
     @property
     def is_passed(self) -> bool:
         """Whether every member responded and all hashes match."""
-        return not self.failures and self.comparison.outcome is Outcome.EQUAL
+        return not self.failures and self.comparison.outcome is ComparisonOutcome.EQUAL
 
     @property
-    def deserves_repetition(self) -> bool:
+    def should_retry(self) -> bool:
         """Whether the round was disrupted by a compaction or restart, in which case a retry is likely to succeed."""
-        is_incomparable = self.comparison.outcome is Outcome.INCOMPARABLE
-        return is_incomparable or any(reason in _PASSING for _, reason in self.failures)
+        is_incomparable = self.comparison.outcome is ComparisonOutcome.INCOMPARABLE
+        return is_incomparable or any(reason in _TRANSIENT_FAILURES for _, reason in self.failures)
 
 
 _COMPACTED: Final = "its history was compacted meanwhile"
 _NO_DIGEST: Final = "it has no digest for the requested log index"
-_PASSING: Final = (_COMPACTED, _NO_DIGEST)
+_TRANSIENT_FAILURES: Final = (_COMPACTED, _NO_DIGEST)
 
 
 @dataclass(slots=True)
-class _Asked:
+class _MemberQuery:
     """Tracks the query sent to one member during a comparison round."""
 
-    ask_at: float
+    query_at: float
     #: The time of the member's latest response, or the start of the round if it has not responded yet.
-    heard_at: float
+    last_contact: float
     #: The time at which the member first reported that it is lagging, or infinity if it is not lagging.
     behind_since: float = float("inf")
-    answer: MemberHash | None = None
+    response: MemberHash | None = None
     failure: str = ""
 
     @property
-    def is_over(self) -> bool:
-        return self.answer is not None or bool(self.failure)
+    def is_finished(self) -> bool:
+        return self.response is not None or bool(self.failure)
 
 
 class Round:
@@ -166,7 +168,7 @@ class Round:
     Invariant: every member has responded, has been marked as failed, or will be queried again.
     """
 
-    __slots__ = ("_asked", "_end_at", "_index", "_node_id", "_round_id", "_voters", "revision")
+    __slots__ = ("_end_at", "_index", "_node_id", "_queries", "_round_id", "_voters", "revision")
 
     def __init__(
         self,
@@ -186,41 +188,41 @@ class Round:
         self._node_id = node_id
         self._round_id = round_id
         self.revision = revision
-        self._asked = {each.id: _Asked(now, now) for each in sorted(members, key=_id_of)}
+        self._queries = {each.id: _MemberQuery(now, now) for each in sorted(members, key=_id_of)}
         self._voters = tuple(sorted(each.id for each in members if not each.is_learner))
         self._end_at = now + ROUND_SECONDS_MAX
 
-    def step(self, answer: HashAnswer, now: float) -> None:
+    def step(self, response: HashReply, now: float) -> None:
         """Record a member's response, ignoring responses from other rounds."""
-        asked = self._asked.get(answer.sender)
-        if answer.round_id != self._round_id or asked is None or asked.is_over:
+        requested = self._queries.get(response.sender)
+        if response.round_id != self._round_id or requested is None or requested.is_finished:
             return
-        asked.heard_at = now
-        if answer.progress is HashProgress.DONE:
-            asked.answer = MemberHash(
-                answer.sender,
-                answer.hash,
-                answer.compact_revision,
-                answer.users_hash,
-                answer.users_revision,
-                answer.is_copy,
+        requested.last_contact = now
+        if response.progress is HashProgress.DONE:
+            requested.response = MemberHash(
+                response.sender,
+                response.hash,
+                response.compact_revision,
+                response.users_hash,
+                response.users_revision,
+                response.is_copy,
             )
-        elif answer.progress is HashProgress.COMPACTED:
-            asked.failure = _NO_DIGEST if self._index else _COMPACTED
-        elif answer.progress is HashProgress.BEHIND:
-            asked.behind_since = min(asked.behind_since, now)
+        elif response.progress is HashProgress.COMPACTED:
+            requested.failure = _NO_DIGEST if self._index else _COMPACTED
+        elif response.progress is HashProgress.BEHIND:
+            requested.behind_since = min(requested.behind_since, now)
         else:
-            asked.behind_since = float("inf")
+            requested.behind_since = float("inf")
 
     def queries(self, now: float) -> list[HashQuery | DigestQuery]:
         """Mark members that have timed out as failed, and return the queries that are due to be sent."""
         queries: list[HashQuery | DigestQuery] = []
-        for member_id, asked in self._asked.items():
-            if asked.is_over:
+        for member_id, requested in self._queries.items():
+            if requested.is_finished:
                 continue
-            asked.failure = self._reason_to_give_up(asked, now)
-            if not asked.failure and asked.ask_at <= now:
-                asked.ask_at = now + REPEAT_SECONDS
+            requested.failure = self._timeout_reason(requested, now)
+            if not requested.failure and requested.query_at <= now:
+                requested.query_at = now + REPEAT_SECONDS
                 head = (self._node_id, member_id, self._round_id)
                 index = self._index
                 queries.append(
@@ -228,25 +230,25 @@ class Round:
                 )
         return queries
 
-    def _reason_to_give_up(self, asked: _Asked, now: float) -> str:
-        if now - asked.heard_at >= SILENT_SECONDS_MAX:
+    def _timeout_reason(self, requested: _MemberQuery, now: float) -> str:
+        if now - requested.last_contact >= SILENT_SECONDS_MAX:
             return f"it did not answer for {SILENT_SECONDS_MAX:.0f} s"
-        patience = DIGEST_BEHIND_SECONDS_MAX if self._index else BEHIND_SECONDS_MAX
-        if now - asked.behind_since >= patience:
-            return f"it had not reached revision {self.revision} after {patience:.0f} s"
+        timeout = DIGEST_BEHIND_SECONDS_MAX if self._index else BEHIND_SECONDS_MAX
+        if now - requested.behind_since >= timeout:
+            return f"it had not reached revision {self.revision} after {timeout:.0f} s"
         if now >= self._end_at:
             return f"it did not finish within {ROUND_SECONDS_MAX:.0f} s"
         return ""
 
     def result(self) -> RoundResult | None:
         """Return the result of the round, or None if any responses are still outstanding."""
-        if not all(asked.is_over for asked in self._asked.values()):
+        if not all(requested.is_finished for requested in self._queries.values()):
             return None
-        hashes = [each.answer for each in self._asked.values() if each.answer is not None]
-        failures = [(key, each.failure) for key, each in self._asked.items() if each.failure]
+        hashes = [each.response for each in self._queries.values() if each.response is not None]
+        failures = [(key, each.failure) for key, each in self._queries.items() if each.failure]
         comparison = compare_hashes(hashes, self._voters)
         copies = [each.member_id for each in hashes if each.is_copy]
-        right = _right_hash({each.member_id: each.hash for each in hashes}, self._voters, copies)
+        right = _majority_hash({each.member_id: each.hash for each in hashes}, self._voters, copies)
         agreeing = [each.member_id for each in hashes if each.hash == right]
         return RoundResult(
             self.revision, comparison, tuple(failures), len(hashes), self._index, tuple(agreeing)
@@ -254,7 +256,7 @@ class Round:
 
     def wake_at(self) -> float:
         """Return the time at which `queries` should next be called."""
-        due = (each.ask_at for each in self._asked.values() if not each.is_over)
+        due = (each.query_at for each in self._queries.values() if not each.is_finished)
         return min(due, default=0.0)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from zetcd.core.repair.divergence.round import Outcome, RoundResult
+from zetcd.core.repair.divergence.round import ComparisonOutcome, RoundResult
 
 #: Jitter, as a fraction of the interval. It prevents clusters that share a disk from computing hashes at the same time.
 JITTER_SHARE: Final = 0.25
@@ -13,9 +13,9 @@ JITTER_SHARE: Final = 0.25
 #: this often ensures that a mismatch is detected within one interval.
 DIGEST_SHARE: Final = 0.25
 #: Delay before retrying a round that was disrupted by a compaction.
-REPEAT_PAUSE_SECONDS: Final = 1.0
+RETRY_PAUSE_SECONDS: Final = 1.0
 #: Maximum number of times a disrupted round is retried.
-REPETITIONS_MAX: Final = 3
+RETRIES_MAX: Final = 3
 
 
 class RandomSource(Protocol):
@@ -44,13 +44,13 @@ class Schedule:
     minus the jitter. When digests are compared, this minimum is multiplied by `DIGEST_SHARE`.
     """
 
-    __slots__ = ("_interval_seconds", "_repetitions", "_rng", "has_digest", "next_at", "tally")
+    __slots__ = ("_interval_seconds", "_retries", "_rng", "has_digest", "next_at", "tally")
 
     def __init__(self, interval_seconds: float, rng: RandomSource) -> None:
         """Initialize the schedule in the follower state. An interval of 0 disables comparisons."""
         self._interval_seconds = interval_seconds
         self._rng = rng
-        self._repetitions = 0
+        self._retries = 0
         #: Whether newly scheduled rounds will compare digests.
         self.has_digest = False
         #: The start time of the next round. This is infinity on a follower, while a round is running, or if comparisons
@@ -58,12 +58,12 @@ class Schedule:
         self.next_at = float("inf")
         self.tally = Tally()
 
-    def lead(self, now: float) -> None:
+    def start(self, now: float) -> None:
         """Schedule the first round to start one interval after this member becomes the leader."""
-        self._repetitions = 0
+        self._retries = 0
         self._plan(now)
 
-    def follow(self, now: float, *, has_digest: bool) -> None:
+    def set_has_digest(self, now: float, *, has_digest: bool) -> None:
         """Record whether the store has a digest, and reschedule the next round if that has changed."""
         if has_digest != self.has_digest:
             self.has_digest = has_digest
@@ -82,16 +82,16 @@ class Schedule:
     def finished(self, result: RoundResult, now: float) -> None:
         """Record the outcome of a round and schedule the next one."""
         tally = self.tally
-        if result.deserves_repetition and self._repetitions < REPETITIONS_MAX:
-            self._repetitions += 1
-            self.next_at = now + REPEAT_PAUSE_SECONDS
-            if result.comparison.outcome is not Outcome.DIFFERENT:
+        if result.should_retry and self._retries < RETRIES_MAX:
+            self._retries += 1
+            self.next_at = now + RETRY_PAUSE_SECONDS
+            if result.comparison.outcome is not ComparisonOutcome.DIFFERENT:
                 return
         else:
-            self._repetitions = 0
+            self._retries = 0
             self._plan(now)
         tally.last = describe(result)
-        if result.comparison.outcome is Outcome.DIFFERENT:
+        if result.comparison.outcome is ComparisonOutcome.DIFFERENT:
             tally.different += 1
         elif result.is_passed:
             tally.passed += 1
@@ -112,7 +112,7 @@ def describe(result: RoundResult) -> str:
     """Summarize the result of a round in a few words."""
     where = f"at revision {result.revision}"
     failures = [f"{member_id:016x}: {reason}" for member_id, reason in result.failures]
-    if result.comparison.outcome is Outcome.DIFFERENT:
+    if result.comparison.outcome is ComparisonOutcome.DIFFERENT:
         suspects = [f"{each:016x}" if each else "unknown" for each in result.comparison.suspects]
         return f"DIFFERENT {where}, member {', '.join(suspects)}"
     if result.is_passed:

@@ -28,7 +28,7 @@ Limits
     different number of rows.
 """
 
-from zetcd.core.repair.scrub.round import Scrub, check_newest, scrub_whole
+from zetcd.core.repair.scrub.round import Scrub, check_newest, scrub_all
 from zetcd.core.repair.scrub.rows import Finding
 
-__all__ = ["Finding", "Scrub", "check_newest", "scrub_whole"]
+__all__ = ["Finding", "Scrub", "check_newest", "scrub_all"]

@@ -25,7 +25,7 @@ from zetcd.core.repair.scrub.rows import Finding, Walk
 from zetcd.core.repair.scrub.totals import UsageSums
 
 
-class Records(Walk):
+class RecordCheck(Walk):
     """Checks that every record has an index entry, and that every live key is attached to its lease."""
 
     def __init__(self, findings: list[Finding], start: bytes = FIRST) -> None:
@@ -43,7 +43,7 @@ class Records(Walk):
         place = index_key(value[HEADER_BYTES : HEADER_BYTES + key_length])
         has_key = 0 < key_length <= len(value) - HEADER_BYTES
         if not has_key or main > self._revision or bool(lease) != bool(flags & HAS_LEASE):
-            self.found(
+            self.record_damage(
                 f"the record at revision {main}.{sub} is invalid (the store is at revision {self._revision})"
             )
             return len(value)
@@ -51,16 +51,16 @@ class Records(Walk):
         newest = self._index.find(place)
         if newest != entry:
             if newest is None or self._index.seek_value(place, entry) != entry:
-                self.found(f"revision {main}.{sub} has no index entry", Table.INDEX)
+                self.record_damage(f"revision {main}.{sub} has no index entry", Table.INDEX)
         elif lease and self._attached.seek_value(pack_lease(lease), place) != place:
-            self.found(
+            self.record_damage(
                 f"the key written at revision {main}.{sub} is not attached to lease {lease:x}",
                 Table.LEASE_KEYS,
             )
         return len(value)
 
 
-class IndexEntries(Walk):
+class IndexEntryCheck(Walk):
     """Checks that every index entry has a matching record, and recomputes the usage for each limit."""
 
     def __init__(self, findings: list[Finding]) -> None:
@@ -85,14 +85,14 @@ class IndexEntries(Walk):
         main, sub = MAIN_MAX - main, SUB_MAX - sub
         record = self._rev.find(pack_key(main, sub))
         if record is None:
-            self.found(f"the entry for revision {main}.{sub} has no record")
+            self.record_damage(f"the entry for revision {main}.{sub} has no record")
             return 0
         head = head_of(record)
         header = unpack_header(head)
         whole_key = head[HEADER_BYTES : HEADER_BYTES + header[4]]
         is_same = header[0] == create_revision and header[1] == version and header[3] == flags
         if not is_same or index_key(whole_key) != key:
-            self.found(f"the entry for revision {main}.{sub} does not match its record")
+            self.record_damage(f"the entry for revision {main}.{sub} does not match its record")
         elif self._sums is not None and self._sums.is_adding:
             self._sums.add(
                 whole_key, main, 0 if flags & TOMBSTONE else plain_size(record) - HEADER_BYTES
@@ -100,7 +100,7 @@ class IndexEntries(Walk):
         return len(record)
 
 
-class LeaseKeys(Walk):
+class LeaseKeyCheck(Walk):
     """Checks that every key attached to a lease is live, and that its latest record refers to that lease."""
 
     def __init__(self, findings: list[Finding]) -> None:
@@ -116,7 +116,9 @@ class LeaseKeys(Walk):
         if entry is not None and entry[ENTRY_FLAGS] & HAS_LEASE:
             record = self._rev.get(record_key_of(entry))
         if record is None or pack_lease(lease_of(record)) != key:
-            self.found(f"a key attached to lease {key.hex()} does not refer back to that lease")
+            self.record_damage(
+                f"a key attached to lease {key.hex()} does not refer back to that lease"
+            )
         elif self._attached.find(key) is None:
-            self.found(f"lease {key.hex()} cannot be looked up by its id")
+            self.record_damage(f"lease {key.hex()} cannot be looked up by its id")
         return len(record or b"")

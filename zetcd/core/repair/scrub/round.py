@@ -10,9 +10,9 @@ import msgspec
 from zetcd.core.mvcc.backend import MULTI_VALUE_TABLES, ReadTransaction, Table
 from zetcd.core.mvcc.revision import pack_key
 from zetcd.core.mvcc.state import load_state
-from zetcd.core.repair.scrub.history import IndexEntries, LeaseKeys, Records
+from zetcd.core.repair.scrub.history import IndexEntryCheck, LeaseKeyCheck, RecordCheck
 from zetcd.core.repair.scrub.rows import SLICE_ROWS, Check, Finding
-from zetcd.core.repair.scrub.totals import Counts, SmallTable, State
+from zetcd.core.repair.scrub.totals import KeyCountCheck, SmallTableCheck, StateCheck
 
 #: A round stops after this many findings, because a single damaged page can produce thousands of them.
 FINDINGS_MAX: Final = 100
@@ -35,12 +35,12 @@ class Scrub:
         self.findings: list[Finding] = []
         findings = self.findings
         self._checks: list[Check] = [
-            State(findings),
-            *[SmallTable(each, findings) for each in _SMALL_TABLES],
-            Counts(findings),
-            LeaseKeys(findings),
-            Records(findings),
-            IndexEntries(findings),
+            StateCheck(findings),
+            *[SmallTableCheck(each, findings) for each in _SMALL_TABLES],
+            KeyCountCheck(findings),
+            LeaseKeyCheck(findings),
+            RecordCheck(findings),
+            IndexEntryCheck(findings),
         ]
         self._position = 0
         self._rows_expected = 0
@@ -61,12 +61,12 @@ class Scrub:
         check = self._checks[self._position]
         self._position += _step(check, transaction, self._slice_rows)
         if len(self.findings) >= FINDINGS_MAX:
-            check.give_up("the scrub was stopped because it found too many problems")
+            check.abort("the scrub was stopped because it found too many problems")
             return True
         return self._position == len(self._checks)
 
 
-def scrub_whole(transaction: ReadTransaction) -> list[Finding]:
+def scrub_all(transaction: ReadTransaction) -> list[Finding]:
     """Run a full scrub in one transaction and return its findings. Use this for a store that has no writer."""
     scrub = Scrub()
     while not scrub.step(transaction):
@@ -84,13 +84,16 @@ def check_newest(transaction: ReadTransaction) -> None:
         Exception: the exception that `ReadTable.damaged` creates for the first finding.
     """
     findings: list[Finding] = []
-    for check in (State(findings), *[SmallTable(each, findings) for each in _SMALL_TABLES]):
+    for check in (
+        StateCheck(findings),
+        *[SmallTableCheck(each, findings) for each in _SMALL_TABLES],
+    ):
         _step(check, transaction, _NEWEST_ROWS_MAX)
     last = load_state(transaction).current_revision
     # Start with the newest revision and widen the range. Records are read oldest first, so a single pass could use up
     # its budget on large, older records.
     for revisions in _NEWEST_REVISIONS:
-        records = Records(findings, pack_key(max(0, last + 1 - revisions), 0))
+        records = RecordCheck(findings, pack_key(max(0, last + 1 - revisions), 0))
         if not _step(records, transaction, _NEWEST_ROWS_MAX) or revisions >= last:
             break
     if findings:
@@ -101,5 +104,5 @@ def _step(check: Check, transaction: ReadTransaction, rows_max: int) -> bool:
     try:
         return check.step(transaction, rows_max)
     except _UNDECODABLE:
-        check.give_up("a row cannot be decoded")
+        check.abort("a row cannot be decoded")
         return True

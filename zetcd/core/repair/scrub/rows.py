@@ -43,11 +43,11 @@ class Check:
         """Check the next slice of rows, and return whether it was the last one."""
         raise NotImplementedError
 
-    def found(self, text: str, table: Table | None = None) -> None:
+    def record_damage(self, text: str, table: Table | None = None) -> None:
         """Record damage in ``table``, which defaults to the table being checked."""
         self.findings.append(Finding(self.table if table is None else table, text))
 
-    def give_up(self, text: str) -> None:
+    def abort(self, text: str) -> None:
         """Record damage that prevents this check from continuing."""
         self.findings.append(Finding(self.table, text, is_final=True))
 
@@ -83,7 +83,7 @@ class Walk(Check):
         for count, row in enumerate(self._rows(transaction, rows_max + 1)):
             place = row if has_many else (row[0], b"")
             if place < least or place == before:
-                self.give_up(f"rows are out of order after row {self.rows}")
+                self.abort(f"rows are out of order after row {self.rows}")
                 return True
             if count == rows_max or bytes_left <= 0:
                 self._next = place
@@ -92,7 +92,7 @@ class Walk(Check):
             try:
                 bytes_left -= self.visit(row[0], row[1])
             except struct.error:
-                self.found(f"row {self.rows + 1} cannot be decoded")
+                self.record_damage(f"row {self.rows + 1} cannot be decoded")
             self.rows += 1
         return True
 

@@ -18,7 +18,7 @@ from zetcd.core.mvcc.key_blocks import (
     live_count,
 )
 from zetcd.core.mvcc.state import load_consistent_index, load_state
-from zetcd.core.mvcc.usage import Usage, Use
+from zetcd.core.mvcc.usage import UsageCounter, UsageTracker
 from zetcd.core.repair.scrub.rows import Check, Finding, Walk
 
 #: Maximum number of rows counted in one transaction (about 20 ms). Larger tables are not counted.
@@ -27,7 +27,7 @@ COUNTED_ROWS_MAX: Final = 250_000
 _BLOCK_KEYS_MAX: Final = 4_096
 
 
-class State(Check):
+class StateCheck(Check):
     """Checks that the store's state is consistent, and that there are as many index entries as records."""
 
     def __init__(self, findings: list[Finding]) -> None:
@@ -39,14 +39,14 @@ class State(Check):
             state.compact_finished_revision <= state.compact_revision <= state.current_revision
         )
         if not is_ascending or not state.current_revision:
-            self.found(f"the store state is inconsistent: {state}")
+            self.record_damage(f"the store state is inconsistent: {state}")
         records, entries = (transaction.table(each).count() for each in (Table.REV, Table.INDEX))
         if records != entries:
-            self.found(f"found {entries} index entries for {records} records", Table.INDEX)
+            self.record_damage(f"found {entries} index entries for {records} records", Table.INDEX)
         return True
 
 
-class SmallTable(Walk):
+class SmallTableCheck(Walk):
     """Checks that every row in a small table can be looked up by its key, and that no rows are missing."""
 
     def begin_slice(self, transaction: ReadTransaction) -> None:
@@ -54,15 +54,15 @@ class SmallTable(Walk):
         if not self.rows:
             counted, there = table.count(), table.count_keys(COUNTED_ROWS_MAX)
             if there != min(counted, COUNTED_ROWS_MAX):
-                self.found(f"found {there} rows, but the stored row count is {counted}")
+                self.record_damage(f"found {there} rows, but the stored row count is {counted}")
 
     def visit(self, key: bytes, value: bytes) -> int:
         if self._table.find(key) != value:
-            self.found(f"row {self.rows + 1} cannot be looked up by its key")
+            self.record_damage(f"row {self.rows + 1} cannot be looked up by its key")
         return len(value)
 
 
-class Counts(Check):
+class KeyCountCheck(Check):
     """Checks that the number of live keys in each index block matches the stored count."""
 
     def __init__(self, findings: list[Finding]) -> None:
@@ -79,15 +79,15 @@ class Counts(Check):
         if self._last_key is None:
             self._last_key = table.last_key() or b""
             if start != FIRST:
-                self.found("the first block is missing")
+                self.record_damage("the first block is missing")
         self.rows += 1
         live = BLOCK.unpack(blocks[0][1])[0]
         entries, rest = transaction.table(Table.INDEX).first_values(start, stop, _BLOCK_KEYS_MAX)
         if live != UNCOUNTED and rest is None and live != live_count(entries):
-            self.found(
+            self.record_damage(
                 f"block {self.rows}: the stored count is {live} keys, but {live_count(entries)} are present"
             )
-        # If the blocks are out of order, stop without reporting a problem, because `SmallTable` reports it.
+        # If the blocks are out of order, stop without reporting a problem, because `SmallTableCheck` reports it.
         if stop is None or not self._next < stop <= self._last_key:
             return True
         self._next = stop
@@ -107,8 +107,10 @@ class UsageSums:
     def __init__(self, transaction: ReadTransaction) -> None:
         """Read the stored usage and the revision from ``transaction``."""
         usage = Limits(AuthTables(transaction)).usage
-        self._stored = [] if usage is None else usage.uses
-        self._sums = Usage([Use(use.holder, use.spans, place=use.place) for use in self._stored])
+        self._stored = [] if usage is None else usage.counters
+        self._sums = UsageTracker(
+            [UsageCounter(use.holder, use.spans, resume_key=use.resume_key) for use in self._stored]
+        )
         self._revision = load_state(transaction).current_revision
         #: The key most recently added to the totals. Older changes to this key are skipped.
         self._key = b""
@@ -127,11 +129,11 @@ class UsageSums:
         """
         if main <= self._revision and key != self._key:
             self._key = key
-            self._sums.note(key, 0, size)
+            self._sums.record(key, 0, size)
 
     def findings(self) -> list[Finding]:
         """Return a finding for each limit whose stored usage is incorrect. Call this after adding the last key."""
-        pairs = zip(self._stored, self._sums.uses, strict=True) if self.is_adding else ()
+        pairs = zip(self._stored, self._sums.counters, strict=True) if self.is_adding else ()
         return [
             Finding(
                 Table.AUTH,

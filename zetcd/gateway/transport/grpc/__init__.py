@@ -30,10 +30,10 @@ How it works
 Worked example
     >>> from zetcd.api.http2.frames import *
     >>> from zetcd.api.http2.hpack import pack_field
-    >>> transport = Transport([Method("/echo.Echo/Say")])
+    >>> transport = Transport([Method("/echo.Echo/PrintLine")])
     >>> number = transport.connect(now=0.0)
     >>> block = b"".join(pack_field(*field) for field in (
-    ...     (b":method", b"POST"), (b":scheme", b"http"), (b":path", b"/echo.Echo/Say"),
+    ...     (b":method", b"POST"), (b":scheme", b"http"), (b":path", b"/echo.Echo/PrintLine"),
     ...     (b"content-type", b"application/grpc"), (b"hasleader", b"true")))
     >>> message = b"\0\0\0\0\5hello"
     >>> transport.receive(number, PREFACE + pack_settings({})
@@ -53,8 +53,8 @@ Flow control
     queues are bounded. When a queue is full, `send` returns FULL, and a `Writable` event later signals that sending can
     resume. Messages of any size can be sent in parts (`begin_message`, `send_part`), so a 100 MB range response only
     needs one queue's worth of memory. A response that is built all at once remains in memory until it has been sent, so
-    the application calls `takes_answer` before building one that could be large. In the receive direction, `hold`
-    prevents a client from sending more than one window of data.
+    the application calls `can_accept_response` before building one that could be large. In the receive direction,
+    `hold` prevents a client from sending more than one window of data.
 
     ============  ======================  ====================  ===================================
     limit on      per stream              per connection        per process
@@ -93,7 +93,7 @@ from zetcd.gateway.transport.grpc.connection import connection_of
 from zetcd.gateway.transport.grpc.events import (
     Call,
     Closed,
-    Ending,
+    CloseReason,
     Event,
     HalfClosed,
     Opened,
@@ -103,14 +103,14 @@ from zetcd.gateway.transport.grpc.events import (
 from zetcd.gateway.transport.grpc.head import Head, Method
 from zetcd.gateway.transport.grpc.metrics import HandlingTimes, MethodMetrics
 from zetcd.gateway.transport.grpc.options import TransportOptions
-from zetcd.gateway.transport.grpc.sending import Sent
+from zetcd.gateway.transport.grpc.sending import SendResult
 from zetcd.gateway.transport.grpc.transport import Output, Transport
 
 __all__ = [
     "OK",
     "Call",
+    "CloseReason",
     "Closed",
-    "Ending",
     "ErrorCode",
     "Event",
     "GrpcStatus",
@@ -121,7 +121,7 @@ __all__ = [
     "MethodMetrics",
     "Opened",
     "Output",
-    "Sent",
+    "SendResult",
     "StreamMessage",
     "Transport",
     "TransportOptions",

@@ -12,7 +12,7 @@ from zetcd.api.http2.hpack import pack_field, pack_status
 from zetcd.errors import Code
 
 #: Headers sent with every response that contains a message.
-ANSWER_HEADERS: Final = pack_status(200) + pack_field(b"content-type", b"application/grpc")
+RESPONSE_HEADERS: Final = pack_status(200) + pack_field(b"content-type", b"application/grpc")
 #: Trailers sent for every successful call.
 OK_TRAILERS: Final = pack_field(b"grpc-status", b"0")
 #: The encodings that the server accepts.

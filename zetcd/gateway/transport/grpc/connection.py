@@ -24,7 +24,7 @@ STREAM_ID_BITS: Final = 31
 #: A stream is considered stalled if it has been unable to send anything for this long.
 _CHECK_SECONDS: Final = 1.0
 #: The queue limit is multiplied by this factor for single-key reads, so that they are not held up by range reads.
-SMALL_ANSWER_FACTOR: Final = 4
+SMALL_RESPONSE_FACTOR: Final = 4
 
 
 def connection_of(token: int) -> int:
@@ -32,11 +32,12 @@ def connection_of(token: int) -> int:
     return token >> STREAM_ID_BITS
 
 
-class Shared:
+class SharedState:
     """State shared by all connections in a process: limits, totals, events and deadlines."""
 
     __slots__ = (
         "assembling_bytes",
+        "awaiting_grant",
         "cancelled",
         "connection_timers",
         "connections",
@@ -56,7 +57,6 @@ class Shared:
         "serves_requests",
         "stream_count",
         "waiting_bytes",
-        "wanting",
         "wide",
     )
 
@@ -85,7 +85,7 @@ class Shared:
         self.queued_bytes = 0
         self.assembling_bytes = 0
         #: Queue of connections waiting for a window grant. See `intake`.
-        self.wanting: OrderedDict[int, Connection] = OrderedDict()
+        self.awaiting_grant: OrderedDict[int, Connection] = OrderedDict()
         #: Connections whose window grants count toward the limit, ordered by `Connection.granted_at`.
         self.granted: OrderedDict[int, Connection] = OrderedDict()
         #: The connections with enlarged stream windows, ordered by the time of their last large request.
@@ -100,14 +100,14 @@ class Shared:
         self.connection_timers: TimerWheel[int] = TimerWheel()
 
 
-class Reading:
-    """Tracks whether the client is reading its queued output; see `takes_answer`."""
+class ReadProgress:
+    """Tracks whether the client is reading its queued output; see `can_accept_response`."""
 
-    __slots__ = ("checked_at", "sent_bytes", "stalled_bytes", "taken_bytes")
+    __slots__ = ("checked_at", "consumed_bytes", "sent_bytes", "stalled_bytes")
 
     def __init__(self) -> None:
         #: The total number of bytes sent from the queues so far.
-        self.taken_bytes = 0
+        self.consumed_bytes = 0
         #: Number of bytes queued on stalled streams as of the last check.
         self.stalled_bytes = 0
         #: The time at which the streams were last checked for stalls.
@@ -127,7 +127,7 @@ class Connection:
         - The connection is in `shared.holding` if and only if `acks` is not empty.
     """
 
-    def __init__(self, number: int, shared: Shared, now: float, common_name: str = "") -> None:
+    def __init__(self, number: int, shared: SharedState, now: float, common_name: str = "") -> None:
         """Initialize a new connection. See `Head` for ``common_name``."""
         options = shared.options
         self.number = number
@@ -136,7 +136,7 @@ class Connection:
         #: The current time, as passed in by the caller.
         self.now = now
         # Input state. The first bytes are buffered here until the client's protocol has been detected.
-        self.greeting = b""
+        self.preface = b""
         self.is_http2 = False
         self.has_settings = False
         #: Output is delayed until this time or until a request arrives. A value of 0 means no delay.
@@ -171,7 +171,7 @@ class Connection:
         self.payload_bytes_max = FRAME_PAYLOAD_BYTES_MAX
         self.ready: deque[Stream] = deque()
         self.queued_bytes = 0
-        self.reading = Reading()
+        self.reading = ReadProgress()
         #: Whether the socket's send buffer is full, and when it became full.
         self.is_paused = False
         self.paused_at = 0.0
@@ -187,18 +187,18 @@ class Connection:
         self.client_pinged_at = float("-inf")
         self.ping_strikes = 0
         #: Whether a response has been sent since the client's last PING. If so, `ping_strikes` will be reset.
-        self.has_answered = False
+        self.has_responded = False
         #: The time at which `liveness.check` will next run. `timer_slot` is that check's slot in the timer wheel.
         self.timer_at = float("inf")
         self.timer_slot = 0
-        self._start_welcome()
+        self._init_shutdown_state()
         #: Number of recent messages and full DATA frames. For each one, the client may send a few frames that carry no
         #: data.
         self.useful_count = 0
         self.resets = TokenBucket(options.resets_per_second, options.resets_burst)
         self.idle_frames = TokenBucket(options.idle_frames_per_second, options.idle_frames_burst)
 
-    def _start_welcome(self) -> None:
+    def _init_shutdown_state(self) -> None:
         """Initialize the graceful shutdown state."""
         self.is_draining = False
         self.drain_until = float("inf")
@@ -254,7 +254,7 @@ def protocol_of(seen: bytes) -> Protocol:
     return Protocol.UNDECIDED if PREFACE.startswith(seen) else Protocol.OTHER
 
 
-def takes_answer(connection: Connection, now: float, *, is_small: bool) -> bool:
+def can_accept_response(connection: Connection, now: float, *, is_small: bool) -> bool:
     """Return whether the connection can accept another response. If not, the caller should retry shortly.
 
     A response remains in memory until it has been sent, so the application checks before building one and waits if the
@@ -264,7 +264,7 @@ def takes_answer(connection: Connection, now: float, *, is_small: bool) -> bool:
     options, shared = connection.options, connection.shared
     if shared.queued_bytes >= options.process_queue_bytes_max and connection.queued_bytes:
         return False
-    bytes_max = options.connection_queue_bytes_max * (SMALL_ANSWER_FACTOR if is_small else 1)
+    bytes_max = options.connection_queue_bytes_max * (SMALL_RESPONSE_FACTOR if is_small else 1)
     reading = connection.reading
     if connection.queued_bytes - reading.stalled_bytes < bytes_max:
         return True

@@ -13,7 +13,7 @@ import msgspec
 from zetcd.gateway.transport.grpc.head import Head
 
 
-class Ending(IntEnum):
+class CloseReason(IntEnum):
     """The reason why a call ended before the application finished it."""
 
     #: The client reset the stream, either because it canceled the call or because its own deadline expired.
@@ -61,7 +61,7 @@ class Closed(msgspec.Struct, frozen=True, gc=False):
     """The call has ended. This event is sent once, and only if the application has not finished the call."""
 
     token: int
-    ending: Ending
+    ending: CloseReason
 
 
 class Writable(msgspec.Struct, frozen=True, gc=False):

@@ -73,7 +73,7 @@ class RefusedRequest:
     #: The response body for clients that do not speak gRPC.
     body: bytes = b""
     #: Whether this is a non-gRPC request. Such requests get a plain HTTP response once they have been fully received.
-    is_foreign: bool = False
+    is_non_grpc: bool = False
     #: The request's ``content-length``, or None if it has none.
     content_length: int | None = None
     #: The parsed headers. If plain HTTP is enabled, the request is served with these headers instead of being rejected.
@@ -86,14 +86,14 @@ _NAME: Final = re.compile(rb"[!#$%&'*+\-.^_`|~0-9a-z]+")
 _BAD_VALUE: Final = re.compile(rb"[\x00\r\n]|^[ \t]|[ \t]$")
 _PSEUDO: Final = frozenset({b":method", b":scheme", b":path", b":authority"})
 #: Connection-specific HTTP/1.1 header fields (RFC 9113 §8.2.2).
-_OF_CONNECTIONS: Final = frozenset(
+_CONNECTION_HEADERS: Final = frozenset(
     {b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"}
 )
 #: Header fields used by the gRPC protocol itself. All others are treated as metadata.
-_OF_GRPC: Final = frozenset(
+_GRPC_HEADERS: Final = frozenset(
     {"content-type", "te", "content-length", "grpc-encoding", "grpc-accept-encoding"}
 )
-_OF_ETCD: Final = frozenset({b"token", b"authorization", b"hasleader", b"client-api-version"})
+_ETCD_HEADERS: Final = frozenset({b"token", b"authorization", b"hasleader", b"client-api-version"})
 #: Metadata values are truncated to this length. Anything longer must be a proxy's token, which would not be valid for
 #: zetcd anyway.
 _ETCD_VALUE_BYTES_MAX: Final = 7 * 1024
@@ -129,7 +129,7 @@ def has_valid_fields(fields: Sequence[Field], pseudo: frozenset[bytes] = _PSEUDO
             seen.append(name)
         else:
             is_past_pseudo = True
-            if not _NAME.fullmatch(name) or name in _OF_CONNECTIONS:
+            if not _NAME.fullmatch(name) or name in _CONNECTION_HEADERS:
                 return False
             if name == b"te" and value != b"trailers":
                 return False
@@ -160,7 +160,7 @@ def read_head(fields: Sequence[Field], methods: Mapping[bytes, Method]) -> Head 
         return MALFORMED
     content_length = None if length is None else int(length)
     if not _is_grpc(by_name):
-        return _refuse_foreign(fields, by_name, content_length)
+        return _refuse_non_grpc(fields, by_name, content_length)
     encoding = by_name.get(b"grpc-encoding", b"")
     if encoding not in _ENCODINGS:
         return _refuse_encoding(encoding)
@@ -186,16 +186,16 @@ def needed_fields(fields: Sequence[Field]) -> list[Field]:
     """Return only the HTTP/2 and gRPC protocol headers and the metadata used by the etcd API."""
     needed: list[Field] = []
     for name, value in fields:
-        if name in _OF_ETCD:
+        if name in _ETCD_HEADERS:
             needed.append((name, value[:_ETCD_VALUE_BYTES_MAX].rstrip()))
-        elif name in _PSEUDO or name.decode("latin-1") in _OF_GRPC:
+        elif name in _PSEUDO or name.decode("latin-1") in _GRPC_HEADERS:
             needed.append((name, value))
     return needed
 
 
 def _metadata(fields: Sequence[Field]) -> tuple[tuple[str, str], ...]:
     named = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in fields]
-    return tuple(each for each in named if each[0][0] != ":" and each[0] not in _OF_GRPC)
+    return tuple(each for each in named if each[0][0] != ":" and each[0] not in _GRPC_HEADERS)
 
 
 def refuse(status: GrpcStatus, extra: bytes = b"") -> RefusedRequest:
@@ -210,7 +210,7 @@ def _is_grpc(by_name: Mapping[bytes, bytes]) -> bool:
     )
 
 
-def _refuse_foreign(
+def _refuse_non_grpc(
     fields: Sequence[Field], by_name: Mapping[bytes, bytes], content_length: int | None
 ) -> RefusedRequest:
     """Reject a request that is valid HTTP/2 but is not gRPC."""
@@ -228,7 +228,7 @@ def _refuse_foreign(
         )
         request = Head(REQUEST, metadata, "", content_length=content_length)
     return RefusedRequest(
-        block, body, is_foreign=True, content_length=content_length, request=request
+        block, body, is_non_grpc=True, content_length=content_length, request=request
     )
 
 

@@ -27,7 +27,7 @@ from zetcd.api.http2.frames import (
     pack_window_update,
 )
 from zetcd.api.http2.message import PREFIX, PREFIX_BYTES
-from zetcd.gateway.transport.grpc.connection import Connection, Shared
+from zetcd.gateway.transport.grpc.connection import Connection, SharedState
 from zetcd.gateway.transport.grpc.stream import Stream
 
 
@@ -63,7 +63,12 @@ def widen(connection: Connection) -> None:
         shared.wide.move_to_end(connection.number)
         return
     wide_max = options.process_intake_bytes_max // options.connection_window_bytes
-    if connection.assembling_bytes or connection.waiting_bytes or shared.wanting or not wide_max:
+    if (
+        connection.assembling_bytes
+        or connection.waiting_bytes
+        or shared.awaiting_grant
+        or not wide_max
+    ):
         return
     if len(shared.wide) >= wide_max:
         narrow(next(iter(shared.wide.values())))
@@ -83,7 +88,7 @@ def _announce_window(connection: Connection, window: int) -> None:
     connection.shared.dirty[connection.number] = connection
 
 
-def ask_window(connection: Connection, stream: Stream) -> None:
+def request_window(connection: Connection, stream: Stream) -> None:
     """Open a stream's window enough to receive the entire request, either now or once a grant is available."""
     held_bytes = connection.assembling_bytes + connection.waiting_bytes
     if held_bytes > connection.options.connection_window_bytes:
@@ -98,16 +103,16 @@ def ask_window(connection: Connection, stream: Stream) -> None:
         _open_for_rest(connection, stream)
     else:
         connection.wanting[stream.id] = stream
-        connection.shared.wanting[connection.number] = connection
+        connection.shared.awaiting_grant[connection.number] = connection
         grant_windows(connection.shared, connection.now)
 
 
-def grant_windows(shared: Shared, now: float) -> None:
+def grant_windows(shared: SharedState, now: float) -> None:
     """Grant windows to the waiting connections round-robin, until the memory limit is reached."""
     options, has_granted = shared.options, True
     while has_granted and shared.intake_bytes < options.process_intake_bytes_max:
         has_granted = False
-        for connection in shared.wanting.values():
+        for connection in shared.awaiting_grant.values():
             if connection.intake_bytes < options.intake_bytes_max:
                 _grant(connection, now)
                 has_granted = True
@@ -118,9 +123,9 @@ def _grant(connection: Connection, now: float) -> None:
     shared = connection.shared
     stream = connection.wanting.popitem(last=False)[1]
     if connection.wanting:
-        shared.wanting.move_to_end(connection.number)
+        shared.awaiting_grant.move_to_end(connection.number)
     else:
-        del shared.wanting[connection.number]
+        del shared.awaiting_grant[connection.number]
     if connection.number not in shared.granted:
         shared.granted[connection.number] = connection
         connection.granted_at = now
@@ -152,7 +157,7 @@ def end_grant(connection: Connection, stream: Stream) -> None:
     """Release a call's window grant once its message has been fully received or the call has ended."""
     shared = connection.shared
     if connection.wanting.pop(stream.id, None) is not None and not connection.wanting:
-        del shared.wanting[connection.number]
+        del shared.awaiting_grant[connection.number]
     size = connection.grants.pop(stream.id, 0)
     if size:
         _count(connection, -size)
@@ -162,15 +167,15 @@ def end_grant(connection: Connection, stream: Stream) -> None:
             connection.granted_at = connection.now
 
 
-def grants_due(shared: Shared) -> float | None:
+def grants_due(shared: SharedState) -> float | None:
     """Return the time at which `expire_grants` should next be called, or None if no call is needed."""
-    if shared.wanting:
+    if shared.awaiting_grant:
         for connection in shared.granted.values():
             return connection.granted_at + shared.options.grant_timeout
     return None
 
 
-def expire_grants(shared: Shared, now: float) -> None:
+def expire_grants(shared: SharedState, now: float) -> None:
     """Stop counting unused window grants toward the memory limit. The windows themselves remain open."""
     while (due := grants_due(shared)) is not None and due <= now:
         connection = shared.granted.popitem(last=False)[1]
@@ -186,7 +191,7 @@ def count_waiting(connection: Connection, change: int) -> None:
     _count(connection, change)
 
 
-def holds_too_much(connection: Connection) -> bool:
+def exceeds_memory_share(connection: Connection) -> bool:
     """Return whether a call should be rejected because its connection exceeds its share of request memory."""
     shared, options = connection.shared, connection.options
     own = connection.assembling_bytes + connection.waiting_bytes

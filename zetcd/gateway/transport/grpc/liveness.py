@@ -16,7 +16,7 @@ from typing import Final
 from zetcd.api.http2.codes import ConnectionFault, ErrorCode
 from zetcd.api.http2.frames import LOW_31_BITS, pack_goaway, pack_ping
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc.connection import Connection, Shared
+from zetcd.gateway.transport.grpc.connection import Connection, SharedState
 from zetcd.gateway.transport.grpc.sending import (
     close_connection,
     end_connection,
@@ -24,12 +24,12 @@ from zetcd.gateway.transport.grpc.sending import (
     release_acks,
     reset,
 )
-from zetcd.gateway.transport.grpc.stream import FOREIGN, Stream
+from zetcd.gateway.transport.grpc.stream import NON_GRPC, Stream
 
 #: gRPC's minimum ping interval for clients without an open call.
 _IDLE_PING_INTERVAL_MIN: Final = 7200.0
 _KEEPALIVE_PING: Final = b"keepaliv"
-_FAREWELL_PING: Final = b"farewell"
+_DRAIN_PING: Final = b"farewell"
 #: Maximum time for which a PING acknowledgment is delayed so that it can be sent with other output. This is far below
 #: any keepalive timeout.
 ACK_HOLD_SECONDS: Final = 0.05
@@ -37,15 +37,15 @@ ACK_HOLD_SECONDS: Final = 0.05
 _ACKS_MAX: Final = 8
 #: How long a graceful shutdown waits for the client to acknowledge the PING. After that, new calls are ignored
 #: regardless.
-_FAREWELL_SECONDS: Final = 0.5
+_DRAIN_SECONDS: Final = 0.5
 
 
 def receive_ping(connection: Connection, opaque: bytes, *, is_ack: bool) -> None:
     """Acknowledge a client's PING, or handle the acknowledgment of a PING that the server sent."""
     if is_ack:
         connection.pinged_at = None
-        if opaque == _FAREWELL_PING and connection.is_draining:
-            end_last_call(connection)
+        if opaque == _DRAIN_PING and connection.is_draining:
+            send_final_goaway(connection)
         return
     _check_ping_rate(connection)
     ack = pack_ping(opaque, is_ack=True)
@@ -58,7 +58,7 @@ def receive_ping(connection: Connection, opaque: bytes, *, is_ack: bool) -> None
     connection.acks.append(ack)
 
 
-def release_due_acks(shared: Shared, now: float) -> None:
+def release_due_acks(shared: SharedState, now: float) -> None:
     """Send the delayed PING acknowledgments that are now due."""
     for connection in list(shared.holding.values()):
         if now < connection.acks_since + ACK_HOLD_SECONDS:
@@ -67,7 +67,7 @@ def release_due_acks(shared: Shared, now: float) -> None:
         shared.dirty[connection.number] = connection
 
 
-def acks_due(shared: Shared) -> float | None:
+def acks_due(shared: SharedState) -> float | None:
     """Return the time at which `release_due_acks` should next be called, or None if nothing is pending."""
     for connection in shared.holding.values():
         return connection.acks_since + ACK_HOLD_SECONDS
@@ -76,8 +76,8 @@ def acks_due(shared: Shared) -> float | None:
 
 def _check_ping_rate(connection: Connection) -> None:
     now, options = connection.now, connection.options
-    if connection.has_answered:
-        connection.has_answered = False
+    if connection.has_responded:
+        connection.has_responded = False
         connection.ping_strikes = 0
     else:
         is_idle = not connection.streams and not options.may_ping_without_stream
@@ -126,7 +126,7 @@ def check(connection: Connection, now: float) -> None:
             return
         set_timer(connection, connection.paused_at + options.write_stall_timeout, now)
     if connection.is_draining:
-        _check_farewell(connection, now)
+        _check_drain(connection, now)
     if not connection.is_closed:
         _check_keepalive(connection, now)
 
@@ -154,7 +154,7 @@ def _check_keepalive(connection: Connection, now: float) -> None:
 # --- graceful shutdown ------------------------------------------------------------------------
 
 
-def start_farewell(connection: Connection, now: float, until: float) -> None:
+def start_drain(connection: Connection, now: float, until: float) -> None:
     """Tell the client to stop opening new streams. ``until`` is the deadline for open streams to finish.
 
     Two GOAWAY frames are sent, as recommended by RFC 9113 §6.8. The first does not specify the last stream id, because
@@ -172,11 +172,11 @@ def start_farewell(connection: Connection, now: float, until: float) -> None:
         end_connection(connection, "the server is shutting down")
         return
     connection.put(pack_goaway(LOW_31_BITS, ErrorCode.NO_ERROR, "graceful_stop"))
-    connection.put(pack_ping(_FAREWELL_PING, is_ack=False))
-    set_timer(connection, min(now + _FAREWELL_SECONDS, until), now)
+    connection.put(pack_ping(_DRAIN_PING, is_ack=False))
+    set_timer(connection, min(now + _DRAIN_SECONDS, until), now)
 
 
-def end_last_call(connection: Connection) -> None:
+def send_final_goaway(connection: Connection) -> None:
     """Stop accepting new streams, and close the connection once all open streams have finished."""
     if not connection.is_last_call_over and not connection.is_closed:
         connection.is_last_call_over = True
@@ -186,7 +186,7 @@ def end_last_call(connection: Connection) -> None:
     close_if_done(connection)
 
 
-def leave_unread(connection: Connection, stream: Stream) -> None:
+def drop_unprocessed(connection: Connection, stream: Stream) -> None:
     """During graceful shutdown, drop a call that has had no effect. The final GOAWAY reports it as unprocessed."""
     stream.head.method.metrics.end(Code.UNAVAILABLE, stream.began_at)
     forget(connection, stream)
@@ -196,9 +196,9 @@ def leave_unread(connection: Connection, stream: Stream) -> None:
     if not connection.unread_ids:
         connection.last_taken_id = connection.last_stream_id
         for other in list(connection.streams.values()):
-            if not other.is_announced and not other.has_trailers and other.head is not FOREIGN:
+            if not other.is_announced and not other.has_trailers and other.head is not NON_GRPC:
                 connection.unread_ids[other.id] = None
-                leave_unread(connection, other)
+                drop_unprocessed(connection, other)
     connection.unread_ids[stream.id] = None
 
 
@@ -220,8 +220,8 @@ def close_if_done(connection: Connection) -> None:
         end_connection(connection, "the server is shutting down")
 
 
-def _check_farewell(connection: Connection, now: float) -> None:
-    end_last_call(connection)
+def _check_drain(connection: Connection, now: float) -> None:
+    send_final_goaway(connection)
     if connection.is_closed:
         return
     if now >= connection.drain_until:

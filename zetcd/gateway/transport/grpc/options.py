@@ -68,7 +68,8 @@ class TransportOptions:
     #: Maximum queued output per stream. Once the limit is reached, `send` returns FULL until half of the queue has
     #: drained.
     stream_queue_bytes_max: int = 1 * MIB
-    #: Maximum queued output per connection. Once the limit is reached, `takes_answer` is false and `send` returns FULL.
+    #: Maximum queued output per connection. Once the limit is reached, `can_accept_response` is false and `send`
+    #: returns FULL.
     connection_queue_bytes_max: int = 16 * MIB
     #: Maximum queued output across all connections. If the limit is exceeded, the connection with the most queued
     #: output is closed.
@@ -77,7 +78,7 @@ class TransportOptions:
     #: that keeps sending but never reads.
     control_bytes_max: int = 4 * MIB
     #: Maximum number of bytes to write to one connection before moving on to the next.
-    turn_bytes_max: int = 128 * KIB
+    iteration_bytes_max: int = 128 * KIB
 
     # --- liveness
 

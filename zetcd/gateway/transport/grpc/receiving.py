@@ -47,36 +47,36 @@ from zetcd.api.http2.frames import (
 from zetcd.api.http2.message import PREFIX_BYTES, BadMessage, take_message
 from zetcd.errors import Code
 from zetcd.gateway.transport.grpc.connection import Connection
-from zetcd.gateway.transport.grpc.events import Call, Ending, HalfClosed, Opened, StreamMessage
+from zetcd.gateway.transport.grpc.events import Call, CloseReason, HalfClosed, Opened, StreamMessage
 from zetcd.gateway.transport.grpc.head import REQUEST, Head, RefusedRequest, has_valid_trailers
 from zetcd.gateway.transport.grpc.intake import (
-    ask_window,
     end_grant,
-    holds_too_much,
+    exceeds_memory_share,
     narrow,
     open_connection_window,
     open_window,
+    request_window,
     widen,
 )
 from zetcd.gateway.transport.grpc.liveness import receive_ping
 from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
 from zetcd.gateway.transport.grpc.sending import (
     announce_end,
-    answer_foreign,
     close_connection,
     count_assembling,
     forget,
     refuse_call,
     reset,
+    respond_non_grpc,
     schedule,
 )
-from zetcd.gateway.transport.grpc.stream import FOREIGN, Stream
+from zetcd.gateway.transport.grpc.stream import NON_GRPC, Stream
 
 #: Window updates smaller than this count toward the rate limit for frames that carry no data.
 _TINY_WINDOW_BYTES: Final = 1024
 #: The number of control frames allowed per message: a PING, its ACK, and two window updates.
 _IDLE_FRAMES_PER_USEFUL: Final = 4
-_CALM: Final = ErrorCode.ENHANCE_YOUR_CALM
+_ENHANCE_YOUR_CALM: Final = ErrorCode.ENHANCE_YOUR_CALM
 _PROTOCOL: Final = ErrorCode.PROTOCOL_ERROR
 _NO_MESSAGE = GrpcStatus(
     Code.INTERNAL,
@@ -86,8 +86,8 @@ _SECOND_MESSAGE = GrpcStatus(
     Code.INTERNAL,
     "cardinality violation: received multiple request messages for non-client-streaming RPC",
 )
-_CUT_SHORT = GrpcStatus(Code.INTERNAL, "unexpected EOF")
-_TOO_MUCH = GrpcStatus(Code.RESOURCE_EXHAUSTED, "too many partially received messages")
+_TRUNCATED = GrpcStatus(Code.INTERNAL, "unexpected EOF")
+_OVER_MEMORY_LIMIT = GrpcStatus(Code.RESOURCE_EXHAUSTED, "too many partially received messages")
 
 
 def start_http2(connection: Connection) -> None:
@@ -164,13 +164,13 @@ def _reset_faulty(connection: Connection, fault: StreamFault) -> None:
     stream = connection.streams.get(fault.stream_id)
     reset(connection, fault.stream_id, fault.code)
     if stream is not None:
-        announce_end(connection, stream, Ending.REFUSED, Code.INTERNAL)
+        announce_end(connection, stream, CloseReason.REFUSED, Code.INTERNAL)
         forget(connection, stream)
 
 
 def _spend_reset(connection: Connection) -> None:
     if not connection.resets.spend(1, connection.now):
-        raise ConnectionFault(_CALM, "too many resets")
+        raise ConnectionFault(_ENHANCE_YOUR_CALM, "too many resets")
 
 
 def _spend_idle(connection: Connection, count: float = 1) -> None:
@@ -178,7 +178,7 @@ def _spend_idle(connection: Connection, count: float = 1) -> None:
         connection.idle_frames.tokens += connection.useful_count * _IDLE_FRAMES_PER_USEFUL
         connection.useful_count = 0
     if not connection.idle_frames.spend(count, connection.now):
-        raise ConnectionFault(_CALM, "too many control or empty frames")
+        raise ConnectionFault(_ENHANCE_YOUR_CALM, "too many control or empty frames")
 
 
 def _strip_padding(payload: bytes, start: int) -> bytes:
@@ -221,13 +221,15 @@ def _receive_continuation(connection: Connection, flags: int, _: int, payload: b
         raise ConnectionFault(_PROTOCOL, "CONTINUATION frame without a preceding HEADERS frame")
     fragments, options = connection.fragments, connection.options
     if not fragments:
-        raise ConnectionFault(_CALM, "too many clients are sending large header blocks at once")
+        raise ConnectionFault(
+            _ENHANCE_YOUR_CALM, "too many clients are sending large header blocks at once"
+        )
     fragments.append(payload)
     if (
         len(fragments) > options.continuations_max + 1
         or sum(map(len, fragments)) > options.header_block_bytes_max
     ):
-        raise ConnectionFault(_CALM, "header block is too large")
+        raise ConnectionFault(_ENHANCE_YOUR_CALM, "header block is too large")
     if flags & END_HEADERS:
         stream_id = connection.continued_id
         connection.continued_id = 0
@@ -309,10 +311,10 @@ def _refuse_request(
     if refusal.request is not None and connection.shared.serves_requests:
         _open_request(connection, flags, stream_id, refusal.request)
         return
-    if refusal.is_foreign:
+    if refusal.is_non_grpc:
         # HTTP clients expect their request to be read in full, so the body is counted and discarded.
-        stream = _open(connection, stream_id, FOREIGN)
-        stream.foreign_body = refusal.block, refusal.body
+        stream = _open(connection, stream_id, NON_GRPC)
+        stream.non_grpc_body = refusal.block, refusal.body
         stream.content_left = refusal.content_length
         if flags & END_STREAM:
             _end_request(connection, stream)
@@ -355,8 +357,8 @@ def _end_request(connection: Connection, stream: Stream) -> None:
     if stream.content_left:
         raise StreamFault(stream.id, _PROTOCOL)
     stream.is_remote_closed = True
-    if stream.foreign_body is not None:
-        answer_foreign(connection, stream)
+    if stream.non_grpc_body is not None:
+        respond_non_grpc(connection, stream)
     else:
         end_request(connection, stream)
 
@@ -388,7 +390,7 @@ def _receive_data(connection: Connection, flags: int, stream_id: int, payload: b
         if stream.content_left < 0:
             raise StreamFault(stream_id, _PROTOCOL)
     if flags & END_STREAM:
-        if _is_whole_call(stream, payload, options.message_bytes_max):
+        if _is_complete_request(stream, payload, options.message_bytes_max):
             stream.is_remote_closed = stream.is_announced = True
             stream.head.method.metrics.messages_received += 1
             connection.useful_count += 1
@@ -398,21 +400,21 @@ def _receive_data(connection: Connection, flags: int, stream_id: int, payload: b
             return
     elif not payload:
         _spend_idle(connection)
-    if payload and stream.foreign_body is None:
-        take_in(connection, stream, payload)
+    if payload and stream.non_grpc_body is None:
+        buffer_data(connection, stream, payload)
     if not stream.is_open:
         return
     if flags & END_STREAM:
         _end_request(connection, stream)
     elif not stream.head.method.client_streams:
-        ask_window(connection, stream)
+        request_window(connection, stream)
     elif stream.is_held:
         narrow(connection)
     else:
         open_window(connection, stream)
 
 
-def _is_whole_call(stream: Stream, payload: bytes, bytes_max: int) -> bool:
+def _is_complete_request(stream: Stream, payload: bytes, bytes_max: int) -> bool:
     """Return whether this final DATA frame contains the call's entire request as one uncompressed message.
 
     Most calls arrive this way.
@@ -423,7 +425,7 @@ def _is_whole_call(stream: Stream, payload: bytes, bytes_max: int) -> bool:
         and stream.assembly is None
         and not stream.content_left
         and not stream.head.method.client_streams
-        and stream.foreign_body is None
+        and stream.non_grpc_body is None
         and int.from_bytes(payload[1:PREFIX_BYTES], "big") == len(payload) - PREFIX_BYTES
     )
 
@@ -462,7 +464,7 @@ def _receive_rst_stream(connection: Connection, _: int, stream_id: int, payload:
         # Streaming calls normally end with a reset, so count this as a rapid reset only if no response has been sent
         # yet.
         _spend_reset(connection)
-    announce_end(connection, stream, Ending.CANCELLED, Code.CANCELED)
+    announce_end(connection, stream, CloseReason.CANCELLED, Code.CANCELED)
     forget(connection, stream)
 
 
@@ -588,7 +590,7 @@ _HANDLERS: Final[dict[int, _Handler]] = {
 # --- messages -------------------------------------------------------------------------------------
 
 
-def take_in(connection: Connection, stream: Stream, payload: bytes) -> None:
+def buffer_data(connection: Connection, stream: Stream, payload: bytes) -> None:
     """Buffer a DATA payload and deliver any complete messages, enforcing stream, connection and process limits."""
     shared = connection.shared
     if stream.head.method is REQUEST:
@@ -604,11 +606,11 @@ def take_in(connection: Connection, stream: Stream, payload: bytes) -> None:
         while stream.is_open and (message := _take(connection, stream, assembly)) is not None:
             _receive_message(connection, stream, message)
     except BadMessage as bad:
-        refuse_call(connection, stream, bad.status, Ending.REFUSED)
+        refuse_call(connection, stream, bad.status, CloseReason.REFUSED)
         return
-    if stream.is_open and (assembly or stream.only_message) and holds_too_much(connection):
+    if stream.is_open and (assembly or stream.only_message) and exceeds_memory_share(connection):
         shared.refusals["request-memory"] += 1
-        refuse_call(connection, stream, _TOO_MUCH, Ending.REFUSED)
+        refuse_call(connection, stream, _OVER_MEMORY_LIMIT, CloseReason.REFUSED)
 
 
 def _take(connection: Connection, stream: Stream, assembly: bytearray) -> bytes | None:
@@ -629,7 +631,7 @@ def _receive_message(connection: Connection, stream: Stream, message: bytes) -> 
     if method.client_streams:
         connection.shared.events.append(StreamMessage(stream.token, message))
     elif stream.message_count > 1:
-        refuse_call(connection, stream, _SECOND_MESSAGE, Ending.REFUSED)
+        refuse_call(connection, stream, _SECOND_MESSAGE, CloseReason.REFUSED)
     else:
         # The message still counts toward the memory limits, because the client can delay ending its request.
         stream.only_message = message
@@ -642,11 +644,11 @@ def _receive_message(connection: Connection, stream: Stream, message: bytes) -> 
 def end_request(connection: Connection, stream: Stream) -> None:
     """Handle the end of the client's request stream."""
     if stream.assembly:
-        refuse_call(connection, stream, _CUT_SHORT, Ending.REFUSED)
+        refuse_call(connection, stream, _TRUNCATED, CloseReason.REFUSED)
     elif stream.head.method.client_streams:
         connection.shared.events.append(HalfClosed(stream.token))
     elif stream.only_message is None:
-        refuse_call(connection, stream, _NO_MESSAGE, Ending.REFUSED)
+        refuse_call(connection, stream, _NO_MESSAGE, CloseReason.REFUSED)
     else:
         message, stream.only_message = stream.only_message, None
         count_assembling(connection, -len(message))

@@ -37,7 +37,7 @@ Route = tuple[Head | RefusedRequest, float | None]
 _ROUTES_MAX: Final = 256
 _HEADS_MAX: Final = 2048
 #: Header lists larger than this are not cached.
-_KEPT_BYTES_MAX: Final = 1024
+_CACHED_BYTES_MAX: Final = 1024
 #: Maximum size of the headers retained for a call.
 _CALL_BYTES_MAX: Final = 16 * 1024
 _TIMEOUT: Final = b"grpc-timeout"
@@ -60,7 +60,7 @@ class HeadReader:
             if name == _TIMEOUT:
                 timeout = parse_timeout(value)
                 if timeout is None:
-                    text = value[:_KEPT_BYTES_MAX].decode("latin-1")
+                    text = value[:_CACHED_BYTES_MAX].decode("latin-1")
                     status = GrpcStatus(Code.INTERNAL, f'malformed grpc-timeout: "{text}"')
                     return refuse(status), None
                 del fields[position]
@@ -78,7 +78,7 @@ class HeadReader:
         if size > _CALL_BYTES_MAX and is_call(fields):
             return self._read_long(fields)
         head = read_head(fields, self._methods)
-        if size <= _KEPT_BYTES_MAX:
+        if size <= _CACHED_BYTES_MAX:
             if len(self._heads) >= _HEADS_MAX:
                 self._heads.clear()
             self._heads[fields] = head
@@ -127,7 +127,7 @@ class RouteReader:
         if self._common_name and isinstance(route[0], Head):
             # The cached `Head` may be shared with other clients, so copy it before adding the common name.
             route = replace(route[0], common_name=self._common_name), route[1]
-        if not self._decoder.has_changed and len(block) <= _KEPT_BYTES_MAX:
+        if not self._decoder.has_changed and len(block) <= _CACHED_BYTES_MAX:
             if len(self._routes) >= _ROUTES_MAX:
                 self._routes.clear()
             self._routes[block] = route

@@ -25,11 +25,11 @@ from zetcd.api.http2.frames import (
 )
 from zetcd.api.http2.message import PREFIX, PREFIX_BYTES
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc.answers import ANSWER_HEADERS, OK_TRAILERS, trailers_of
+from zetcd.gateway.transport.grpc.answers import OK_TRAILERS, RESPONSE_HEADERS, trailers_of
 from zetcd.gateway.transport.grpc.connection import Connection
-from zetcd.gateway.transport.grpc.events import Closed, Ending, Writable
+from zetcd.gateway.transport.grpc.events import Closed, CloseReason, Writable
 from zetcd.gateway.transport.grpc.intake import count_waiting, end_grant
-from zetcd.gateway.transport.grpc.stream import FOREIGN, Stream
+from zetcd.gateway.transport.grpc.stream import NON_GRPC, Stream
 
 #: Maximum number of streams to remember after the server has reset them. Any later frames on these streams are ignored.
 _RESET_IDS_MAX: Final = 1024
@@ -40,14 +40,14 @@ MESSAGE_BYTES_MAX: Final = 2**31 - 1
 _USEFUL_BYTES_MIN: Final = 1024
 
 #: The binary layout at the start of a response: the HEADERS frame, a DATA frame header and the gRPC message prefix.
-_ANSWER: Final = struct.Struct(f">IBI{len(ANSWER_HEADERS)}sIBIBI")
-_HEADERS_FIRST: Final = len(ANSWER_HEADERS) << 8 | HEADERS
+_RESPONSE: Final = struct.Struct(f">IBI{len(RESPONSE_HEADERS)}sIBIBI")
+_HEADERS_FIRST: Final = len(RESPONSE_HEADERS) << 8 | HEADERS
 _OK_END: Final = struct.Struct(f">IBI{len(OK_TRAILERS)}s")
 _OK_END_FIRST: Final = len(OK_TRAILERS) << 8 | HEADERS
 _OK_END_FLAGS: Final = END_HEADERS | END_STREAM
 
 
-class Sent(IntEnum):
+class SendResult(IntEnum):
     """The result of sending a message on a stream."""
 
     #: The message has been sent or queued.
@@ -61,7 +61,7 @@ class Sent(IntEnum):
 # --- complete responses -------------------------------------------------------------------------
 
 
-def answer(connection: Connection, stream: Stream, message: bytes) -> None:
+def respond_unary(connection: Connection, stream: Stream, message: bytes) -> None:
     """Send a single message followed by an OK status.
 
     The response is never rejected, because the call has already been admitted.
@@ -75,15 +75,15 @@ def answer(connection: Connection, stream: Stream, message: bytes) -> None:
         or connection.is_paused
         or connection.ready
         or not stream.is_remote_closed
-        or connection.output_bytes > connection.options.turn_bytes_max
+        or connection.output_bytes > connection.options.iteration_bytes_max
     ):
         _queue_message(connection, stream, message)
         finish(connection, stream, OK)
         return
     stream_id = stream.id
     frames = (
-        _ANSWER.pack(
-            *(_HEADERS_FIRST, END_HEADERS, stream_id, ANSWER_HEADERS),
+        _RESPONSE.pack(
+            *(_HEADERS_FIRST, END_HEADERS, stream_id, RESPONSE_HEADERS),
             *(size << 8, 0, stream_id, 0, size - PREFIX_BYTES),
         )
         + message
@@ -93,7 +93,7 @@ def answer(connection: Connection, stream: Stream, message: bytes) -> None:
     connection.output_bytes += len(frames)
     connection.send_window -= size
     connection.useful_count += 1
-    connection.has_answered = True
+    connection.has_responded = True
     metrics = stream.head.method.metrics
     metrics.messages_sent += 1
     metrics.end(Code.OK, stream.began_at)
@@ -108,7 +108,7 @@ def finish(connection: Connection, stream: Stream, status: GrpcStatus) -> None:
     stream.head.method.metrics.end(status.code, stream.began_at)
     if not stream.has_headers:
         # If a call has no response message, gRPC sends the headers and trailers in a single block.
-        stream.trailers = ANSWER_HEADERS + trailers_of(status)
+        stream.trailers = RESPONSE_HEADERS + trailers_of(status)
     else:
         stream.trailers = trailers_of(status)
     stream.has_trailers = True
@@ -116,10 +116,10 @@ def finish(connection: Connection, stream: Stream, status: GrpcStatus) -> None:
         _send_end(connection, stream)
 
 
-def answer_foreign(connection: Connection, stream: Stream) -> None:
+def respond_non_grpc(connection: Connection, stream: Stream) -> None:
     """Respond to a non-gRPC request once it has been fully received."""
-    assert stream.foreign_body is not None
-    block, body = stream.foreign_body
+    assert stream.non_grpc_body is not None
+    block, body = stream.non_grpc_body
     connection.put(pack_frame(HEADERS, END_HEADERS, stream.id, block))
     stream.has_headers = True
     stream.has_trailers = True
@@ -131,16 +131,16 @@ def answer_foreign(connection: Connection, stream: Stream) -> None:
 def begin_response(connection: Connection, stream: Stream, block: bytes) -> None:
     """Send the headers of a plain HTTP response."""
     connection.put(pack_frame(HEADERS, END_HEADERS, stream.id, block))
-    stream.has_headers = connection.has_answered = True
+    stream.has_headers = connection.has_responded = True
 
 
-def send_bytes(connection: Connection, stream: Stream, data: bytes) -> Sent:
+def send_bytes(connection: Connection, stream: Stream, data: bytes) -> SendResult:
     """Send a chunk of a plain HTTP response, unless the queue is full."""
-    if not has_room(connection, stream):
-        stream.wants_room = True
-        return Sent.FULL
+    if not has_capacity(connection, stream):
+        stream.wants_writable = True
+        return SendResult.FULL
     _enqueue(connection, stream, data)
-    return Sent.TAKEN
+    return SendResult.TAKEN
 
 
 def end_response(connection: Connection, stream: Stream) -> None:
@@ -156,7 +156,7 @@ def _send_end(connection: Connection, stream: Stream) -> None:
         connection.put(pack_frame(HEADERS, _OK_END_FLAGS, stream.id, stream.trailers))
     else:
         connection.put(pack_frame(DATA, END_STREAM, stream.id, b""))
-    connection.has_answered = True
+    connection.has_responded = True
     if not stream.is_remote_closed:
         # Tell the client to stop sending. Data that is already in transit is ignored (RFC 9113 §8.1).
         connection.put(pack_rst_stream(stream.id, ErrorCode.NO_ERROR))
@@ -167,43 +167,43 @@ def _send_end(connection: Connection, stream: Stream) -> None:
 # --- streaming responses --------------------------------------------------------------------------
 
 
-def send(connection: Connection, stream: Stream, message: bytes) -> Sent:
+def send(connection: Connection, stream: Stream, message: bytes) -> SendResult:
     """Send one message of a streaming response, unless the queue is full."""
     assert not stream.has_trailers, "cannot send a message after the call has ended"
-    if not has_room(connection, stream):
-        stream.wants_room = True
-        return Sent.FULL
+    if not has_capacity(connection, stream):
+        stream.wants_writable = True
+        return SendResult.FULL
     _queue_message(connection, stream, message)
-    return Sent.TAKEN
+    return SendResult.TAKEN
 
 
-def begin_message(connection: Connection, stream: Stream, length: int) -> Sent:
+def begin_message(connection: Connection, stream: Stream, length: int) -> SendResult:
     """Start a message whose contents will be supplied through `send_part`."""
     assert not stream.has_trailers, "cannot start a message after the call has ended"
     assert not stream.part_left, "the previous message is incomplete"
     assert 0 <= length <= MESSAGE_BYTES_MAX
-    if not has_room(connection, stream):
-        stream.wants_room = True
-        return Sent.FULL
+    if not has_capacity(connection, stream):
+        stream.wants_writable = True
+        return SendResult.FULL
     send_headers(connection, stream)
     stream.head.method.metrics.messages_sent += 1
     stream.part_left = length
     _enqueue(connection, stream, PREFIX.pack(0, length))
-    return Sent.TAKEN
+    return SendResult.TAKEN
 
 
-def send_part(connection: Connection, stream: Stream, part: bytes) -> Sent:
+def send_part(connection: Connection, stream: Stream, part: bytes) -> SendResult:
     """Send the next part of the message started by `begin_message`, unless the queue is full."""
     assert len(part) <= stream.part_left, "the message exceeds its declared length"
-    if not has_room(connection, stream):
-        stream.wants_room = True
-        return Sent.FULL
+    if not has_capacity(connection, stream):
+        stream.wants_writable = True
+        return SendResult.FULL
     stream.part_left -= len(part)
     _enqueue(connection, stream, part)
-    return Sent.TAKEN
+    return SendResult.TAKEN
 
 
-def has_room(connection: Connection, stream: Stream) -> bool:
+def has_capacity(connection: Connection, stream: Stream) -> bool:
     """Return whether a stream may queue more output. A queue can exceed its limit by at most one message."""
     options = connection.options
     if stream.queued_bytes >= options.stream_queue_bytes_max:
@@ -219,8 +219,8 @@ def send_headers(connection: Connection, stream: Stream) -> None:
     """Send the response headers, unless they have already been sent."""
     if not stream.has_headers:
         stream.has_headers = True
-        connection.put(pack_frame(HEADERS, END_HEADERS, stream.id, ANSWER_HEADERS))
-        connection.has_answered = True
+        connection.put(pack_frame(HEADERS, END_HEADERS, stream.id, RESPONSE_HEADERS))
+        connection.has_responded = True
 
 
 def _queue_message(connection: Connection, stream: Stream, message: bytes) -> None:
@@ -237,11 +237,11 @@ def _queue_message(connection: Connection, stream: Stream, message: bytes) -> No
         and size <= connection.send_window
         and not connection.is_paused
         and not connection.ready
-        and connection.output_bytes <= connection.options.turn_bytes_max
+        and connection.output_bytes <= connection.options.iteration_bytes_max
     ):
         # Fast path: nothing is queued, and the whole message can be sent immediately.
         connection.useful_count += 1
-        connection.has_answered = True
+        connection.has_responded = True
         stream.send_window -= size
         connection.send_window -= size
         connection.put(FRAME_HEADER.pack(size << 8, 0, stream.id) + prefix + message)
@@ -281,7 +281,7 @@ def schedule(connection: Connection, stream: Stream) -> None:
 def pump(connection: Connection) -> None:
     """Send queued data round-robin across streams, until the windows or the per-iteration budget are exhausted."""
     ready = connection.ready
-    turn_bytes_max = connection.options.turn_bytes_max
+    turn_bytes_max = connection.options.iteration_bytes_max
     while (
         ready
         and connection.send_window > 0
@@ -295,14 +295,14 @@ def pump(connection: Connection) -> None:
             schedule(connection, stream)
         elif stream.has_trailers:
             _send_end(connection, stream)
-        if stream.wants_room and has_half_room(stream, connection):
-            stream.wants_room = False
+        if stream.wants_writable and is_below_low_watermark(stream, connection):
+            stream.wants_writable = False
             connection.shared.events.append(Writable(stream.token))
 
 
-def has_half_room(stream: Stream, connection: Connection) -> bool:
+def is_below_low_watermark(stream: Stream, connection: Connection) -> bool:
     """Return whether the queue has drained enough to notify the application."""
-    return stream.queued_bytes <= connection.options.stream_queue_bytes_max // 2 and has_room(
+    return stream.queued_bytes <= connection.options.stream_queue_bytes_max // 2 and has_capacity(
         connection, stream
     )
 
@@ -326,9 +326,9 @@ def _send_frame(connection: Connection, stream: Stream) -> None:
     connection.put(payload)
     stream.send_window -= size
     connection.send_window -= size
-    connection.has_answered = True
+    connection.has_responded = True
     stream.sent_bytes += size
-    connection.reading.taken_bytes += size
+    connection.reading.consumed_bytes += size
     _count_queued(connection, stream, -size)
     if size >= _USEFUL_BYTES_MIN or not stream.queued_bytes:
         # Tiny frames are not counted, so a client cannot evade the flood limit with tiny window updates.
@@ -418,9 +418,9 @@ def _remember_reset(connection: Connection, stream_id: int) -> None:
         del ids[next(iter(ids))]
 
 
-def announce_end(connection: Connection, stream: Stream, ending: Ending, code: Code) -> None:
+def announce_end(connection: Connection, stream: Stream, ending: CloseReason, code: Code) -> None:
     """Record the end of a call in the metrics, and notify the application if the call was delivered to it."""
-    if stream.has_trailers or stream.head is FOREIGN:
+    if stream.has_trailers or stream.head is NON_GRPC:
         # The application has either finished the call already or never received it.
         return
     stream.head.method.metrics.end(code, stream.began_at)
@@ -429,7 +429,9 @@ def announce_end(connection: Connection, stream: Stream, ending: Ending, code: C
         connection.shared.cancelled[stream.token] = None
 
 
-def refuse_call(connection: Connection, stream: Stream, status: GrpcStatus, ending: Ending) -> None:
+def refuse_call(
+    connection: Connection, stream: Stream, status: GrpcStatus, ending: CloseReason
+) -> None:
     """Abort a call at the transport level by discarding its queued output and sending ``status``."""
     if stream.has_trailers:
         # The application has already finished the call, but its output is still blocked by flow control.
@@ -465,7 +467,7 @@ def end_connection(connection: Connection, reason: str) -> None:
     connection.is_closed = True
     connection.close_reason = reason
     for stream in list(connection.streams.values()):
-        announce_end(connection, stream, Ending.LOST, Code.CANCELED)
+        announce_end(connection, stream, CloseReason.LOST, Code.CANCELED)
         forget(connection, stream)
     if connection.acks:
         release_acks(connection)

@@ -8,7 +8,7 @@ from typing import Final
 from zetcd.gateway.transport.grpc.head import Head, Method
 
 #: A placeholder `Head` for requests that are not gRPC calls.
-FOREIGN: Final = Head(Method(""), (), "")
+NON_GRPC: Final = Head(Method(""), (), "")
 
 
 class Stream:
@@ -26,7 +26,6 @@ class Stream:
         "content_left",
         "deadline",
         "deadline_slot",
-        "foreign_body",
         "has_headers",
         "has_trailers",
         "head",
@@ -37,6 +36,7 @@ class Stream:
         "is_remote_closed",
         "is_scheduled",
         "message_count",
+        "non_grpc_body",
         "only_message",
         "part_left",
         "queue",
@@ -47,7 +47,7 @@ class Stream:
         "sent_of_first",
         "token",
         "trailers",
-        "wants_room",
+        "wants_writable",
     )
 
     def __init__(
@@ -96,8 +96,8 @@ class Stream:
         self.has_trailers = False
         self.is_scheduled = False
         #: Whether the application received FULL and is waiting for a `Writable` event.
-        self.wants_room = False
+        self.wants_writable = False
         self.deadline: float | None = None
         self.deadline_slot = 0
         #: The header block and body to send in response to a non-gRPC request.
-        self.foreign_body: tuple[bytes, bytes] | None = None
+        self.non_grpc_body: tuple[bytes, bytes] | None = None

@@ -17,18 +17,18 @@ from zetcd.gateway.transport.grpc.connection import (
     STREAM_ID_BITS,
     Connection,
     Protocol,
-    Shared,
+    SharedState,
+    can_accept_response,
     protocol_of,
-    takes_answer,
 )
-from zetcd.gateway.transport.grpc.events import Call, Ending, Event, Opened
+from zetcd.gateway.transport.grpc.events import Call, CloseReason, Event, Opened
 from zetcd.gateway.transport.grpc.head import Method
 from zetcd.gateway.transport.grpc.intake import (
     count_waiting,
+    exceeds_memory_share,
     expire_grants,
     grant_windows,
     grants_due,
-    holds_too_much,
     open_connection_window,
     open_window,
 )
@@ -36,16 +36,15 @@ from zetcd.gateway.transport.grpc.liveness import (
     acks_due,
     check,
     close_if_done,
-    leave_unread,
+    drop_unprocessed,
     release_due_acks,
     set_timer,
-    start_farewell,
+    start_drain,
 )
 from zetcd.gateway.transport.grpc.options import TransportOptions
 from zetcd.gateway.transport.grpc.receiving import receive, start_http2
 from zetcd.gateway.transport.grpc.sending import (
-    Sent,
-    answer,
+    SendResult,
     begin_message,
     begin_response,
     close_connection,
@@ -58,6 +57,7 @@ from zetcd.gateway.transport.grpc.sending import (
     refuse_call,
     release_acks,
     reset,
+    respond_unary,
     send,
     send_bytes,
     send_headers,
@@ -91,7 +91,7 @@ class Transport:
         self.methods = tuple(methods)
         paths = {method.path.encode(): method for method in self.methods}
         assert len(paths) == len(self.methods), "method paths must be unique"
-        self._shared = Shared(self.options, paths)
+        self._shared = SharedState(self.options, paths)
         self._connections = self._shared.connections
         #: The number of calls or connections terminated by each limit.
         self.refusals = self._shared.refusals
@@ -144,15 +144,15 @@ class Transport:
         self.received_bytes += len(data)
         self._now = now
         if not connection.is_http2:
-            connection.greeting += data
-            protocol = protocol_of(connection.greeting)
+            connection.preface += data
+            protocol = protocol_of(connection.preface)
             if protocol is Protocol.OTHER:
                 self.lost(number)
-                return connection.greeting
+                return connection.preface
             if protocol is Protocol.UNDECIDED:
                 return None
-            data = connection.greeting[len(PREFACE) :]
-            connection.greeting = b""
+            data = connection.preface[len(PREFACE) :]
+            connection.preface = b""
             start_http2(connection)
         receive(connection, data, now)
         self._touch(connection)
@@ -190,7 +190,7 @@ class Transport:
         """Send GOAWAY to every client. Calls that are still open after the grace period are aborted."""
         self._is_draining = True
         for connection in list(self._connections.values()):
-            start_farewell(connection, now, now + grace_seconds)
+            start_drain(connection, now, now + grace_seconds)
             self._touch(connection)
 
     def delay_handshakes(self, seconds: float) -> None:
@@ -201,11 +201,11 @@ class Transport:
                 self._touch(connection)
         self.handshake_delay = seconds
 
-    def send_away(self, token: int, now: float, grace_seconds: float) -> None:
+    def drain_connection(self, token: int, now: float, grace_seconds: float) -> None:
         """Send GOAWAY on a call's connection, and abort any of its calls that outlast the grace period."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
         if connection is not None:
-            start_farewell(connection, now, now + grace_seconds)
+            start_drain(connection, now, now + grace_seconds)
             self._touch(connection)
 
     @property
@@ -256,7 +256,7 @@ class Transport:
 
     # --- responses from the application -----------------------------------------------------------
 
-    def answer(self, token: int, message: bytes) -> None:
+    def respond_unary(self, token: int, message: bytes) -> None:
         """Send a single response message and status OK. This does nothing if the call has ended."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
         if connection is None:
@@ -264,7 +264,7 @@ class Transport:
         stream = connection.streams.get(token & LOW_31_BITS)
         if stream is None or stream.has_trailers:
             return
-        answer(connection, stream, message)
+        respond_unary(connection, stream, message)
         self._shared.dirty[connection.number] = connection
 
     def finish(self, token: int, status: GrpcStatus = OK) -> None:
@@ -274,29 +274,29 @@ class Transport:
             finish(*found, status)
             self._touch(found[0])
 
-    def refuse_unread(self, token: int) -> None:
-        """Reject a call that has had no effect, so that the gRPC client retries it. Call `send_away` first."""
+    def refuse_unprocessed(self, token: int) -> None:
+        """Reject a call that has had no effect, so that the gRPC client retries it. Call `drain_connection` first."""
         found = self._find(token)
         if found is not None and not found[1].has_headers:
-            leave_unread(found[0], found[1])
+            drop_unprocessed(found[0], found[1])
             self._touch(found[0])
 
-    def send(self, token: int, message: bytes) -> Sent:
+    def send(self, token: int, message: bytes) -> SendResult:
         """Send one message of a streaming response."""
         found = self._find(token)
-        return Sent.GONE if found is None else self._after(found[0], send(*found, message))
+        return SendResult.GONE if found is None else self._after(found[0], send(*found, message))
 
-    def begin_message(self, token: int, length: int) -> Sent:
+    def begin_message(self, token: int, length: int) -> SendResult:
         """Start a message of ``length`` bytes. It is sent incrementally with `send_part`, so it can be very large."""
         found = self._find(token)
         if found is None:
-            return Sent.GONE
+            return SendResult.GONE
         return self._after(found[0], begin_message(*found, length))
 
-    def send_part(self, token: int, part: bytes) -> Sent:
+    def send_part(self, token: int, part: bytes) -> SendResult:
         """Send the next part of the current message."""
         found = self._find(token)
-        return Sent.GONE if found is None else self._after(found[0], send_part(*found, part))
+        return SendResult.GONE if found is None else self._after(found[0], send_part(*found, part))
 
     def send_headers(self, token: int) -> None:
         """Send the response headers ahead of the first message, so the client knows that its call was accepted."""
@@ -325,7 +325,7 @@ class Transport:
         connection = self._connections.get(token >> STREAM_ID_BITS)
         if connection is None or connection.is_closed:
             return True
-        if holds_too_much(connection):
+        if exceeds_memory_share(connection):
             return False
         count_waiting(connection, size)
         return True
@@ -347,7 +347,7 @@ class Transport:
                     open_connection_window(connection)
                     self._touch(connection)
 
-    def calls_beside(self, token: int) -> int:
+    def connection_call_count(self, token: int) -> int:
         """Return the number of open calls on the same connection as the given call."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
         return 0 if connection is None else len(connection.streams)
@@ -376,10 +376,10 @@ class Transport:
             begin_response(*found, block)
             self._touch(found[0])
 
-    def send_bytes(self, token: int, data: bytes) -> Sent:
+    def send_bytes(self, token: int, data: bytes) -> SendResult:
         """Send a chunk of a plain HTTP response."""
         found = self._find(token)
-        return Sent.GONE if found is None else self._after(found[0], send_bytes(*found, data))
+        return SendResult.GONE if found is None else self._after(found[0], send_bytes(*found, data))
 
     def end_response(self, token: int) -> None:
         """Finish a plain HTTP response once its queued output has been sent."""
@@ -398,18 +398,18 @@ class Transport:
 
     # --- output backpressure ----------------------------------------------------------------------
 
-    def takes_answer(self, token: int, now: float, *, is_small: bool = False) -> bool:
+    def can_accept_response(self, token: int, now: float, *, is_small: bool = False) -> bool:
         """Return whether a response of any size can be queued for the client. If not, the caller should retry soon."""
         if self._shared.queued_bytes < self.options.connection_queue_bytes_max:
             # In the common case, nothing is queued.
             return True
         connection = self._connections.get(token >> STREAM_ID_BITS)
-        return connection is None or takes_answer(connection, now, is_small=is_small)
+        return connection is None or can_accept_response(connection, now, is_small=is_small)
 
-    def taken_bytes(self, token: int) -> int:
+    def consumed_bytes(self, token: int) -> int:
         """Return a byte counter that increases as the call's client reads its queued output."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
-        return 0 if connection is None else connection.reading.taken_bytes
+        return 0 if connection is None else connection.reading.consumed_bytes
 
     # --- socket output ----------------------------------------------------------------------------
 
@@ -422,7 +422,7 @@ class Transport:
         """Return one chunk of output per connection. Large queues are sent over several event loop iterations."""
         shared = self._shared
         self._shed()
-        if shared.wanting:
+        if shared.awaiting_grant:
             grant_windows(shared, self._now)
         dirty, shared.dirty = shared.dirty, {}
         outputs: list[Output] = []
@@ -459,7 +459,7 @@ class Transport:
             shared.deadlines.next_due(),
             shared.connection_timers.next_due(),
             acks_due(shared),
-            grants_due(shared) if shared.wanting else None,
+            grants_due(shared) if shared.awaiting_grant else None,
         )
         return min((time for time in times if time is not None), default=None)
 
@@ -469,7 +469,7 @@ class Transport:
             connection = self._connections.get(token >> STREAM_ID_BITS)
             stream = connection and connection.streams.get(token & LOW_31_BITS)
             if connection and stream:
-                refuse_call(connection, stream, _DEADLINE_EXCEEDED, Ending.DEADLINE)
+                refuse_call(connection, stream, _DEADLINE_EXCEEDED, CloseReason.DEADLINE)
                 self._touch(connection)
         for number in self._shared.connection_timers.take_due(now):
             connection = self._connections.get(number)
@@ -514,7 +514,7 @@ class Transport:
     def _touch(self, connection: Connection) -> None:
         self._shared.dirty[connection.number] = connection
 
-    def _after(self, connection: Connection, sent: Sent) -> Sent:
+    def _after(self, connection: Connection, sent: SendResult) -> SendResult:
         self._touch(connection)
         return sent
 

@@ -16,14 +16,14 @@ How it works
     `zetcd.gateway.etcd.endpoints` produces the responses for /health, /readyz, /livez and /metrics.
 
 Worked example
-    >>> from zetcd.gateway.transport.http import HttpTransport, Surface
-    >>> transport = HttpTransport({}, {Surface.CLIENT: frozenset({"/health"})})
+    >>> from zetcd.gateway.transport.http import HttpTransport, ListenerKind
+    >>> transport = HttpTransport({}, {ListenerKind.CLIENT: frozenset({"/health"})})
     >>> number = transport.connect(now=0.0)
     >>> transport.receive(number, b"GET /health?serializable=true HTTP/1.1\r\nHost: a\r\n\r\n", 0.0)
     >>> (asked,) = transport.take_events()
     >>> asked.request.path, asked.request.query_values("serializable")
     ('/health', ('true',))
-    >>> transport.respond(asked.token, HttpAnswer(200, "text/plain", b"fine"))
+    >>> transport.respond(asked.token, HttpResponse(200, "text/plain", b"fine"))
     >>> (output,) = transport.take_output()
     >>> output.data.partition(b"\r\n")[0], output.data[-4:], output.is_last
     (b'HTTP/1.1 200 OK', b'fine', False)
@@ -53,21 +53,21 @@ from zetcd.gateway.transport.http.connection import HttpEvent
 from zetcd.gateway.transport.http.exchange import (
     HTTP_TOKENS,
     Binding,
-    HttpAnswer,
     HttpRequest,
+    HttpResponse,
     Request,
 )
-from zetcd.gateway.transport.http.options import HttpOptions, Surface
+from zetcd.gateway.transport.http.options import HttpOptions, ListenerKind
 from zetcd.gateway.transport.http.transport import HttpTransport
 
 __all__ = [
     "HTTP_TOKENS",
     "Binding",
-    "HttpAnswer",
     "HttpEvent",
     "HttpOptions",
     "HttpRequest",
+    "HttpResponse",
     "HttpTransport",
+    "ListenerKind",
     "Request",
-    "Surface",
 ]

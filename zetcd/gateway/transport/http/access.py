@@ -22,7 +22,7 @@ from zetcd.gateway.transport.http.options import HttpOptions
 
 CONSOLE_PATH: Final = "/console"
 _OWN_CALLS: Final = "/v3/zetcd/"
-_EVERYBODY: Final = "*"
+_WILDCARD: Final = "*"
 Headers = tuple[tuple[str, str], ...]
 
 
@@ -37,12 +37,12 @@ def host_of(request: Request) -> str:
 def is_host_allowed(host: str, options: HttpOptions, *, is_secure: bool) -> bool:
     """Return whether requests for ``host`` are allowed."""
     allowed = options.host_whitelist
-    return is_secure or not allowed or _EVERYBODY in allowed or host in allowed
+    return is_secure or not allowed or _WILDCARD in allowed or host in allowed
 
 
 def is_origin_allowed(origin: str, options: HttpOptions) -> bool:
     """Return whether a web page from ``origin`` may make calls. Requests not made by a web page have no origin."""
-    return not origin or _EVERYBODY in options.cors or origin in options.cors
+    return not origin or _WILDCARD in options.cors or origin in options.cors
 
 
 def is_own_page(request: Request, options: HttpOptions, *, is_secure: bool) -> bool:
@@ -64,7 +64,7 @@ def is_own_host(host: str, options: HttpOptions, *, is_secure: bool) -> bool:
     Over TLS, every host name is trusted. An attacker can point a host name at this address, but cannot add that name to
     the certificate.
     """
-    is_listed = host in options.own_hosts or (host in options.host_whitelist and host != _EVERYBODY)
+    is_listed = host in options.own_hosts or (host in options.host_whitelist and host != _WILDCARD)
     return is_secure or is_listed or host == "localhost" or is_address(host)
 
 
@@ -79,7 +79,7 @@ def may_call(request: Request, options: HttpOptions, *, is_secure: bool) -> bool
     if request.path.startswith(_OWN_CALLS):
         # An origin listed in ``cors`` is allowed, because it may be a proxy for the console. The response has no
         # CORS headers, so other pages still cannot read it.
-        is_allowed = not origin or (origin in options.cors and origin != _EVERYBODY)
+        is_allowed = not origin or (origin in options.cors and origin != _WILDCARD)
     else:
         is_allowed = is_origin_allowed(origin, options)
     return is_allowed or is_own_page(request, options, is_secure=is_secure)
@@ -94,8 +94,8 @@ def cors_headers_of(request: Request, options: HttpOptions) -> Headers:
 
 def cors_headers(origin: str, options: HttpOptions) -> Headers:
     """Return the CORS headers that let a page read the response."""
-    if _EVERYBODY in options.cors:
-        origin = _EVERYBODY
+    if _WILDCARD in options.cors:
+        origin = _WILDCARD
     elif not origin or origin not in options.cors:
         return ()
     return (

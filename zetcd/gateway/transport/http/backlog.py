@@ -1,7 +1,7 @@
 """Spreads long JSON translations over several event loop iterations by queuing them as per-connection jobs.
 
-Connections are served round-robin, with roughly `TURN_WORK_MAX` units of work per event loop iteration. Translation is
-paused for clients that are not reading.
+Connections are served round-robin, with roughly `ITERATION_WORK_MAX` units of work per event loop iteration.
+Translation is paused for clients that are not reading.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Final
 from zetcd.gateway.transport.http.connection import HttpConnection, HttpShared, Job
 
 #: Maximum amount of work per event loop iteration, measured in JSON fields. Each field takes about 1.5 µs.
-TURN_WORK_MAX: Final = 3_000
+ITERATION_WORK_MAX: Final = 3_000
 #: Once a connection has this much pending output, its translation jobs are paused until the next event loop iteration.
 _OUTPUT_BYTES_MAX: Final = 256 * 1024
 
@@ -46,7 +46,7 @@ def work(shared: HttpShared, after: Callable[[HttpConnection, Exception | None],
     """Run jobs for one event loop iteration, calling ``after`` for each connection whose jobs finish or fail."""
     full: list[HttpConnection] = []
     done = 0
-    while shared.busy and done < TURN_WORK_MAX:
+    while shared.busy and done < ITERATION_WORK_MAX:
         connection = shared.busy.pop(next(iter(shared.busy)))
         if not connection.backlog or (connection.is_paused and not connection.is_collecting):
             continue
@@ -64,7 +64,7 @@ def work(shared: HttpShared, after: Callable[[HttpConnection, Exception | None],
             after(connection, None)
     for connection in full:
         wake(connection)
-    shared.turn_work = 0
+    shared.iteration_work = 0
 
 
 def _step(connection: HttpConnection) -> int:

@@ -16,7 +16,7 @@ from zetcd.gateway.transport.grpc import Event
 from zetcd.gateway.transport.grpc.timers import TimerWheel
 from zetcd.gateway.transport.http.exchange import HTTP_TOKENS, Binding, Exchange, HttpRequest
 from zetcd.gateway.transport.http.frames import FrameReader
-from zetcd.gateway.transport.http.options import HttpOptions, Surface
+from zetcd.gateway.transport.http.options import HttpOptions, ListenerKind
 
 HttpEvent = Event | HttpRequest
 #: A task that translates JSON incrementally and yields the cost of each step; see `backlog`.
@@ -30,7 +30,7 @@ class HttpShared:
         self,
         options: HttpOptions,
         bindings: Mapping[str, Binding],
-        endpoints: Mapping[Surface, frozenset[str]],
+        endpoints: Mapping[ListenerKind, frozenset[str]],
         defects: Defects,
     ) -> None:
         self.options = options
@@ -42,7 +42,7 @@ class HttpShared:
         #: The connections that have runnable jobs.
         self.busy: dict[int, HttpConnection] = {}
         #: The amount of translation work done outside of jobs during the current event loop iteration.
-        self.turn_work = 0
+        self.iteration_work = 0
         #: The total size of the messages that are being translated to JSON in memory.
         self.collecting_bytes = 0
         self.defects = defects
@@ -59,7 +59,7 @@ class HttpShared:
         #: The number of calls or connections terminated by each limit.
         self.refusals: Counter[str] = Counter()
         #: Whether authentication is enabled.
-        self.is_guarded = False
+        self.is_auth_enabled = False
         #: Deadline timers, keyed by call token.
         self.deadlines: TimerWheel[int] = TimerWheel()
         #: Timers for each connection's next timeout check, keyed by connection number.
@@ -76,11 +76,11 @@ class HttpConnection:
     """
 
     def __init__(
-        self, number: int, shared: HttpShared, surface: Surface, *, is_secure: bool
+        self, number: int, shared: HttpShared, listener_kind: ListenerKind, *, is_secure: bool
     ) -> None:
         self.number = number
         self.shared = shared
-        self.surface = surface
+        self.listener_kind = listener_kind
         #: Whether the connection uses TLS.
         self.is_secure = is_secure
         #: Whether the client's certificate would identify a user over gRPC.

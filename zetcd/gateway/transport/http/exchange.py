@@ -13,7 +13,7 @@ from google.protobuf.message import Message as ProtoMessage
 from zetcd.gateway.transport.grpc import Method
 from zetcd.gateway.transport.http.json_stream import JsonSplitter
 from zetcd.gateway.transport.http.json_writer import JsonWriter
-from zetcd.gateway.transport.http.options import Surface
+from zetcd.gateway.transport.http.options import ListenerKind
 
 #: HTTP/1.1 calls use tokens above this value, and gRPC calls use tokens below it.
 HTTP_TOKENS: Final = 1 << 62
@@ -97,7 +97,7 @@ def clean_path(path: str) -> str:
     return f"/{'/'.join(steps)}{end}"
 
 
-class HttpAnswer(NamedTuple):
+class HttpResponse(NamedTuple):
     """A complete HTTP response, or just the headers if the body is sent separately."""
 
     status: int
@@ -116,7 +116,7 @@ class Exchange:
     #: The CORS headers, which are sent with every response.
     cors: tuple[tuple[str, str], ...]
     #: The error response to send if the request was rejected, or None if it was accepted.
-    refusal: HttpAnswer | None = None
+    refusal: HttpResponse | None = None
     #: The JSON gateway method being called, or None if the request is not a gateway call.
     binding: Binding | None = None
     #: The start time of the call, as returned by the method's metrics.
@@ -146,7 +146,7 @@ class Exchange:
     #: Whether the application has finished the call while the rest of the response is still queued in the backlog.
     is_finished: bool = False
     #: Whether the application received FULL and is waiting for a `Writable` event.
-    wants_room: bool = False
+    wants_writable: bool = False
     #: The call's deadline, or None if it has none.
     deadline: float | None = None
     #: Whether the call's single request message has arrived. Used when the request is sent over a message stream such
@@ -158,9 +158,9 @@ class Exchange:
     is_head: bool = False
 
     @property
-    def kept_bytes(self) -> int:
+    def buffered_bytes(self) -> int:
         """The number of buffered body bytes that count toward the process-wide limit."""
-        return len(self.body) + (0 if self.splitter is None else self.splitter.kept_bytes)
+        return len(self.body) + (0 if self.splitter is None else self.splitter.buffered_bytes)
 
 
 class HttpRequest(msgspec.Struct, frozen=True, gc=False):
@@ -168,4 +168,4 @@ class HttpRequest(msgspec.Struct, frozen=True, gc=False):
 
     token: int
     request: Request
-    surface: Surface
+    surface: ListenerKind

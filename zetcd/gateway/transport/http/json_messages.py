@@ -41,7 +41,7 @@ DEPTH_MAX: Final = 100
 _STEP_WORK: Final = 2_000
 #: The fixed cost of reading one message, in units of work.
 _MESSAGE_WORK: Final = 6
-_USUAL: Final = HttpOptions()
+_DEFAULT_OPTIONS: Final = HttpOptions()
 
 #: Matches a JSON number, which may also be given as a string.
 _NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
@@ -96,7 +96,7 @@ def _writer(field: FieldDescriptor) -> Callable[[object], JsonValue]:
 # --- decoding --------------------------------------------------------------------------------------
 
 
-def read_json(data: bytes, kind: type[P], options: HttpOptions = _USUAL) -> P:
+def read_json(data: bytes, kind: type[P], options: HttpOptions = _DEFAULT_OPTIONS) -> P:
     """Parse a message of type ``kind`` from the start of ``data``. Empty input produces an empty message.
 
     As in etcd, anything after the first value is ignored.
@@ -147,7 +147,7 @@ class JsonReader(Generic[P]):
 
     def _fill(self, message: ProtoMessage, value: JsonValue, path: str, depth: int) -> None:
         if not isinstance(value, dict):
-            raise _unfit(path or "the message", value, "an object")
+            raise _invalid_value(path or "the message", value, "an object")
         if depth > DEPTH_MAX:
             raise BadJson(f"{path}: nested too deeply")
         fields = _fields(message.DESCRIPTOR)
@@ -175,7 +175,7 @@ class JsonReader(Generic[P]):
         self, message: ProtoMessage, field: FieldDescriptor, value: JsonValue, path: str, depth: int
     ) -> None:
         if not isinstance(value, list):
-            raise _unfit(path, value, "a list")
+            raise _invalid_value(path, value, "a list")
         has_messages = field.type == FieldDescriptor.TYPE_MESSAGE
         if len(value) > self._items_max:
             # Transactions are the only requests that contain lists of messages.
@@ -242,17 +242,17 @@ def _scalar(field: FieldDescriptor, value: JsonValue, path: str) -> bool | int |
     """Convert a JSON value to a field's type. Return None for an unknown enum name."""
     if field.type == FieldDescriptor.TYPE_BOOL:
         if not isinstance(value, bool):
-            raise _unfit(path, value, "true or false")
+            raise _invalid_value(path, value, "true or false")
         return value
     if field.type == FieldDescriptor.TYPE_STRING:
         if not isinstance(value, str) or not _is_text(value):
-            raise _unfit(path, value, "a text")
+            raise _invalid_value(path, value, "a text")
         return value
     if field.type == FieldDescriptor.TYPE_BYTES:
         return _bytes(value, path)
     if field.type == FieldDescriptor.TYPE_ENUM:
         return _enum(field, value, path)
-    return _whole(value, *_LIMITS[field.type], path)
+    return _parse_integer(value, *_LIMITS[field.type], path)
 
 
 def _is_text(value: str) -> bool:
@@ -265,12 +265,12 @@ def _is_text(value: str) -> bool:
 
 def _bytes(value: JsonValue, path: str) -> bytes:
     if not isinstance(value, str):
-        raise _unfit(path, value, "base64")
+        raise _invalid_value(path, value, "base64")
     plain = value.translate(_URL_SAFE).rstrip("=")
     try:
         return base64.b64decode(plain + "=" * (-len(plain) % 4), validate=True)
     except (binascii.Error, ValueError):
-        raise _unfit(path, value, "base64") from None
+        raise _invalid_value(path, value, "base64") from None
 
 
 _URL_SAFE: Final = str.maketrans("-_", "+/")
@@ -281,26 +281,26 @@ def _enum(field: FieldDescriptor, value: JsonValue, path: str) -> int | None:
     if isinstance(value, str) and not _NUMBER.fullmatch(value):
         known = field.enum_type.values_by_name.get(value) if value.isidentifier() else None
         return None if known is None else known.number
-    return _whole(value, *_LIMITS[FieldDescriptor.TYPE_INT32], path)
+    return _parse_integer(value, *_LIMITS[FieldDescriptor.TYPE_INT32], path)
 
 
-def _whole(value: JsonValue, low: int, high: int, path: str) -> int:
+def _parse_integer(value: JsonValue, low: int, high: int, path: str) -> int:
     number: int | None = None
     if isinstance(value, int) and not isinstance(value, bool):
         number = value
     elif isinstance(value, Decimal):
-        number = _whole_part(value)
+        number = _exact_integer(value)
     elif isinstance(value, str) and _NUMBER.fullmatch(value):
         try:
-            number = _whole_part(_decimal(value))
+            number = _exact_integer(_decimal(value))
         except ValueError:
             number = None
     if number is None or not low <= number <= high:
-        raise _unfit(path, value, f"an integer between {low} and {high}")
+        raise _invalid_value(path, value, f"an integer between {low} and {high}")
     return number
 
 
-def _whole_part(value: Decimal) -> int | None:
+def _exact_integer(value: Decimal) -> int | None:
     """Convert a number to an integer. Return None if it has a fractional part or is too large for any field."""
     if not value:
         return 0
@@ -312,7 +312,7 @@ def _whole_part(value: Decimal) -> int | None:
     return whole if whole == value else None
 
 
-def _unfit(path: str, value: JsonValue, wanted: str) -> BadJson:
+def _invalid_value(path: str, value: JsonValue, wanted: str) -> BadJson:
     if isinstance(value, dict):
         shown = "an object"
     elif value is None or isinstance(value, bool):

@@ -33,7 +33,7 @@ class JsonSplitter:
         self._is_in_text = False
 
     @property
-    def kept_bytes(self) -> int:
+    def buffered_bytes(self) -> int:
         """The number of bytes buffered for the incomplete object."""
         return len(self._buffer)
 

@@ -65,7 +65,7 @@ class JsonWriter:
         chunks: list[bytes] = []
         while self._levels:
             level = self._levels[-1]
-            end, inner = self._whole_fields(level)
+            end, inner = self._complete_fields_end(level)
             if end:
                 chunks += _text_of(level, level.kind.FromString(bytes(self._buffer[:end])))
                 self._drop(level, end)
@@ -87,7 +87,9 @@ class JsonWriter:
         del self._buffer[:size]
         level.left -= size
 
-    def _whole_fields(self, level: _Level) -> tuple[int, tuple[FieldDescriptor, int, int] | None]:
+    def _complete_fields_end(
+        self, level: _Level
+    ) -> tuple[int, tuple[FieldDescriptor, int, int] | None]:
         """Return the end offset of the last complete field in the buffer.
 
         If the next field is a large nested message, also return a (field, prefix size, length) tuple for it.

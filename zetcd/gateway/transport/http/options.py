@@ -10,7 +10,7 @@ KIB: Final = 1024
 MIB: Final = 1024 * KIB
 
 
-class Surface(IntEnum):
+class ListenerKind(IntEnum):
     """The set of paths that a listener serves."""
 
     #: All HTTP endpoints and the JSON gateway.
@@ -70,7 +70,7 @@ class HttpOptions:
     queue_bytes_max: int = 1 * MIB
     #: Maximum number of bytes written to a socket per event loop iteration. No other limit covers data that is buffered
     #: in the socket.
-    turn_bytes_max: int = 256 * KIB
+    iteration_bytes_max: int = 256 * KIB
     #: Maximum queued output across all connections. If the limit is exceeded, the connection with the most queued
     #: output is closed.
     process_queue_bytes_max: int = 256 * MIB

@@ -14,7 +14,7 @@ from zetcd.errors import Code
 from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
-    Ending,
+    CloseReason,
     GrpcStatus,
     HalfClosed,
     Head,
@@ -37,8 +37,8 @@ from zetcd.gateway.transport.http.access import (
 from zetcd.gateway.transport.http.connection import HttpConnection, Job
 from zetcd.gateway.transport.http.exchange import (
     Exchange,
-    HttpAnswer,
     HttpRequest,
+    HttpResponse,
     Request,
     clean_path,
     read_request,
@@ -57,14 +57,14 @@ from zetcd.gateway.transport.http.frames import (
 )
 from zetcd.gateway.transport.http.json_messages import BadJson, JsonReader, read_json
 from zetcd.gateway.transport.http.json_stream import JsonSplitter
-from zetcd.gateway.transport.http.options import Surface
+from zetcd.gateway.transport.http.options import ListenerKind
 from zetcd.gateway.transport.http.web_socket import bearer_of, is_upgrade, refusal, switch
 from zetcd.gateway.transport.http.writing import (
     abort,
     call_error,
+    close_web_socket,
     drop_body,
     finish_call,
-    leave,
     redirect,
     respond,
     text_error,
@@ -86,7 +86,7 @@ _IGNORED_NAME: Final = (
     "and not used as expected\n"
 )
 _TOO_LARGE: Final = GrpcStatus(Code.RESOURCE_EXHAUSTED, "http: request body too large")
-_NO_ROOM: Final = GrpcStatus(Code.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
+_NO_CAPACITY: Final = GrpcStatus(Code.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
 
 
 def receive(connection: HttpConnection, data: bytes) -> None:
@@ -100,10 +100,10 @@ def receive(connection: HttpConnection, data: bytes) -> None:
         connection.has_partial = True
         connection.since = connection.shared.now
     connection.machine.receive_data(data)
-    read_on(connection)
+    continue_reading(connection)
 
 
-def read_on(connection: HttpConnection) -> None:
+def continue_reading(connection: HttpConnection) -> None:
     """Process the buffered input. This is called again after each response."""
     if connection.is_reading:
         return
@@ -112,7 +112,7 @@ def read_on(connection: HttpConnection) -> None:
         while _is_read_by_h11(connection) and _step(connection):
             pass
     except h11.RemoteProtocolError as error:
-        _give_up(connection, error.error_status_hint, str(error))
+        _close_malformed(connection, error.error_status_hint, str(error))
     except Exception as error:
         fail(connection, error)
     finally:
@@ -135,7 +135,7 @@ def _step(connection: HttpConnection) -> bool:
         return False
     if event is h11.PAUSED:
         if len(machine.trailing_data[0]) > connection.shared.options.pipelined_bytes_max:
-            _give_up(
+            _close_malformed(
                 connection,
                 400,
                 "too much pipelined data was sent before the previous request completed",
@@ -152,11 +152,11 @@ def _step(connection: HttpConnection) -> bool:
     return True
 
 
-def _give_up(connection: HttpConnection, status: int, reason: str) -> None:
+def _close_malformed(connection: HttpConnection, status: int, reason: str) -> None:
     """Close a connection whose input can no longer be parsed."""
     exchange = connection.exchange
     if exchange is not None and exchange.is_open:
-        _close_call(connection, exchange, Ending.REFUSED)
+        _close_call(connection, exchange, CloseReason.REFUSED)
     if exchange is not None and exchange.has_begun:
         abort(connection, exchange)
         return
@@ -169,7 +169,7 @@ def _give_up(connection: HttpConnection, status: int, reason: str) -> None:
         connection.close()
 
 
-def _close_call(connection: HttpConnection, exchange: Exchange, ending: Ending) -> None:
+def _close_call(connection: HttpConnection, exchange: Exchange, ending: CloseReason) -> None:
     """Notify the application that a request was terminated while it was still being handled."""
     shared = connection.shared
     if exchange.is_open:
@@ -177,15 +177,15 @@ def _close_call(connection: HttpConnection, exchange: Exchange, ending: Ending) 
         shared.open.pop(exchange.token, None)
         shared.events.append(Closed(exchange.token, ending))
         if exchange.binding is not None:
-            code = Code.DEADLINE_EXCEEDED if ending is Ending.DEADLINE else Code.CANCELED
+            code = Code.DEADLINE_EXCEEDED if ending is CloseReason.DEADLINE else Code.CANCELED
             exchange.binding.method.metrics.end(code, exchange.began_at)
 
 
-def lose(connection: HttpConnection) -> None:
+def on_disconnect(connection: HttpConnection) -> None:
     """Clean up a connection after its socket has closed."""
     exchange = connection.exchange
     if exchange is not None:
-        _close_call(connection, exchange, Ending.LOST)
+        _close_call(connection, exchange, CloseReason.LOST)
         drop_body(connection, exchange)
     connection.drop_backlog()
     connection.exchange = None
@@ -196,16 +196,16 @@ def lose(connection: HttpConnection) -> None:
 def fail(connection: HttpConnection, error: Exception) -> None:
     """Close a connection after an unexpected exception."""
     connection.shared.defects.contain("an HTTP request", error)
-    lose(connection)
+    on_disconnect(connection)
     connection.close()
 
 
 def expire(connection: HttpConnection, exchange: Exchange) -> None:
     """Terminate a call whose deadline has expired."""
     status = GrpcStatus(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
-    connection.shared.events.append(Closed(exchange.token, Ending.DEADLINE))
+    connection.shared.events.append(Closed(exchange.token, CloseReason.DEADLINE))
     finish_call(connection, exchange, status)
-    read_on(connection)
+    continue_reading(connection)
 
 
 # --- request headers ---------------------------------------------------------------------------------
@@ -247,20 +247,20 @@ def _head_bytes(event: h11.Request) -> int:
     return len(event.target) + sum(len(name) + len(value) + 4 for name, value in event.headers)
 
 
-def _screen(connection: HttpConnection, exchange: Exchange) -> HttpAnswer | None:
+def _screen(connection: HttpConnection, exchange: Exchange) -> HttpResponse | None:
     """Return an immediate response, such as an error or a redirect, or None if the request should proceed."""
     request, options = exchange.request, connection.shared.options
     host = host_of(request)
     if not is_host_allowed(host, options, is_secure=connection.is_secure):
         return text_error(421, refused_host(host))
-    if request.method == "OPTIONS" and connection.surface is Surface.CLIENT:
-        return HttpAnswer(200, "", b"")
+    if request.method == "OPTIONS" and connection.listener_kind is ListenerKind.CLIENT:
+        return HttpResponse(200, "", b"")
     query = f"?{request.raw_query}" if request.raw_query else ""
     path = clean_path(request.raw_path)
     if request.raw_path not in (path, "*"):
         # Double slashes are common when a client appends an absolute path to a base URL that has a trailing slash.
         return redirect(request, path + query)
-    has_gateway = connection.surface is Surface.CLIENT and options.has_json_gateway
+    has_gateway = connection.listener_kind is ListenerKind.CLIENT and options.has_json_gateway
     if has_gateway and request.path.startswith(GATEWAY_PREFIX):
         return _screen_call(connection, exchange)
     if has_gateway and request.path == _GATEWAY_NAME:
@@ -268,12 +268,12 @@ def _screen(connection: HttpConnection, exchange: Exchange) -> HttpAnswer | None
     if has_gateway and options.console != "off" and is_console_file(request.path):
         is_known = is_own_host(host, options, is_secure=connection.is_secure)
         return None if is_known else text_error(421, refused_console(host))
-    if request.path in connection.shared.endpoints[connection.surface]:
+    if request.path in connection.shared.endpoints[connection.listener_kind]:
         return None
     return text_error(404, "404 page not found\n")
 
 
-def _is_of_console(connection: HttpConnection, request: Request) -> bool:
+def _is_console_request(connection: HttpConnection, request: Request) -> bool:
     """Return whether a request comes from the web console.
 
     The console authenticates with a password, and uses the browser's certificate only for TLS.
@@ -281,9 +281,13 @@ def _is_of_console(connection: HttpConnection, request: Request) -> bool:
     return is_own_page(request, connection.shared.options, is_secure=connection.is_secure)
 
 
-def _screen_call(connection: HttpConnection, exchange: Exchange) -> HttpAnswer | None:
+def _screen_call(connection: HttpConnection, exchange: Exchange) -> HttpResponse | None:
     request, shared = exchange.request, connection.shared
-    if connection.has_user and shared.is_guarded and not _is_of_console(connection, request):
+    if (
+        connection.has_user
+        and shared.is_auth_enabled
+        and not _is_console_request(connection, request)
+    ):
         # As in etcd, reject a client that relies on its certificate for authentication, because the JSON gateway would
         # treat it as anonymous.
         return text_error(400, _IGNORED_NAME)
@@ -342,7 +346,7 @@ def _take_body(connection: HttpConnection, data: bytes) -> None:
         respond(connection, exchange, call_error(_TOO_LARGE, 413))
     elif shared.body_bytes + len(data) > shared.options.process_body_bytes_max:
         shared.refusals["request-memory"] += 1
-        respond(connection, exchange, call_error(_NO_ROOM))
+        respond(connection, exchange, call_error(_NO_CAPACITY))
     else:
         exchange.body += data
         shared.body_bytes += len(data)
@@ -352,12 +356,12 @@ def _take_messages(
     connection: HttpConnection, exchange: Exchange, splitter: JsonSplitter, data: bytes
 ) -> None:
     """Process a chunk of a streaming request body."""
-    shared, kept_bytes = connection.shared, exchange.kept_bytes
+    shared, kept_bytes = connection.shared, exchange.buffered_bytes
     try:
         try:
             texts = splitter.feed(data)
         finally:
-            shared.body_bytes += exchange.kept_bytes - kept_bytes
+            shared.body_bytes += exchange.buffered_bytes - kept_bytes
         for text in texts:
             if not exchange.is_asked:
                 _take_message(connection, exchange, text)
@@ -365,9 +369,9 @@ def _take_messages(
                 return
         if shared.body_bytes > shared.options.process_body_bytes_max:
             shared.refusals["request-memory"] += 1
-            _break(connection, exchange, _NO_ROOM)
+            _abort_stream(connection, exchange, _NO_CAPACITY)
     except BadJson as error:
-        _break(connection, exchange, GrpcStatus(Code.INVALID_ARGUMENT, str(error)))
+        _abort_stream(connection, exchange, GrpcStatus(Code.INVALID_ARGUMENT, str(error)))
 
 
 def _take_message(connection: HttpConnection, exchange: Exchange, text: bytes) -> None:
@@ -387,12 +391,12 @@ def _take_message(connection: HttpConnection, exchange: Exchange, text: bytes) -
         exchange.held_bytes += len(message) + 64
         if exchange.held_bytes > shared.options.held_bytes_max:
             shared.refusals["request-memory"] += 1
-            _break(connection, exchange, _NO_ROOM)
+            _abort_stream(connection, exchange, _NO_CAPACITY)
 
 
-def _break(connection: HttpConnection, exchange: Exchange, status: GrpcStatus) -> None:
+def _abort_stream(connection: HttpConnection, exchange: Exchange, status: GrpcStatus) -> None:
     """Terminate a stream because the client's input was rejected."""
-    connection.shared.events.append(Closed(exchange.token, Ending.REFUSED))
+    connection.shared.events.append(Closed(exchange.token, CloseReason.REFUSED))
     finish_call(connection, exchange, status)
 
 
@@ -424,15 +428,15 @@ def _end(connection: HttpConnection) -> None:
         try:
             exchange.splitter.end()
         except BadJson as error:
-            _break(connection, exchange, GrpcStatus(Code.INVALID_ARGUMENT, str(error)))
+            _abort_stream(connection, exchange, GrpcStatus(Code.INVALID_ARGUMENT, str(error)))
             return
         if not exchange.is_held:
             shared.events.append(HalfClosed(exchange.token))
     elif exchange.binding is not None:
         _call(connection, exchange)
     else:
-        _note_open(connection, exchange)
-        event = HttpRequest(exchange.token, exchange.request, connection.surface)
+        _record_open(connection, exchange)
+        event = HttpRequest(exchange.token, exchange.request, connection.listener_kind)
         shared.events.append(event)
 
 
@@ -453,13 +457,13 @@ def _read_call(connection: HttpConnection, exchange: Exchange) -> Job:
     try:
         reader = JsonReader(bytes(exchange.body), binding.request, shared.options)
         work = reader.step() + len(exchange.body) // 256
-        while not reader.is_done or work > backlog.TURN_WORK_MAX // 2:
+        while not reader.is_done or work > backlog.ITERATION_WORK_MAX // 2:
             yield work
             work = reader.step()
     except BadJson as error:
         respond(connection, exchange, call_error(GrpcStatus(Code.INVALID_ARGUMENT, str(error))))
         if exchange.body_bytes > _SMALL_BODY_BYTES:
-            yield backlog.TURN_WORK_MAX
+            yield backlog.ITERATION_WORK_MAX
         return
     message = reader.message.SerializeToString()
     limit = shared.options.message_bytes_max
@@ -469,7 +473,7 @@ def _read_call(connection: HttpConnection, exchange: Exchange) -> Job:
         return
     shared.body_bytes -= len(exchange.body)
     exchange.body.clear()
-    deadline = _note_open(connection, exchange)
+    deadline = _record_open(connection, exchange)
     binding.method.metrics.messages_received += 1
     call = Call(exchange.token, head_of(exchange), message, deadline)
     shared.events.append(call)
@@ -480,12 +484,12 @@ def _open(connection: HttpConnection, exchange: Exchange) -> None:
     shared, binding = connection.shared, exchange.binding
     assert binding is not None
     exchange.splitter = JsonSplitter(shared.options.body_bytes_max)
-    exchange.deadline = _note_open(connection, exchange)
+    exchange.deadline = _record_open(connection, exchange)
     if binding.method.client_streams:
         shared.events.append(Opened(exchange.token, head_of(exchange), exchange.deadline))
 
 
-def _note_open(connection: HttpConnection, exchange: Exchange) -> float | None:
+def _record_open(connection: HttpConnection, exchange: Exchange) -> float | None:
     """Mark a request as delivered to the application, and return its deadline."""
     shared = connection.shared
     exchange.is_open = True
@@ -528,21 +532,21 @@ def _take_frames(connection: HttpConnection, reader: FrameReader, data: bytes) -
             if not exchange.is_open:
                 return
     except WebSocketFault as fault:
-        _close_call(connection, exchange, Ending.REFUSED)
-        leave(connection, exchange, PROTOCOL_ERROR, str(fault))
+        _close_call(connection, exchange, CloseReason.REFUSED)
+        close_web_socket(connection, exchange, PROTOCOL_ERROR, str(fault))
 
 
 def _take_control(connection: HttpConnection, exchange: Exchange, control: Control) -> None:
     if control.opcode == CLOSE:
-        _close_call(connection, exchange, Ending.CANCELLED)
+        _close_call(connection, exchange, CloseReason.CANCELLED)
         # Echo the client's close code, if it sent one, so that both sides report the same code.
         code = int.from_bytes(control.payload[:2], "big") if len(control.payload) > 1 else NORMAL
-        leave(connection, exchange, code)
+        close_web_socket(connection, exchange, code)
     elif control.opcode == PING:
         connection.write(frame(PONG, control.payload))
         if connection.output_bytes > 2 * connection.shared.options.queue_bytes_max:
             # A client that keeps sending pings without reading the replies would otherwise exhaust memory.
-            lose(connection)
+            on_disconnect(connection)
             connection.close()
 
 

@@ -12,21 +12,28 @@ from functools import partial
 from typing import Final
 
 from zetcd.common.defects import Defects
-from zetcd.gateway.transport.grpc import OK, GrpcStatus, Output, Sent, Writable
+from zetcd.gateway.transport.grpc import OK, GrpcStatus, Output, SendResult, Writable
 from zetcd.gateway.transport.http import backlog
 from zetcd.gateway.transport.http.connection import HttpConnection, HttpEvent, HttpShared
-from zetcd.gateway.transport.http.exchange import Binding, Exchange, HttpAnswer
+from zetcd.gateway.transport.http.exchange import Binding, Exchange, HttpResponse
 from zetcd.gateway.transport.http.json_writer import STEP_BYTES
-from zetcd.gateway.transport.http.options import HttpOptions, Surface
-from zetcd.gateway.transport.http.reading import expire, fail, lose, read_on, receive, release
+from zetcd.gateway.transport.http.options import HttpOptions, ListenerKind
+from zetcd.gateway.transport.http.reading import (
+    continue_reading,
+    expire,
+    fail,
+    on_disconnect,
+    receive,
+    release,
+)
 from zetcd.gateway.transport.http.writing import (
-    answer_call,
-    answer_in_steps,
     begin_parts,
     finish_call,
     line_in_steps,
     part_in_steps,
     respond,
+    respond_in_steps,
+    respond_to_call,
     send_line,
 )
 
@@ -45,7 +52,7 @@ class HttpTransport:
     def __init__(
         self,
         bindings: Mapping[str, Binding],
-        endpoints: Mapping[Surface, frozenset[str]],
+        endpoints: Mapping[ListenerKind, frozenset[str]],
         options: HttpOptions | None = None,
         defects: Defects | None = None,
     ) -> None:
@@ -67,14 +74,14 @@ class HttpTransport:
         """The TLS handshake timeout, in seconds."""
         return self.options.handshake_timeout
 
-    def guard(self, *, is_guarded: bool) -> None:
+    def set_auth_enabled(self, *, is_guarded: bool) -> None:
         """Record whether authentication is enabled."""
-        self._shared.is_guarded = is_guarded
+        self._shared.is_auth_enabled = is_guarded
 
     def connect(
         self,
         now: float,
-        surface: Surface = Surface.CLIENT,
+        surface: ListenerKind = ListenerKind.CLIENT,
         *,
         is_secure: bool = False,
         has_user: bool = False,
@@ -115,7 +122,7 @@ class HttpTransport:
         """Remove a connection whose socket has closed, and terminate its call."""
         connection = self._connections.pop(number, None)
         if connection is not None:
-            lose(connection)
+            on_disconnect(connection)
             self._shared.dirty.pop(number, None)
 
     def pause(self, number: int, now: float) -> None:
@@ -143,7 +150,7 @@ class HttpTransport:
             if connection.exchange is None:
                 connection.close()
 
-    def send_away(self, token: int) -> None:
+    def drain_connection(self, token: int) -> None:
         """Close a call's connection once the response has been sent."""
         found = self._find(token)
         if found is not None:
@@ -185,24 +192,24 @@ class HttpTransport:
 
     # --- responses from the application -----------------------------------------------------------
 
-    def respond(self, token: int, answer: HttpAnswer) -> None:
+    def respond(self, token: int, response: HttpResponse) -> None:
         """Respond to a request for an HTTP endpoint. This does nothing if the client has disconnected."""
         found = self._find(token)
         if found is not None:
-            respond(*found, answer)
-            read_on(found[0])
+            respond(*found, response)
+            continue_reading(found[0])
 
-    def answer(self, token: int, message: bytes) -> None:
+    def respond_unary(self, token: int, message: bytes) -> None:
         """Send a single response message and status OK. This does nothing if the call has ended."""
         found = self._unfinished(token)
         if found is None:
             return
         if self._is_quick(found[0], message):
-            answer_call(*found, message)
-            read_on(found[0])
+            respond_to_call(*found, message)
+            continue_reading(found[0])
         else:
             found[1].is_finished = True
-            backlog.add(found[0], answer_in_steps(*found, message), len(message))
+            backlog.add(found[0], respond_in_steps(*found, message), len(message))
 
     def finish(self, token: int, status: GrpcStatus = OK) -> None:
         """Finish a call once its queued output has been sent. This does nothing if the call has already ended."""
@@ -214,42 +221,42 @@ class HttpTransport:
             backlog.add(found[0], backlog.once(partial(finish_call, *found, status)), 0)
         else:
             finish_call(*found, status)
-            read_on(found[0])
+            continue_reading(found[0])
 
-    def send(self, token: int, message: bytes) -> Sent:
+    def send(self, token: int, message: bytes) -> SendResult:
         """Send one message of a streaming response."""
         found = self._unfinished(token)
         if found is None:
-            return Sent.GONE
+            return SendResult.GONE
         if self._is_full(*found):
-            return Sent.FULL
+            return SendResult.FULL
         if self._is_quick(found[0], message):
             send_line(*found, message)
         else:
             backlog.add(found[0], line_in_steps(*found, message), len(message) + _JOB_BYTES)
-        return Sent.TAKEN
+        return SendResult.TAKEN
 
-    def begin_message(self, token: int, length: int) -> Sent:
+    def begin_message(self, token: int, length: int) -> SendResult:
         """Start a unary response of ``length`` bytes. Use `send_part` to supply the contents."""
         found = self._unfinished(token)
         if found is None:
-            return Sent.GONE
+            return SendResult.GONE
         begin_parts(*found, length)
-        return Sent.TAKEN
+        return SendResult.TAKEN
 
-    def send_part(self, token: int, part: bytes) -> Sent:
+    def send_part(self, token: int, part: bytes) -> SendResult:
         """Send the next part of the current message."""
         found = self._unfinished(token)
         if found is None:
-            return Sent.GONE
+            return SendResult.GONE
         if self._is_full(*found):
-            return Sent.FULL
+            return SendResult.FULL
         backlog.add(found[0], part_in_steps(*found, part), len(part) + _JOB_BYTES)
-        return Sent.TAKEN
+        return SendResult.TAKEN
 
     def _is_quick(self, connection: HttpConnection, message: bytes) -> bool:
         """Return whether a message can be translated immediately instead of as a job."""
-        has_time = self._shared.turn_work < backlog.TURN_WORK_MAX
+        has_time = self._shared.iteration_work < backlog.ITERATION_WORK_MAX
         return has_time and len(message) <= STEP_BYTES and not connection.backlog
 
     def send_headers(self, token: int) -> None:
@@ -278,7 +285,7 @@ class HttpTransport:
         """Release the memory reserved by `hold_call`, even if the call has already ended."""
         self._shared.body_bytes -= size
 
-    def calls_beside(self, token: int) -> int:
+    def connection_call_count(self, token: int) -> int:
         """Return the number of open calls on the same connection as the given call."""
         return 1
 
@@ -292,11 +299,11 @@ class HttpTransport:
         found = self._find(token)
         return 0 if found is None else found[0].queued_bytes
 
-    def takes_answer(self, token: int, now: float, *, is_small: bool = False) -> bool:
+    def can_accept_response(self, token: int, now: float, *, is_small: bool = False) -> bool:
         """Always return True, because an HTTP/1.1 connection handles only one request at a time."""
         return True
 
-    def taken_bytes(self, token: int) -> int:
+    def consumed_bytes(self, token: int) -> int:
         """Return the number of bytes sent on a call's connection. The count increases as the client reads."""
         found = self._find(token)
         return 0 if found is None else found[0].sent_bytes
@@ -327,7 +334,7 @@ class HttpTransport:
             if connection.output or connection.is_closed:
                 is_ending = connection.is_closed or connection.is_lingering
                 data = connection.take_output(
-                    sys.maxsize if is_ending else self.options.turn_bytes_max
+                    sys.maxsize if is_ending else self.options.iteration_bytes_max
                 )
                 if connection.output:
                     shared.dirty[number] = connection
@@ -335,7 +342,7 @@ class HttpTransport:
                 outputs.append(Output(number, data, connection.is_closed))
             if connection.is_closed:
                 self._connections.pop(number, None)
-            self._tell_room(connection)
+            self._notify_writable(connection)
         return outputs
 
     # --- timers -----------------------------------------------------------------------------------
@@ -359,7 +366,7 @@ class HttpTransport:
                 continue
             connection.timer_at = float("inf")
             if now >= connection.due():
-                lose(connection)
+                on_disconnect(connection)
                 connection.close()
             else:
                 connection.set_timer()
@@ -400,27 +407,27 @@ class HttpTransport:
     def _is_full(self, connection: HttpConnection, exchange: Exchange) -> bool:
         if connection.queued_bytes <= self.options.queue_bytes_max:
             return False
-        exchange.wants_room = True
+        exchange.wants_writable = True
         return True
 
-    def _tell_room(self, connection: HttpConnection) -> None:
+    def _notify_writable(self, connection: HttpConnection) -> None:
         """Emit `Writable` if a call previously received FULL and its queue now has space."""
         exchange = connection.exchange
-        has_room = connection.queued_bytes <= self.options.queue_bytes_max
-        if exchange is not None and exchange.wants_room and has_room:
-            exchange.wants_room = False
+        has_capacity = connection.queued_bytes <= self.options.queue_bytes_max
+        if exchange is not None and exchange.wants_writable and has_capacity:
+            exchange.wants_writable = False
             self._shared.events.append(Writable(exchange.token))
 
     def _shed(self) -> None:
         """Close the connections with the most queued output until the total is within the limit."""
         while self._shared.queued_bytes > self.options.process_queue_bytes_max:
             largest = max(self._connections.values(), key=lambda each: each.queued_bytes)
-            lose(largest)
+            on_disconnect(largest)
             largest.close()
 
 
 def _after_jobs(connection: HttpConnection, error: Exception | None) -> None:
     if error is None:
-        read_on(connection)
+        continue_reading(connection)
     else:
         fail(connection, error)

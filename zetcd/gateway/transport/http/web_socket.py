@@ -9,7 +9,7 @@ from typing import Final
 
 import h11
 
-from zetcd.gateway.transport.http.exchange import HttpAnswer, Request
+from zetcd.gateway.transport.http.exchange import HttpResponse, Request
 from zetcd.gateway.transport.http.writing import text_error
 
 _GUID: Final = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
@@ -27,7 +27,7 @@ def is_upgrade(request: Request) -> bool:
     )
 
 
-def refusal(request: Request) -> HttpAnswer | None:
+def refusal(request: Request) -> HttpResponse | None:
     """Return the error response for an invalid upgrade request, or None if the request is valid."""
     if request.header("sec-websocket-version") != _VERSION:
         text = f"websocket: only version {_VERSION} is supported\n"

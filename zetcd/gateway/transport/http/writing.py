@@ -13,7 +13,7 @@ from zetcd.errors import Code
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http.backlog import work_of
 from zetcd.gateway.transport.http.connection import HttpConnection, Job
-from zetcd.gateway.transport.http.exchange import Exchange, HttpAnswer, Request
+from zetcd.gateway.transport.http.exchange import Exchange, HttpResponse, Request
 from zetcd.gateway.transport.http.frames import CONTINUATION, NORMAL, TEXT_FRAME, close_frame, frame
 from zetcd.gateway.transport.http.json_messages import to_json
 from zetcd.gateway.transport.http.json_writer import STEP_BYTES, JsonWriter
@@ -53,29 +53,29 @@ _STATUSES: Final[Mapping[Code, int]] = {
 }
 
 
-def text_error(status: int, text: str, headers: tuple[tuple[str, str], ...] = ()) -> HttpAnswer:
+def text_error(status: int, text: str, headers: tuple[tuple[str, str], ...] = ()) -> HttpResponse:
     """Return a plain-text error response, in the format of Go's ``http.Error``."""
-    return HttpAnswer(status, TEXT, text.encode(), (*NO_SNIFF, *headers))
+    return HttpResponse(status, TEXT, text.encode(), (*NO_SNIFF, *headers))
 
 
-def redirect(request: Request, location: str) -> HttpAnswer:
+def redirect(request: Request, location: str) -> HttpResponse:
     """Return a redirect response in the same format as Go's ``http.Redirect``.
 
     Status 307 makes the client resend the same method and body to the new location.
     """
     headers = (("Location", location),)
     if request.method not in ("GET", "HEAD"):
-        return HttpAnswer(307, "", b"", headers)
+        return HttpResponse(307, "", b"", headers)
     body = f'<a href="{location.translate(_HTML)}">Temporary Redirect</a>.\n\n'
-    return HttpAnswer(307, "text/html; charset=utf-8", body.encode(), headers)
+    return HttpResponse(307, "text/html; charset=utf-8", body.encode(), headers)
 
 
-def call_error(status: GrpcStatus, http: int = 0) -> HttpAnswer:
+def call_error(status: GrpcStatus, http: int = 0) -> HttpResponse:
     """Return the JSON error response for a failed call."""
-    return HttpAnswer(http or http_status(status.code), JSON, error_body(status))
+    return HttpResponse(http or http_status(status.code), JSON, error_body(status))
 
 
-def begin_answer(connection: HttpConnection, exchange: Exchange, answer: HttpAnswer) -> None:
+def begin_response(connection: HttpConnection, exchange: Exchange, answer: HttpResponse) -> None:
     """Send the response headers, which also determine how the body is framed."""
     assert connection.frames is None, "cannot send HTTP headers after a WebSocket upgrade"
     exchange.has_begun = True
@@ -90,19 +90,19 @@ def begin_answer(connection: HttpConnection, exchange: Exchange, answer: HttpAns
     connection.write(connection.machine.send(response))
 
 
-def respond(connection: HttpConnection, exchange: Exchange, answer: HttpAnswer) -> None:
+def respond(connection: HttpConnection, exchange: Exchange, response: HttpResponse) -> None:
     """Send a complete response, and end the exchange."""
-    length = (("Content-Length", str(len(answer.body))),)
-    begin_answer(connection, exchange, answer._replace(headers=(*length, *answer.headers)))
-    if answer.body and not exchange.is_head:
-        connection.write(connection.machine.send(h11.Data(data=answer.body)))
-    end_answer(connection, exchange)
+    length = (("Content-Length", str(len(response.body))),)
+    begin_response(connection, exchange, response._replace(headers=(*length, *response.headers)))
+    if response.body and not exchange.is_head:
+        connection.write(connection.machine.send(h11.Data(data=response.body)))
+    end_response(connection, exchange)
 
 
-def end_answer(connection: HttpConnection, exchange: Exchange) -> None:
+def end_response(connection: HttpConnection, exchange: Exchange) -> None:
     """Finish the response, then either prepare for the next request or close the connection."""
     if connection.frames is not None:
-        leave(connection, exchange, NORMAL)
+        close_web_socket(connection, exchange, NORMAL)
         return
     shared = connection.shared
     connection.write(connection.machine.send(h11.EndOfMessage()))
@@ -128,7 +128,9 @@ def linger(connection: HttpConnection) -> None:
     connection.set_timer()
 
 
-def leave(connection: HttpConnection, exchange: Exchange, code: int, reason: str = "") -> None:
+def close_web_socket(
+    connection: HttpConnection, exchange: Exchange, code: int, reason: str = ""
+) -> None:
     """Send a WebSocket CLOSE frame, then close the connection after a short delay if the client has not done so."""
     connection.write(close_frame(code, reason))
     forget(connection, exchange)
@@ -153,7 +155,7 @@ def forget(connection: HttpConnection, exchange: Exchange) -> None:
 
 def drop_body(connection: HttpConnection, exchange: Exchange) -> None:
     """Discard any buffered request body data."""
-    connection.shared.body_bytes -= exchange.kept_bytes
+    connection.shared.body_bytes -= exchange.buffered_bytes
     exchange.body.clear()
     if exchange.splitter is not None:
         exchange.splitter.drop()
@@ -168,7 +170,7 @@ def count_end(exchange: Exchange, code: Code) -> None:
         exchange.binding.method.metrics.end(code, exchange.began_at)
 
 
-def answer_call(connection: HttpConnection, exchange: Exchange, message: bytes) -> None:
+def respond_to_call(connection: HttpConnection, exchange: Exchange, message: bytes) -> None:
     """Send a call's single response message. The message must be small."""
     assert exchange.binding is not None
     if exchange.binding.method.server_streams:
@@ -188,7 +190,7 @@ def send_line(connection: HttpConnection, exchange: Exchange, message: bytes) ->
 def _text_of(connection: HttpConnection, exchange: Exchange, message: bytes) -> bytes:
     assert exchange.binding is not None
     text = msgspec.json.encode(to_json(exchange.binding.response.FromString(message)))
-    connection.shared.turn_work += work_of(text)
+    connection.shared.iteration_work += work_of(text)
     return text
 
 
@@ -196,13 +198,13 @@ def _respond_with(connection: HttpConnection, exchange: Exchange, text: bytes) -
     assert exchange.binding is not None
     exchange.binding.method.metrics.messages_sent += 1
     count_end(exchange, Code.OK)
-    respond(connection, exchange, HttpAnswer(200, JSON, text))
+    respond(connection, exchange, HttpResponse(200, JSON, text))
 
 
 def _begin_line(connection: HttpConnection, exchange: Exchange) -> None:
     assert exchange.binding is not None
     if not exchange.has_begun:
-        begin_answer(connection, exchange, HttpAnswer(200, JSON, b""))
+        begin_response(connection, exchange, HttpResponse(200, JSON, b""))
     exchange.binding.method.metrics.messages_sent += 1
 
 
@@ -225,14 +227,14 @@ def finish_call(connection: HttpConnection, exchange: Exchange, status: GrpcStat
     elif exchange.has_begun:
         if not is_good:
             _write_line(connection, stream_error(status))
-        end_answer(connection, exchange)
+        end_response(connection, exchange)
     elif is_good:
         body = b"" if binding.method.server_streams else b"{}"
-        respond(connection, exchange, HttpAnswer(200, JSON, body))
+        respond(connection, exchange, HttpResponse(200, JSON, body))
     elif binding.method.server_streams:
         line = stream_error(status) + b"\n"
-        answer = HttpAnswer(_stream_status(exchange.request, status.code), JSON, line)
-        respond(connection, exchange, answer)
+        response = HttpResponse(_stream_status(exchange.request, status.code), JSON, line)
+        respond(connection, exchange, response)
     else:
         respond(connection, exchange, call_error(status))
 
@@ -240,7 +242,7 @@ def finish_call(connection: HttpConnection, exchange: Exchange, status: GrpcStat
 # --- incrementally translated messages ---------------------------------------------------------------
 
 
-def answer_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes) -> Job:
+def respond_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes) -> Job:
     """Incrementally translate and send a call's single response message."""
     assert exchange.binding is not None
     if exchange.binding.method.server_streams:
@@ -333,7 +335,7 @@ def _finish_parts(connection: HttpConnection, exchange: Exchange, *, is_good: bo
     if not is_good or exchange.part_left:
         abort(connection, exchange)
     else:
-        end_answer(connection, exchange)
+        end_response(connection, exchange)
 
 
 # --- call errors, with the same status and body as in grpc-gateway --------------------------------

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from tests.wording import mentions
-from zetcd.core.repair.divergence import Outcome, Round
+from zetcd.core.repair.divergence import ComparisonOutcome, Round
 from zetcd.core.repair.divergence.round import (
     BEHIND_SECONDS_MAX,
     REPEAT_SECONDS,
@@ -19,13 +19,13 @@ from zetcd.core.repair.divergence.round import (
     compare_hashes,
 )
 from zetcd.messages.cluster import Member
-from zetcd.messages.node import HashAnswer, HashProgress
+from zetcd.messages.node import HashProgress, HashReply
 
 MEMBERS = (Member(3), Member(1), Member(2), Member(4, is_learner=True))
 ROUND_ID = 77
 DONE, WORKING = HashProgress.DONE, HashProgress.WORKING
 VOTERS = (1, 2, 3)
-EQUAL = Comparison(Outcome.EQUAL)
+EQUAL = Comparison(ComparisonOutcome.EQUAL)
 
 
 def begun() -> Round:
@@ -34,8 +34,8 @@ def begun() -> Round:
 
 def answer(
     sender: int, value: int = 0xD1, progress: HashProgress = DONE, compact: int = 5
-) -> HashAnswer:
-    return HashAnswer(sender, 1, ROUND_ID, progress, value, compact)
+) -> HashReply:
+    return HashReply(sender, 1, ROUND_ID, progress, value, compact)
 
 
 def asked(round_: Round, now: float) -> list[int]:
@@ -80,11 +80,11 @@ def test_a_member_that_is_silent_is_given_up_and_the_round_is_not_passed() -> No
     result = round_.result()
     assert result is not None
     assert not result.is_passed
-    assert result.comparison.outcome is Outcome.EQUAL
+    assert result.comparison.outcome is ComparisonOutcome.EQUAL
     ((member, reason),) = result.failures
     assert member == 3
     assert mentions(reason, "answer", "15 s")
-    assert not result.deserves_repetition
+    assert not result.should_retry
 
 
 def test_the_others_are_compared_without_the_one_that_is_away() -> None:
@@ -140,7 +140,7 @@ def test_a_compaction_in_between_deserves_another_try() -> None:
     round_.step(answer(3, progress=HashProgress.COMPACTED), 11.0)
     result = round_.result()
     assert result is not None
-    assert result.deserves_repetition
+    assert result.should_retry
     assert not result.is_passed
 
 
@@ -150,13 +150,13 @@ def test_hashes_of_different_compactions_deserve_another_try() -> None:
         round_.step(answer(sender, compact=5 if sender < 3 else 6), 11.0)
     result = round_.result()
     assert result is not None
-    assert result.deserves_repetition
+    assert result.should_retry
     assert not result.is_passed
 
 
 def test_answers_to_other_rounds_of_strangers_and_second_ones_are_ignored() -> None:
     round_ = begun()
-    round_.step(HashAnswer(2, 1, ROUND_ID - 1, DONE, 1, 5), 11.0)
+    round_.step(HashReply(2, 1, ROUND_ID - 1, DONE, 1, 5), 11.0)
     round_.step(answer(99), 11.0)
     round_.step(answer(3), 11.0)
     round_.step(answer(3, value=0xBAD), 11.0)
@@ -171,7 +171,7 @@ def test_answers_to_other_rounds_of_strangers_and_second_ones_are_ignored() -> N
 
 
 def different(*suspects: int) -> Comparison:
-    return Comparison(Outcome.DIFFERENT, suspects)
+    return Comparison(ComparisonOutcome.DIFFERENT, suspects)
 
 
 def hashes(*values: tuple[int, int] | tuple[int, int, int]) -> list[MemberHash]:
@@ -193,9 +193,9 @@ def hashes(*values: tuple[int, int] | tuple[int, int, int]) -> list[MemberHash]:
         ([(1, 7), (2, 7), (9, 8)], different(9)),
         ([(1, 7), (9, 8), (8, 8)], different(0)),
         # Hashes can be compared only if they have the same compaction revision.
-        ([(1, 7, 4), (2, 8, 5)], Comparison(Outcome.INCOMPARABLE)),
-        ([(1, 7, 4), (2, 7, 5)], Comparison(Outcome.INCOMPARABLE)),
-        ([(1, 7, 4), (2, 7, 4), (3, 9, 5)], Comparison(Outcome.INCOMPARABLE)),
+        ([(1, 7, 4), (2, 8, 5)], Comparison(ComparisonOutcome.INCOMPARABLE)),
+        ([(1, 7, 4), (2, 7, 5)], Comparison(ComparisonOutcome.INCOMPARABLE)),
+        ([(1, 7, 4), (2, 7, 4), (3, 9, 5)], Comparison(ComparisonOutcome.INCOMPARABLE)),
         ([(1, 7, 4), (2, 7, 4), (9, 9, 4), (3, 9, 5)], different(9)),
     ],
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from random import Random
 
 from tests.unit.core.apply.machine import Machine
-from zetcd.core.repair.scrub import scrub_whole
+from zetcd.core.repair.scrub import scrub_all
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
 from zetcd.messages.limits import Limit, LimitSetRequest
@@ -47,4 +47,4 @@ def write_something(machine, rng: Random):
 
 def found_in(backend):
     with backend.read() as transaction:
-        return [str(each) for each in scrub_whole(transaction)]
+        return [str(each) for each in scrub_all(transaction)]

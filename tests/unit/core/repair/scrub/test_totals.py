@@ -51,7 +51,7 @@ def test_wrong_usage():
     backend = filled().backend
     with backend.write() as transaction:
         tables = WritableAuthTables(transaction)
-        [(holder, use)] = tables.uses().items()
-        tables.save_use(holder, replace(use, stored_bytes=use.stored_bytes + 1))
+        [(holder, use)] = tables.usages().items()
+        tables.save_usage(holder, replace(use, stored_bytes=use.stored_bytes + 1))
     (finding,) = found_in(backend)
     assert mentions(finding, "table auth", "6 keys", "550 bytes", "revision 11", "6", "549")

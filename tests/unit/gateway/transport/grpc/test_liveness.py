@@ -24,7 +24,7 @@ from zetcd.api.http2.frames import (
     pack_frame,
     pack_settings,
 )
-from zetcd.gateway.transport.grpc import Closed, Ending, ErrorCode, TransportOptions
+from zetcd.gateway.transport.grpc import Closed, CloseReason, ErrorCode, TransportOptions
 from zetcd.gateway.transport.grpc.liveness import ACK_HOLD_SECONDS
 
 CLIENT_PING = pack_frame(PING, 0, 0, b"12345678")
@@ -58,7 +58,7 @@ def test_the_answer_to_a_ping_leaves_with_the_answer_to_the_call() -> None:
     peer = Peer()
     peer.send(CLIENT_PING, call(1))
     assert not peer.take()
-    peer.transport.answer(peer.events()[0].token, b"x")
+    peer.transport.respond_unary(peer.events()[0].token, b"x")
     (output,) = peer.transport.take_output()
     kinds = [frame.kind for frame in parse(output.data)]
     assert kinds == [HEADERS, DATA, HEADERS, PING]
@@ -124,7 +124,7 @@ def test_pings_too_often_end_the_connection() -> None:
     peer.send(CLIENT_PING)
     assert peer.goaway() == (1, ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings")
     assert peer.is_closed
-    assert peer.events() == [Closed(token, Ending.LOST)]
+    assert peer.events() == [Closed(token, CloseReason.LOST)]
 
 
 def test_pings_without_a_call_are_not_welcome_unless_permitted() -> None:
@@ -162,7 +162,7 @@ def test_a_silent_client_is_pinged_and_given_up() -> None:
     assert (ping.kind, ping.flags) == (PING, 0)
     pass_time(peer, 21.0)
     assert peer.goaway() == (1, ErrorCode.NO_ERROR, "keepalive timed out")
-    assert peer.events() == [Closed(token, Ending.LOST)]
+    assert peer.events() == [Closed(token, CloseReason.LOST)]
 
 
 def test_a_client_that_answers_stays() -> None:
@@ -205,7 +205,7 @@ def test_a_deadline_ends_its_call() -> None:
     pass_time(peer, 0.4)
     assert not peer.events()
     pass_time(peer, 0.2)
-    assert peer.events() == [Closed(first.token, Ending.DEADLINE)]
+    assert peer.events() == [Closed(first.token, CloseReason.DEADLINE)]
     assert peer.status(1) == (4, "context deadline exceeded")
     assert peer.transport.stream_count == 1
 
@@ -214,7 +214,7 @@ def test_a_deadline_ends_what_never_found_a_window() -> None:
     peer = Peer(settings={SETTINGS_INITIAL_WINDOW_SIZE: 0})
     peer.send(headers(1, header_block(BIDI.path, (b"grpc-timeout", b"500m"))))
     (event,) = peer.events()
-    peer.transport.answer(event.token, b"x" * 1000)
+    peer.transport.respond_unary(event.token, b"x" * 1000)
     pass_time(peer, 1.0)
     assert peer.resets() == {1: ErrorCode.CANCEL}
     assert not peer.events(), "the application had finished"
@@ -226,7 +226,7 @@ def test_answered_calls_leave_no_deadline() -> None:
     for stream_id in range(1, 2001, 2):
         peer.send(headers(stream_id, header_block(BIDI.path, (b"grpc-timeout", b"10S"))))
         (event,) = peer.events()
-        peer.transport.answer(event.token, b"")
+        peer.transport.respond_unary(event.token, b"")
         peer.take()
     assert sum(len(slot) for slot in peer.transport._shared.deadlines._slots.values()) == 0
 
@@ -241,7 +241,7 @@ def test_a_peer_that_does_not_read_is_given_up() -> None:
     pass_time(peer, 59.0)
     assert not peer.events()
     pass_time(peer, 2.0)
-    assert peer.events() == [Closed(token, Ending.LOST)]
+    assert peer.events() == [Closed(token, CloseReason.LOST)]
     peer.take()
     assert peer.is_closed
     assert peer.transport.queued_bytes_total == 0
@@ -284,7 +284,7 @@ def test_a_farewell_lets_calls_end_and_those_on_their_way_begin() -> None:
     # The client starts this call after receiving GOAWAY. The server ignores the call but keeps the HPACK table in sync.
     peer.send(call(5))
     assert not peer.events()
-    peer.transport.answer(late.token, b"")
+    peer.transport.respond_unary(late.token, b"")
     assert peer.transport.connection_count == 1
     peer.transport.finish(token)
     assert peer.status(1) == (0, "")
@@ -299,7 +299,7 @@ def test_a_farewell_ends_with_its_grace() -> None:
     pass_time(peer, 4.9)
     assert not peer.events()
     pass_time(peer, 0.3)
-    assert peer.events() == [Closed(token, Ending.LOST)]
+    assert peer.events() == [Closed(token, CloseReason.LOST)]
     peer.take()
     assert peer.is_closed
 

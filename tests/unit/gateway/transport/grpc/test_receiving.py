@@ -47,7 +47,7 @@ from zetcd.api.http2.frames import (
 from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
-    Ending,
+    CloseReason,
     ErrorCode,
     HalfClosed,
     Opened,
@@ -222,7 +222,7 @@ def test_a_bad_message_ends_a_stream_the_application_knows() -> None:
     peer.send(data(1, message(b"ok") + message(b"x" * 1001)))
     *_, closed = peer.events()
     assert isinstance(closed, Closed)
-    assert closed.ending is Ending.REFUSED
+    assert closed.ending is CloseReason.REFUSED
     assert peer.status(1)[0] == 8
 
 
@@ -277,8 +277,8 @@ def test_cancelled_calls_are_told_unless_they_came_in_the_same_turn() -> None:
     peer.send(pack_rst_stream(1, 8), call(3), pack_rst_stream(3, 8))
     (closed,) = peer.events()
     assert isinstance(closed, Closed)
-    assert closed == Closed(event.token, Ending.CANCELLED)
-    peer.transport.answer(event.token, b"too late")
+    assert closed == Closed(event.token, CloseReason.CANCELLED)
+    peer.transport.respond_unary(event.token, b"too late")
     assert not peer.take()
 
 
@@ -345,7 +345,7 @@ def test_more_streams_than_allowed_are_refused() -> None:
     assert peer.resets() == {5: ErrorCode.REFUSED_STREAM}
     tokens = [event.token for event in peer.events()]
     assert len(tokens) == 2
-    peer.transport.answer(tokens[0], b"")
+    peer.transport.respond_unary(tokens[0], b"")
     peer.send(call(7))
     assert len(peer.events()) == 1
 
@@ -436,7 +436,7 @@ def test_faults_of_the_connection(frames: bytes, code: int) -> None:
 def test_headers_on_a_closed_stream() -> None:
     peer = Peer()
     peer.send(call(1))
-    peer.transport.answer(peer.events()[0].token, b"")
+    peer.transport.respond_unary(peer.events()[0].token, b"")
     peer.send(headers(1, header_block()))
     assert peer.goaway() == (1, ErrorCode.STREAM_CLOSED, "HEADERS on a closed stream")
 
@@ -459,8 +459,8 @@ def test_a_fault_ends_the_calls_of_its_connection_only() -> None:
     second.send(call(1))
     mine, other = first.events()
     first.send(data(0, b""))
-    assert first.events() == [Closed(mine.token, Ending.LOST)]
-    first.transport.answer(other.token, b"hello")
+    assert first.events() == [Closed(mine.token, CloseReason.LOST)]
+    first.transport.respond_unary(other.token, b"hello")
     second.take()
     assert second.body(1) == message(b"hello")
 
@@ -542,7 +542,7 @@ def test_what_messages_bring_with_them_is_no_flood() -> None:
     peer = Peer(FEW)
     for stream_id in range(1, 401, 2):
         peer.send(call(stream_id, b"x"), pack_window_update(0, 5))
-        peer.transport.answer(peer.events()[0].token, b"y")
+        peer.transport.respond_unary(peer.events()[0].token, b"y")
         peer.send(pack_frame(PING, 0, 0, bytes(8)), pack_window_update(0, 5))
     assert peer.goaway() is None
 

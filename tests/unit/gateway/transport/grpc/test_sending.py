@@ -27,7 +27,13 @@ from zetcd.api.http2.frames import (
     pack_settings,
 )
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc import GrpcStatus, HandlingTimes, Sent, TransportOptions, Writable
+from zetcd.gateway.transport.grpc import (
+    GrpcStatus,
+    HandlingTimes,
+    SendResult,
+    TransportOptions,
+    Writable,
+)
 
 #: Client settings that prevent the server from sending data until the client opens the window.
 CLOSED = {SETTINGS_INITIAL_WINDOW_SIZE: 0}
@@ -47,14 +53,14 @@ def shape(frames: list[Frame]) -> list[tuple[int, int, int]]:
 def test_an_answer_is_headers_message_and_trailers() -> None:
     peer = Peer()
     (token,) = opened(peer, 1, path=UNARY.path)
-    peer.transport.answer(token, b"hello")
+    peer.transport.respond_unary(token, b"hello")
     first, middle, last = peer.take()
     assert peer.fields(first) == {":status": "200", "content-type": "application/grpc"}
     assert middle.payload == message(b"hello")
     assert peer.fields(last) == {"grpc-status": "0"}
     assert [frame.flags & END_STREAM for frame in (first, middle, last)] == [0, 0, 1]
     assert peer.transport.stream_count == 0
-    peer.transport.answer(token, b"again")
+    peer.transport.respond_unary(token, b"again")
     assert not peer.take()
 
 
@@ -76,7 +82,7 @@ def test_the_end_of_a_call_the_client_has_not_ended_resets_it() -> None:
     peer = Peer()
     peer.send(headers(1, header_block(BIDI.path)))
     (event,) = peer.events()
-    peer.transport.answer(event.token, b"enough")
+    peer.transport.respond_unary(event.token, b"enough")
     assert [frame.kind for frame in peer.take()] == [HEADERS, DATA, HEADERS, RST_STREAM]
     peer.send(data(1, message(b"on its way")), pack_rst_stream(1, 8))
     assert peer.goaway() is None
@@ -86,7 +92,7 @@ def test_the_end_of_a_call_the_client_has_not_ended_resets_it() -> None:
 def test_nothing_is_sent_without_a_window_and_everything_with_one() -> None:
     peer = Peer(settings=CLOSED)
     (token,) = opened(peer, 1, path=UNARY.path)
-    peer.transport.answer(token, b"hello")
+    peer.transport.respond_unary(token, b"hello")
     assert shape(peer.take()) == [(1, HEADERS, shape(peer.frames)[-1][2])]
     peer.open_window(1, 3)
     assert peer.body(1) == message(b"hello")[:3]
@@ -119,7 +125,7 @@ def test_the_window_of_the_connection_holds_for_all_streams() -> None:
     peer = Peer(settings=WIDE)
     tokens = opened(peer, 1, 3, path=UNARY.path)
     for token in tokens:
-        peer.transport.answer(token, b"x" * 50_000)
+        peer.transport.respond_unary(token, b"x" * 50_000)
     sent = sum(len(frame.payload) for frame in peer.take() if frame.kind == DATA)
     assert sent == 65_535
     peer.open_window(0, 100_000)
@@ -131,7 +137,7 @@ def test_small_answers_use_up_the_window_of_the_connection() -> None:
     peer = Peer(settings=WIDE)
     for stream_id in range(1, 201, 2):
         (token,) = opened(peer, stream_id, path=UNARY.path)
-        peer.transport.answer(token, b"x" * 995)
+        peer.transport.respond_unary(token, b"x" * 995)
     sent = sum(len(frame.payload) for frame in peer.take() if frame.kind == DATA)
     assert sent == 65_535
     peer.open_window(0, 100_000)
@@ -142,10 +148,10 @@ def test_small_answers_use_up_the_window_of_the_connection() -> None:
 def test_who_waits_comes_before_who_comes() -> None:
     peer = Peer(settings=WIDE)
     large, small = opened(peer, 1, 3, path=UNARY.path)
-    peer.transport.answer(large, b"x" * 200_000)
+    peer.transport.respond_unary(large, b"x" * 200_000)
     peer.take()
     peer.open_window(0, 1000)
-    peer.transport.answer(small, b"quick")
+    peer.transport.respond_unary(small, b"quick")
     assert [frame.stream_id for frame in peer.take() if frame.kind == DATA] == [1]
     peer.open_window(0, 1000)
     assert [frame.stream_id for frame in peer.take() if frame.kind == DATA] == [3, 1]
@@ -156,10 +162,10 @@ def test_streams_take_turns() -> None:
     peer.open_window(0, 2**30)
     large, small, other = opened(peer, 1, 3, 5)
     transport = peer.transport
-    assert transport.begin_message(large, 1_000_000) is Sent.TAKEN
-    assert transport.send_part(large, b"x" * 1_000_000) is Sent.TAKEN
+    assert transport.begin_message(large, 1_000_000) is SendResult.TAKEN
+    assert transport.send_part(large, b"x" * 1_000_000) is SendResult.TAKEN
     for token in (small, other):
-        assert transport.send(token, b"event") is Sent.TAKEN
+        assert transport.send(token, b"event") is SendResult.TAKEN
     order = [frame.stream_id for frame in peer.take() if frame.kind == DATA]
     assert order[:3] == [1, 3, 5]
     assert len(order) > 60
@@ -169,11 +175,11 @@ def test_a_stalled_stream_holds_up_nobody() -> None:
     peer = Peer()
     stalled, quick = opened(peer, 1, 3)
     transport = peer.transport
-    while transport.send(stalled, b"x" * 10_000) is Sent.TAKEN:
+    while transport.send(stalled, b"x" * 10_000) is SendResult.TAKEN:
         peer.take()
         peer.open_window(0, 100_000)
     for _ in range(100):
-        assert transport.send(quick, b"event") is Sent.TAKEN
+        assert transport.send(quick, b"event") is SendResult.TAKEN
         assert [frame.stream_id for frame in peer.take() if frame.kind == DATA] == [3]
         peer.open_window(0, 100_000)
 
@@ -192,7 +198,7 @@ def test_a_full_queue_says_so_and_when_there_is_room() -> None:
     peer = Peer(TransportOptions(stream_queue_bytes_max=10_000), settings=CLOSED)
     (token,) = opened(peer, 1)
     taken = 0
-    while peer.transport.send(token, b"x" * 995) is Sent.TAKEN:
+    while peer.transport.send(token, b"x" * 995) is SendResult.TAKEN:
         taken += 1
     assert taken == 10
     peer.open_window(1, 4000)
@@ -204,7 +210,7 @@ def test_a_full_queue_says_so_and_when_there_is_room() -> None:
     peer.open_window(1, 5000)
     peer.take()
     assert not peer.events(), "told once"
-    assert peer.transport.send(token, b"") is Sent.TAKEN
+    assert peer.transport.send(token, b"") is SendResult.TAKEN
 
 
 def test_streams_of_a_full_connection_wait_unless_they_are_empty() -> None:
@@ -213,10 +219,10 @@ def test_streams_of_a_full_connection_wait_unless_they_are_empty() -> None:
     first, second, third = opened(peer, 1, 3, 5)
     for token in (first, second):
         for _ in range(7):
-            assert peer.transport.send(token, b"x" * 995) is Sent.TAKEN
-    assert peer.transport.send(first, b"x" * 995) is Sent.TAKEN
-    assert peer.transport.send(first, b"x") is Sent.FULL
-    assert peer.transport.send(third, b"x") is Sent.TAKEN
+            assert peer.transport.send(token, b"x" * 995) is SendResult.TAKEN
+    assert peer.transport.send(first, b"x" * 995) is SendResult.TAKEN
+    assert peer.transport.send(first, b"x") is SendResult.FULL
+    assert peer.transport.send(third, b"x") is SendResult.TAKEN
     # New calls are served regardless of how much output is queued.
     (put,) = opened(peer, 7, path=UNARY.path)
     peer.transport.finish(put)
@@ -232,9 +238,9 @@ def test_the_connection_with_the_most_pays_when_all_is_full() -> None:
     modest = Peer(transport=greedy.transport, settings=CLOSED)
     tokens = opened(greedy, *range(1, 21, 2))
     (other,) = opened(modest, 1)
-    assert greedy.transport.send(other, b"x" * 20_000) is Sent.TAKEN
+    assert greedy.transport.send(other, b"x" * 20_000) is SendResult.TAKEN
     for token in tokens:
-        assert greedy.transport.send(token, b"x" * 15_000) is Sent.TAKEN
+        assert greedy.transport.send(token, b"x" * 15_000) is SendResult.TAKEN
     goaway = greedy.goaway()
     assert goaway is not None
     assert goaway[2] == "too much unread response data"
@@ -247,9 +253,9 @@ def test_a_call_that_is_gone_takes_nothing() -> None:
     (token,) = opened(peer, 1)
     peer.transport.send(token, b"x" * 1000)
     peer.send(pack_rst_stream(1, 8))
-    assert peer.transport.send(token, b"x") is Sent.GONE
-    assert peer.transport.begin_message(token, 5) is Sent.GONE
-    assert peer.transport.send_part(token, b"x") is Sent.GONE
+    assert peer.transport.send(token, b"x") is SendResult.GONE
+    assert peer.transport.begin_message(token, 5) is SendResult.GONE
+    assert peer.transport.send_part(token, b"x") is SendResult.GONE
     assert peer.transport.queued_bytes_total == 0
     peer.transport.finish(token)
     peer.transport.send_headers(token)
@@ -262,9 +268,9 @@ def test_parts_make_one_message() -> None:
     peer.open_window(0, 2**30)
     (token,) = opened(peer, 1, path=UNARY.path)
     transport = peer.transport
-    assert transport.begin_message(token, 300_000) is Sent.TAKEN
+    assert transport.begin_message(token, 300_000) is SendResult.TAKEN
     for _ in range(3):
-        assert transport.send_part(token, b"x" * 100_000) is Sent.TAKEN
+        assert transport.send_part(token, b"x" * 100_000) is SendResult.TAKEN
     transport.finish(token)
     assert peer.body(1) == message(b"x" * 300_000)
     (token,) = opened(peer, 3)
@@ -274,10 +280,10 @@ def test_parts_make_one_message() -> None:
 
 
 def test_a_turn_writes_no_more_than_its_share() -> None:
-    peer = Peer(TransportOptions(turn_bytes_max=50_000), settings=WIDE)
+    peer = Peer(TransportOptions(iteration_bytes_max=50_000), settings=WIDE)
     peer.open_window(0, 2**30)
     (token,) = opened(peer, 1, path=UNARY.path)
-    peer.transport.answer(token, b"x" * 500_000)
+    peer.transport.respond_unary(token, b"x" * 500_000)
     chunks = []
     while peer.transport.has_output:
         chunks += [len(output.data) for output in peer.transport.take_output()]
@@ -300,7 +306,7 @@ def test_a_held_stream_gets_no_window_until_it_is_released() -> None:
 def test_metrics_count_calls_and_messages() -> None:
     peer = Peer()
     tokens = opened(peer, 1, 3, 5, path=UNARY.path)
-    peer.transport.answer(tokens[0], b"")
+    peer.transport.respond_unary(tokens[0], b"")
     peer.transport.finish(tokens[1], GrpcStatus(Code.NOT_FOUND))
     peer.send(pack_rst_stream(5, 8))
     metrics = peer.transport.methods[0].metrics
@@ -315,7 +321,7 @@ def test_times_of_calls_are_measured_where_that_is_asked_for() -> None:
     metrics.times = HandlingTimes(clock.now)
     tokens = opened(peer, 1, 3, 5, 7, path=UNARY.path)
     clock.advance(0.2)
-    peer.transport.answer(tokens[0], b"")
+    peer.transport.respond_unary(tokens[0], b"")
     peer.transport.finish(tokens[1], GrpcStatus(Code.NOT_FOUND))
     peer.send(pack_rst_stream(5, 8))
     clock.advance(2)

@@ -25,10 +25,10 @@ from zetcd.api.http2.frames import (
 from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
-    Ending,
+    CloseReason,
     Method,
     Opened,
-    Sent,
+    SendResult,
     StreamMessage,
     Transport,
     TransportOptions,
@@ -83,8 +83,8 @@ def test_a_lost_connection_ends_its_calls_once() -> None:
     (event,) = peer.events()
     peer.transport.lost(peer.number)
     peer.transport.lost(peer.number)
-    assert peer.events() == [Closed(event.token, Ending.LOST)]
-    peer.transport.answer(event.token, b"late")
+    assert peer.events() == [Closed(event.token, CloseReason.LOST)]
+    peer.transport.respond_unary(event.token, b"late")
     assert not peer.transport.has_output
     assert peer.transport.receive(peer.number, b"anything", 0.0) is None
     assert peer.transport.next_timer() is None
@@ -106,8 +106,8 @@ def test_a_batch_of_answers_goes_to_each_its_own() -> None:
     first.send(call(1, b"a"))
     second.send(call(1, b"b"), call(3, b"c"))
     for event in first.events():
-        first.transport.answer(event.token, b"x")
-    first.transport.answer(12345, b"nobody")
+        first.transport.respond_unary(event.token, b"x")
+    first.transport.respond_unary(12345, b"nobody")
     outputs = {output.number: output for output in first.transport.take_output()}
     assert sorted(outputs) == [first.number, second.number]
     assert outputs[second.number].data.count(message(b"x")) == 2
@@ -124,9 +124,9 @@ def test_a_thousand_streams_and_calls_may_be_open_at_once_on_one_connection() ->
     assert [type(event) for event in events] == [Opened, StreamMessage, Call] * 1000
     for event in events:
         if isinstance(event, StreamMessage):
-            assert peer.transport.send(event.token, b"x") is Sent.TAKEN
+            assert peer.transport.send(event.token, b"x") is SendResult.TAKEN
         elif isinstance(event, Call):
-            peer.transport.answer(event.token, b"y")
+            peer.transport.respond_unary(event.token, b"y")
     answered = peer.take()
     assert [f.stream_id for f in answered if f.kind == DATA] == list(range(1, 4001, 2))
     ended = [f.stream_id for f in answered if f.kind == HEADERS and f.flags & END_STREAM]
@@ -151,7 +151,7 @@ def test_bytes_are_counted() -> None:
     before = peer.transport.received_bytes, peer.transport.sent_bytes
     request = call(1, b"hello")
     peer.send(request)
-    peer.transport.answer(peer.events()[0].token, b"hello")
+    peer.transport.respond_unary(peer.events()[0].token, b"hello")
     frames = peer.take()
     assert peer.transport.received_bytes - before[0] == len(request)
     assert peer.transport.sent_bytes - before[1] == sum(9 + len(f.payload) for f in frames)

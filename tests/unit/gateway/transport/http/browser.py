@@ -7,18 +7,24 @@ from dataclasses import replace
 
 from zetcd.gateway.etcd.methods import bindings, etcd_methods
 from zetcd.gateway.transport.grpc import Call, Closed, Opened
-from zetcd.gateway.transport.http import HttpEvent, HttpOptions, HttpRequest, HttpTransport, Surface
+from zetcd.gateway.transport.http import (
+    HttpEvent,
+    HttpOptions,
+    HttpRequest,
+    HttpTransport,
+    ListenerKind,
+)
 
 ENDPOINTS = {
-    Surface.CLIENT: frozenset({"/health", "/version"}),
-    Surface.METRICS: frozenset({"/health"}),
+    ListenerKind.CLIENT: frozenset({"/health", "/version"}),
+    ListenerKind.METRICS: frozenset({"/health"}),
 }
 
 
 class Browser:
     """A client connection that accumulates the server's output in `heard`."""
 
-    def __init__(self, surface: Surface = Surface.CLIENT, **options: object) -> None:
+    def __init__(self, surface: ListenerKind = ListenerKind.CLIENT, **options: object) -> None:
         limits = replace(HttpOptions(), **options)  # type: ignore[arg-type]
         self.transport = HttpTransport(bindings(etcd_methods()), ENDPOINTS, limits)
         self.now = 0.0

@@ -45,7 +45,7 @@ def test_a_host_that_is_not_listed_is_told_so(target: str) -> None:
 def test_every_origin_by_default() -> None:
     browser = Browser()
     call = browser.call("/v3/kv/range", headers={"Origin": "http://page.example"})
-    browser.transport.answer(call.token, b"")
+    browser.transport.respond_unary(call.token, b"")
     browser.listen()
     _, headers, _ = browser.answer()
     assert headers["access-control-allow-origin"] == "*"
@@ -55,7 +55,7 @@ def test_every_origin_by_default() -> None:
 def test_pages_of_other_origins_get_no_headers_and_no_calls() -> None:
     browser = Browser(cors=("http://good.example",))
     good = browser.call("/v3/kv/range", headers={"Origin": "http://good.example"})
-    browser.transport.answer(good.token, b"")
+    browser.transport.respond_unary(good.token, b"")
     browser.listen()
     assert browser.answer()[1]["access-control-allow-origin"] == "http://good.example"
 

@@ -6,10 +6,10 @@ import pytest
 
 from tests.unit.gateway.transport.http.browser import Browser, chunk, endings, request_of
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.transport.grpc import Call, Ending, HalfClosed, Opened, StreamMessage
-from zetcd.gateway.transport.http import HttpAnswer, HttpRequest, Surface
+from zetcd.gateway.transport.grpc import Call, CloseReason, HalfClosed, Opened, StreamMessage
+from zetcd.gateway.transport.http import HttpRequest, HttpResponse, ListenerKind
 
-ANSWER = HttpAnswer(200, "text/plain", b"fine")
+ANSWER = HttpResponse(200, "text/plain", b"fine")
 
 
 def test_a_call_is_protobuf_by_the_time_it_is_heard_of() -> None:
@@ -43,7 +43,7 @@ def test_a_time_out_of_the_client() -> None:
     call = browser.call("/v3/kv/range", headers={"Grpc-Timeout": "500m"})
     assert call.deadline == pytest.approx(0.5)
     (closed,) = endings(browser.wait(0.6))
-    assert (closed.token, closed.ending) == (call.token, Ending.DEADLINE)
+    assert (closed.token, closed.ending) == (call.token, CloseReason.DEADLINE)
     assert browser.answer()[0] == 504
 
 
@@ -124,7 +124,7 @@ def test_what_is_elsewhere_is_redirected(
 
 
 def test_no_gateway_is_nowhere_else() -> None:
-    for browser in (Browser(has_json_gateway=False), Browser(Surface.METRICS)):
+    for browser in (Browser(has_json_gateway=False), Browser(ListenerKind.METRICS)):
         browser.say(request_of("GET", "/v3"))
         assert browser.status() == 404
 
@@ -273,17 +273,17 @@ def test_there_is_a_little_room_for_requests_before_the_answer() -> None:
     assert browser.say("x" * 60_000) == []
     assert not browser.is_closed
     (closed,) = endings(browser.say("x" * 10_000))
-    assert closed.ending is Ending.REFUSED
+    assert closed.ending is CloseReason.REFUSED
     assert browser.status() == 400
 
 
 def test_the_metrics_listener_has_no_gateway() -> None:
-    browser = Browser(Surface.METRICS)
+    browser = Browser(ListenerKind.METRICS)
     assert browser.say(request_of("POST", "/v3/kv/put", "{}")) == []
     assert browser.answer()[0] == 404
     assert browser.say(request_of("GET", "/version")) == []
     assert browser.answer()[0] == 404
-    assert browser.get("/health").surface is Surface.METRICS
+    assert browser.get("/health").surface is ListenerKind.METRICS
 
 
 def test_a_gateway_that_is_turned_off() -> None:
@@ -336,7 +336,7 @@ def test_a_stream_that_goes_wrong(text: str, wrong: bytes | None) -> None:
     opened = browser.open("/v3/lease/keepalive")
     events = browser.say(chunk(text) + "0\r\n\r\n")
     (closed,) = endings(events)
-    assert (closed.token, closed.ending) == (opened.token, Ending.REFUSED)
+    assert (closed.token, closed.ending) == (opened.token, CloseReason.REFUSED)
     status, _, body = browser.answer()
     assert status == 400
     assert body.startswith(b'{"error":{"code":3,')
@@ -352,7 +352,7 @@ def test_a_stream_that_nobody_takes_is_kept_a_little() -> None:
     assert len(messages(list(browser.listen()))) == 2
     browser.transport.hold(opened.token)
     (closed,) = endings(browser.say(chunk('{"ID":1}' * 100)))
-    assert closed.ending is Ending.REFUSED
+    assert closed.ending is CloseReason.REFUSED
     assert browser.status() == 429
 
 

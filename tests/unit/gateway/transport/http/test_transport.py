@@ -7,8 +7,8 @@ import pytest
 from tests.doubles.clock import ManualClock
 from tests.unit.gateway.transport.http.browser import Browser, chunk, endings, request_of
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.transport.grpc import Ending, HandlingTimes
-from zetcd.gateway.transport.http import HttpAnswer
+from zetcd.gateway.transport.grpc import CloseReason, HandlingTimes
+from zetcd.gateway.transport.http import HttpResponse
 
 
 def test_there_is_room_for_so_many() -> None:
@@ -53,7 +53,7 @@ def test_silence_after_an_answer() -> None:
     asked = browser.get("/health")
     browser.wait(1000)
     assert not browser.is_closed, "a request that is served has its own time-out"
-    browser.transport.respond(asked.token, HttpAnswer(200, "text/plain", b""))
+    browser.transport.respond(asked.token, HttpResponse(200, "text/plain", b""))
     browser.listen()
     browser.wait(119)
     assert not browser.is_closed
@@ -76,7 +76,7 @@ def test_a_peer_that_reads_nothing() -> None:
     browser.transport.send(opened.token, b"")
     assert endings(browser.wait(59)) == []
     (closed,) = endings(browser.wait(2))
-    assert closed.ending is Ending.LOST
+    assert closed.ending is CloseReason.LOST
     assert browser.is_closed
     assert browser.transport.queued_bytes_total == 0
 
@@ -86,7 +86,7 @@ def test_a_client_that_leaves() -> None:
     call = browser.call("/v3/kv/range")
     browser.transport.lost(browser.number)
     (closed,) = endings(browser.listen())
-    assert (closed.token, closed.ending) == (call.token, Ending.LOST)
+    assert (closed.token, closed.ending) == (call.token, CloseReason.LOST)
     assert browser.transport.connection_count == 0
     assert browser.transport.stream_count == 0
 
@@ -99,7 +99,7 @@ def test_when_too_much_waits_the_largest_goes() -> None:
         opened.token, pb.WatchResponse(cancel_reason="x" * 2000).SerializeToString()
     )
     (closed,) = endings(browser.listen())
-    assert closed.ending is Ending.LOST
+    assert closed.ending is CloseReason.LOST
     assert browser.is_closed
 
 
@@ -110,7 +110,7 @@ def test_farewell() -> None:
     browser.transport.drain(0.0, 1.0)
     outputs = browser.transport.take_output()
     assert [(output.number, output.is_last) for output in outputs] == [(idle, True)]
-    browser.transport.answer(call.token, b"")
+    browser.transport.respond_unary(call.token, b"")
     browser.listen()
     assert browser.is_closed
     assert browser.answer()[1]["connection"] == "close"
@@ -129,10 +129,10 @@ def test_times_of_calls_are_measured_where_that_is_asked_for() -> None:
     call = browser.call("/v3/kv/range")
     metrics = call.head.method.metrics
     metrics.times = HandlingTimes(clock.now)
-    browser.transport.answer(call.token, b"")
+    browser.transport.respond_unary(call.token, b"")
     call = browser.call("/v3/kv/range")
     clock.advance(0.2)
-    browser.transport.answer(call.token, b"")
+    browser.transport.respond_unary(call.token, b"")
     browser.call("/v3/kv/range")
     clock.advance(1)
     browser.transport.lost(browser.number)

@@ -12,11 +12,11 @@ from zetcd.errors import Code
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.transport.grpc import (
     Call,
-    Ending,
+    CloseReason,
     GrpcStatus,
     HalfClosed,
     Opened,
-    Sent,
+    SendResult,
     StreamMessage,
 )
 from zetcd.gateway.transport.http import HttpEvent
@@ -69,7 +69,7 @@ def test_a_watch() -> None:
     assert isinstance(message, StreamMessage)
     assert pb.WatchRequest.FromString(message.message).create_request.key == b"foo"
     created = pb.WatchResponse(created=True, watch_id=7).SerializeToString()
-    assert browser.transport.send(opened.token, created) is Sent.TAKEN
+    assert browser.transport.send(opened.token, created) is SendResult.TAKEN
     browser.listen()
     ((opcode, text),) = frames(browser)
     assert opcode == TEXT_FRAME
@@ -123,9 +123,9 @@ def test_the_client_closes() -> None:
     browser = Browser()
     (opened,) = switched(browser)
     (closed,) = endings(browser.say(masked(CLOSE, b"\x03\xe9bye") + masked(TEXT_FRAME, CREATE)))
-    assert (closed.token, closed.ending) == (opened.token, Ending.CANCELLED)
+    assert (closed.token, closed.ending) == (opened.token, CloseReason.CANCELLED)
     assert frames(browser) == [(CLOSE, b"\x03\xe9")]
-    assert browser.transport.send(opened.token, b"") is Sent.GONE
+    assert browser.transport.send(opened.token, b"") is SendResult.GONE
 
 
 def test_pings_are_answered_and_a_flood_of_them_is_not_kept() -> None:
@@ -134,7 +134,7 @@ def test_pings_are_answered_and_a_flood_of_them_is_not_kept() -> None:
     assert browser.say(masked(PING, b"are you there")) == []
     assert frames(browser) == [(0xA, b"are you there")]
     (closed,) = endings(browser.say(masked(PING, b"x" * 125) * 10))
-    assert closed.ending is Ending.LOST
+    assert closed.ending is CloseReason.LOST
     assert browser.is_closed
 
 
@@ -143,7 +143,7 @@ def test_what_is_no_frame_ends_the_call(data: bytes) -> None:
     browser = Browser()
     switched(browser)
     (closed,) = endings(browser.say(data))
-    assert closed.ending is Ending.REFUSED
+    assert closed.ending is CloseReason.REFUSED
     ((opcode, payload),) = frames(browser)
     assert (opcode, payload[:2]) == (CLOSE, b"\x03\xea")
 
@@ -152,7 +152,7 @@ def test_what_is_no_json_ends_the_call() -> None:
     browser = Browser()
     switched(browser)
     (closed,) = endings(browser.say(masked(TEXT_FRAME, b"create")))
-    assert closed.ending is Ending.REFUSED
+    assert closed.ending is CloseReason.REFUSED
     (_, error), _ = frames(browser)
     assert json.loads(error)["error"]["code"] == Code.INVALID_ARGUMENT
 
@@ -162,7 +162,7 @@ def test_a_message_that_does_not_end_is_bounded() -> None:
     switched(browser)
     said = masked(TEXT_FRAME, b'{"x":"' + b"y" * 70_000, is_final=False)
     (closed,) = endings(browser.say(said))
-    assert closed.ending is Ending.REFUSED
+    assert closed.ending is CloseReason.REFUSED
 
 
 def test_a_client_that_leaves() -> None:
@@ -170,7 +170,7 @@ def test_a_client_that_leaves() -> None:
     switched(browser)
     browser.transport.lost(browser.number)
     (closed,) = endings(browser.transport.take_events())
-    assert closed.ending is Ending.LOST
+    assert closed.ending is CloseReason.LOST
 
 
 def test_silence_is_no_reason_to_end() -> None:
@@ -191,7 +191,7 @@ def test_a_lease_is_kept_alive_and_the_server_may_slow_its_client_down() -> None
     assert pb.LeaseKeepAliveRequest.FromString(message.message).ID == 5
     browser.transport.hold(opened.token)
     (closed,) = endings(browser.say(masked(TEXT_FRAME, b'{"ID":"5"}') * 5))
-    assert closed.ending is Ending.REFUSED
+    assert closed.ending is CloseReason.REFUSED
     assert not [each for each in browser.listen() if isinstance(each, HalfClosed)]
 
 

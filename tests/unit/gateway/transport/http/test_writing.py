@@ -10,8 +10,8 @@ from tests.unit.gateway.transport.http.browser import Browser, chunk, request_of
 from zetcd.errors import Code
 from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.transport.grpc import Call, GrpcStatus, Opened, Sent, Writable
-from zetcd.gateway.transport.http import HttpAnswer, HttpRequest
+from zetcd.gateway.transport.grpc import Call, GrpcStatus, Opened, SendResult, Writable
+from zetcd.gateway.transport.http import HttpRequest, HttpResponse
 from zetcd.gateway.transport.http.writing import error_body, http_status, stream_error
 
 
@@ -19,7 +19,7 @@ def test_an_answer_is_json() -> None:
     browser = Browser()
     call = browser.call("/v3/kv/put")
     header = pb.ResponseHeader(cluster_id=1, revision=2)
-    browser.transport.answer(call.token, pb.PutResponse(header=header).SerializeToString())
+    browser.transport.respond_unary(call.token, pb.PutResponse(header=header).SerializeToString())
     browser.listen()
     status, headers, body = browser.answer()
     assert status == 200
@@ -50,7 +50,7 @@ def test_head_gets_the_head() -> None:
     browser = Browser()
     (asked,) = browser.say(request_of("HEAD", "/health"))
     assert isinstance(asked, HttpRequest)
-    browser.transport.respond(asked.token, HttpAnswer(200, "text/plain", b"fine"))
+    browser.transport.respond(asked.token, HttpResponse(200, "text/plain", b"fine"))
     browser.listen()
     _, headers, body = browser.answer()
     assert (headers["content-length"], body) == ("4", b"")
@@ -74,7 +74,7 @@ def test_a_stream_is_lines_until_it_ends() -> None:
     opened = browser.open("/v3/watch")
     for watch_id in (0, 1):
         message = pb.WatchResponse(watch_id=watch_id, created=True).SerializeToString()
-        assert browser.transport.send(opened.token, message) is Sent.TAKEN
+        assert browser.transport.send(opened.token, message) is SendResult.TAKEN
     browser.listen()
     assert b'{"result":{"watch_id":"1","created":true}}\n' in browser.heard
     browser.transport.finish(opened.token, GrpcStatus(Code.UNAVAILABLE, "etcdserver: no leader"))
@@ -114,9 +114,9 @@ def test_a_list_in_parts_is_one_document() -> None:
     call = browser.call("/v3/kv/range")
     header = pb.ResponseHeader(revision=9)
     parts = [part(header=header), part(b"a", b"b"), part(b"c"), part(b"", b"d", count=5)]
-    assert browser.transport.begin_message(call.token, sum(map(len, parts))) is Sent.TAKEN
+    assert browser.transport.begin_message(call.token, sum(map(len, parts))) is SendResult.TAKEN
     for each in parts:
-        assert browser.transport.send_part(call.token, each) is Sent.TAKEN
+        assert browser.transport.send_part(call.token, each) is SendResult.TAKEN
     browser.transport.finish(call.token)
     browser.listen()
     _, headers, body = browser.answer()
@@ -158,11 +158,11 @@ def test_a_client_that_does_not_read_is_waited_for() -> None:
     transport.pause(browser.number, 0.0)
     message = pb.WatchResponse(cancel_reason="x" * 600).SerializeToString()
     sent = [transport.send(opened.token, message) for _ in range(3)]
-    assert sent == [Sent.TAKEN, Sent.TAKEN, Sent.FULL]
+    assert sent == [SendResult.TAKEN, SendResult.TAKEN, SendResult.FULL]
     assert browser.listen() == []
     transport.resume(browser.number)
     assert browser.listen() == [Writable(opened.token)]
-    assert transport.send(opened.token, message) is Sent.TAKEN
+    assert transport.send(opened.token, message) is SendResult.TAKEN
 
 
 def test_answers_to_calls_that_are_over_are_dropped() -> None:
@@ -171,15 +171,15 @@ def test_answers_to_calls_that_are_over_are_dropped() -> None:
     transport = browser.transport
     transport.lost(browser.number)
     transport.take_events()
-    transport.answer(call.token, b"")
+    transport.respond_unary(call.token, b"")
     transport.finish(call.token)
-    transport.respond(call.token, HttpAnswer(200, "text/plain", b""))
+    transport.respond(call.token, HttpResponse(200, "text/plain", b""))
     transport.hold(call.token)
     transport.release(call.token)
     transport.send_headers(call.token)
-    assert transport.send(call.token, b"") is Sent.GONE
-    assert transport.begin_message(call.token, 1) is Sent.GONE
-    assert transport.send_part(call.token, b"") is Sent.GONE
+    assert transport.send(call.token, b"") is SendResult.GONE
+    assert transport.begin_message(call.token, 1) is SendResult.GONE
+    assert transport.send_part(call.token, b"") is SendResult.GONE
     assert transport.queued_bytes(call.token) == 0
     assert transport.take_output() == []
 
@@ -188,7 +188,7 @@ def test_a_call_of_a_stream_may_have_one_answer() -> None:
     browser = Browser()
     call = browser.call("/v3/election/observe")
     assert isinstance(call, Call)
-    browser.transport.answer(call.token, b"")
+    browser.transport.respond_unary(call.token, b"")
     browser.listen()
     assert browser.answer()[2] == b'{"result":{}}\n'
 
