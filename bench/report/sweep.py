@@ -161,19 +161,29 @@ def setup_in_words(session: Session) -> str:
 
 
 def result_in_words(session: Session) -> str:
-    """Describe how both systems handled the longest delay and the longest stall on the leader's disk."""
+    """Describe how both systems handled the longest delay and stall on the leader's disk, and all disks being slow."""
     found = {(point.system, point.case): point for point in session.sweep}
     both = [case for system, case in found if system == "zetcd" and ("etcd", case) in found]
     worst = {case.fault: case for case in sorted(both) if case.who == "leader"}
+    unit = "request" if session.sweep_setup.file_system else "sync"
     sentences = []
     for case in filter(None, map(worst.get, ("ms", "stall"))):
-        unit = "request" if session.sweep_setup.file_system else "sync"
         fault = f"takes {case.amount:,} ms per {unit}"
         if case.is_outage:
             fault = f"stalls for {case.seconds:g} s"
         ours, theirs = (_fate(found[system, case]) for system in ("zetcd", "etcd"))
         sentences.append(f"When the leader's disk {fault}, zetcd has {ours} and etcd has {theirs}.")
+    for case in (each for each in both if str(each) == "all:100ms"):
+        ours, theirs = (_median_put(found[system, case]) for system in ("zetcd", "etcd"))
+        sentences.append(
+            f"When all disks take {case.amount} ms per {unit}, the median put {ours} with zetcd and {theirs} with etcd."
+        )
     return "\n".join([setup_in_words(session), *sentences]) if sentences else ""
+
+
+def _median_put(point: SweepPoint) -> str:
+    latency = latency_cell("put p50")(point)
+    return "fails" if latency == "failed" else f"takes {latency} ms"
 
 
 def _fate(point: SweepPoint) -> str:
