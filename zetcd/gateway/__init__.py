@@ -7,11 +7,11 @@ How it works
     grow automatically under load:
 
         mutations       → one proposal of all of them → raft; results come from apply, body by body,
-                          and leave without having been decoded
+                          and are decoded only for the etcd API
         reads           → one ReadIndex for all of them → raft; once the store has the index, it is read
                           *here*, in one short view: neither raft nor apply carries a value
-        keep-alives     → one question for all of them → the leader's lessor
-        watch frames    → watch and back, without decoding the events
+        keep-alives     → one query for all of them → the leader's lessor
+        watch frames    → watch and back; events are decoded only for the etcd API
 
     `service` is protocol-independent. It receives client requests through `submit`, and messages from the node's other
     actors through `step`. `native` implements the native protocol, and `etcd` implements the etcd API.

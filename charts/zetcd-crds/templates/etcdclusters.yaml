@@ -294,7 +294,7 @@ spec:
                     baseEvery: {description: Time between base backups., type: string, default: 24h, maxLength: 24, x-kubernetes-validations: *duration}
                     proveEvery: {description: Time between test restores., type: string, default: 24h, maxLength: 24, x-kubernetes-validations: *duration}
                     resources:
-                      description: Resource requirements for the archiver's container. By default it requests 50m and 128Mi, and has the member's limits.
+                      description: Resource requirements for the archiver's container. By default it requests 50m and 128Mi. It inherits the member's limits only if Kubernetes rejects the pod without them.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                 restore:

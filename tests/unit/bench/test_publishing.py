@@ -68,7 +68,9 @@ def test_the_headline_has_the_leaders_slow_disk_and_its_stall() -> None:
 
 def test_the_headline_has_the_median_put_when_all_disks_are_slow() -> None:
     made = session()
-    made.sweep += [sweep_point(each, Case("all", "ms", 100, 4)) for each in ("zetcd", "etcd")]
+    made.sweep += [
+        sweep_point(each, Case("all", "ms", 100, 4), fails=False) for each in ("zetcd", "etcd")
+    ]
     last = blocks_of(made)["headline"].splitlines()[-1]
     assert ("all disks" in last, last.count("2.00 ms")) == (True, 2)
 
