@@ -132,7 +132,7 @@ class Supervisor:
         context: zmq.Context[zmq.Socket[bytes]],
         clock: Clock,
         signals: int,
-        began: float,
+        started_at: float,
         notify_socket: str = "",
     ) -> None:
         """Initialize the supervisor. No actors are started until `run` is called.
@@ -144,7 +144,7 @@ class Supervisor:
             context: the ZeroMQ context for the mailbox and the control socket.
             clock: the monotonic clock.
             signals: the file descriptor provided by `stop_signals`.
-            began: the process start time in seconds, according to ``clock``.
+            started_at: the process start time in seconds, according to ``clock``.
             notify_socket: the service manager's notification socket, or an empty string if there is none.
         """
         now = clock.now()
@@ -156,7 +156,7 @@ class Supervisor:
         self._signals = signals
         self._notify_socket = notify_socket
         self._addresses = actor_addresses(config)
-        self._began = began
+        self._started_at = started_at
         self._policy = RestartPolicy(config.supervisor, self._addresses, now)
         self._processes = ProcessTable(spawner.pid, now)
         self._context = context
@@ -188,9 +188,9 @@ class Supervisor:
         self.stop_signal: signal.Signals | None = None
         #: The shutdown plan, or None until shutdown begins.
         self._plan: ShutdownPlan | None = None
-        self._stop_began = 0.0
+        self._stop_started_at = 0.0
         self._is_done = False
-        self._give_up_at = 0.0
+        self._shutdown_deadline = 0.0
         self._exit_code = ExitCode.OK
 
     def _supervisor_view(self) -> SupervisorView:
@@ -236,7 +236,7 @@ class Supervisor:
         """Run the node until it shuts down, and return the process exit code.
 
         Raises:
-            SpawnerGone: the spawner died, taking all actors with it.
+            SpawnerDied: the spawner died, taking all actors with it.
             OSError: the next incarnation number could not be saved.
         """
         poller = self._poller
@@ -302,7 +302,7 @@ class Supervisor:
                 self._log.info("stopping", signal=name)
                 telemetry.log_as_etcd(self._config, (etcd_lines.closing(self._config),))
                 self._begin_stop(now, self._config.supervisor.drain_seconds)
-            elif now >= self._stop_began + _SIGNAL_ECHO_SECONDS:
+            elif now >= self._stop_started_at + _SIGNAL_ECHO_SECONDS:
                 self._log.warning("stopping immediately", signal=name)
                 self._begin_stop(now, 0.0)
 
@@ -341,7 +341,7 @@ class Supervisor:
             self._log.error("could not fork", died=str(process.address))
             self._processes.remove(process.address)
             self._policy.exited(process.address, ExitCode.FAILED, now)
-        elif process.is_unwanted:
+        elif process.is_kill_pending:
             self._spawner.kill(process.pid)
 
     def _on_exit(self, pid: int, code: int, now: float) -> None:
@@ -439,7 +439,7 @@ class Supervisor:
         process = self._processes.get(Address(*key))
         if process is None:
             return
-        process.is_unwanted = True
+        process.is_kill_pending = True
         if process.pid:
             self._spawner.kill(process.pid)
 
@@ -454,10 +454,10 @@ class Supervisor:
     def _begin_stop(self, now: float, drain_seconds: float) -> None:
         notify(self._notify_socket, "STOPPING=1")
         self._policy.stop()
-        self._stop_began = now
+        self._stop_started_at = now
         running = [process.address for process in self._processes.all()]
         self._plan = ShutdownPlan(running, now, drain_seconds)
-        self._give_up_at = now + drain_seconds + _KILL_TIMEOUT_SECONDS
+        self._shutdown_deadline = now + drain_seconds + _KILL_TIMEOUT_SECONDS
 
     def _advance_stop(self, now: float) -> None:
         plan = self._plan
@@ -467,15 +467,15 @@ class Supervisor:
             self._mailbox.send(Address(*request.actor), Shutdown(request.drain_seconds))
         for key in plan.to_kill(now):
             process = self._processes.get(Address(*key))
-            if process is not None and not process.is_unwanted:
+            if process is not None and not process.is_kill_pending:
                 if self._exit_code is ExitCode.OK:
                     self._log.warning(
                         "killing an actor that did not stop",
                         killed=str(Address(*key)),
-                        reason=f"still running {now - self._stop_began:.1f} s after the shutdown signal",
+                        reason=f"still running {now - self._stop_started_at:.1f} s after the shutdown signal",
                     )
                 self._kill(key)
-        if plan.is_done() or now >= self._give_up_at:
+        if plan.is_done() or now >= self._shutdown_deadline:
             self._is_done = True
 
     # --- readiness and status -------------------------------------------------------------------
@@ -493,7 +493,7 @@ class Supervisor:
             else:
                 if url := self._config.console_url():
                     fields["console"] = url
-                self._log.info("ready", seconds=round(now - self._began, 2), **fields)
+                self._log.info("ready", seconds=round(now - self._started_at, 2), **fields)
                 telemetry.log_as_etcd(self._config, etcd_lines.ready(self._config))
             notify(self._notify_socket, "READY=1")
             self._was_ready = True
@@ -534,7 +534,7 @@ class Supervisor:
             version=__version__,
             pid=os.getpid(),
             state=self._state(),
-            uptime_seconds=now - self._began,
+            uptime_seconds=now - self._started_at,
             role=self._role(),
             leader=f"{leader:016x}" if leader else "",
             term=self._leader.term,

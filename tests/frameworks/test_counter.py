@@ -146,7 +146,7 @@ def test_an_idle_waiter_leaves_a_member_that_is_cut_off(arena, endpoints):
         Lock(holder, "lock") as lock,
     ):
         acquired = pool.submit(Lock(waiter, "lock").acquire)
-        watches = client._session.watches.wanted
+        watches = client._session.watches.active
         wait_until(lambda: any(each.is_created for each in list(watches)), "the waiter watches")
         with cut_off(arena, arena.nodes[0]):
             lock.release()

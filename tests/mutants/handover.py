@@ -15,7 +15,7 @@ HANDOVER: Final = (
     Mutant(
         "former leader drops late proposals",
         "writes at followers fail whenever the leader restarts",
-        (Edit(_DEFERRED, "now >= self.led_at + self._seconds_max or ", "True or "),),
+        (Edit(_DEFERRED, "now >= self.last_leader_at + self._seconds_max\n", "True\n"),),
         _TESTS,
     ),
     Mutant(

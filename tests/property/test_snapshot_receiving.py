@@ -8,7 +8,12 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from zetcd.core.checkpoint.receiving import NOTHING, PartialCheckpoint, Receiver, ReceivingOptions
+from zetcd.core.checkpoint.receiving import (
+    NO_PARTIAL,
+    PartialCheckpoint,
+    Receiver,
+    ReceivingOptions,
+)
 from zetcd.messages.raft import ConfState, InstallSnapshot, SnapshotMetadata
 from zetcd.messages.snapshot import SnapshotChunk, SnapshotRequest
 
@@ -42,7 +47,9 @@ def test_it_arrives_whole(
     file = content[:length]
     if is_other_file:
         file = bytes(length)
-    held = PartialCheckpoint(b"o" * 32 if is_other_file else DIGEST, length) if length else NOTHING
+    held = (
+        PartialCheckpoint(b"o" * 32 if is_other_file else DIGEST, length) if length else NO_PARTIAL
+    )
     fetch = Receiver(OPTIONS, OFFER, held, 0.0)
     now = 0.0
     wire: list[SnapshotChunk] = []

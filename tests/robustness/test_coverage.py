@@ -45,7 +45,7 @@ MODELLED = {
 ELSEWHERE = {
     "tests/integration/etcd_api/test_auth.py": (
         *get_args(auth.AuthChange),
-        *get_args(auth.AuthQuestion),
+        *get_args(auth.AuthQuery),
     ),
     "tests/property/test_store.py": (
         *(limits.LimitSetRequest, limits.ExtendedLimitSetRequest, limits.BudgetLimitSetRequest),

@@ -369,7 +369,7 @@ class SimulatedNode:
         # nondeterministic.
         if not self.is_scrubbing:
             actor.state = lambda: None
-            actor.quiet_seconds = float("inf")
+            actor.resend_seconds = float("inf")
         process = Process(self, mailbox, actor.run_once)
         process.actor = actor
         self.processes[address] = process

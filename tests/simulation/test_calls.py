@@ -27,7 +27,7 @@ WATCHING = (
 #: Calls that are not simulated, keyed by the file that tests them.
 ELSEWHERE = {
     # These calls involve the password actor, which uses threads.
-    "differential/test_users.py": (*get_args(auth.AuthChange), *get_args(auth.AuthQuestion)),
+    "differential/test_users.py": (*get_args(auth.AuthChange), *get_args(auth.AuthQuery)),
     "integration/etcd_api/auth_cases.py": (limits.LimitSetRequest, limits.LimitListRequest),
     # The simulator proposes membership changes directly, because its nodes have preassigned ids.
     "integration/test_membership.py": (

@@ -74,9 +74,9 @@ class Actor:
         self.is_ready = False
         self._next_report = 0.0
         #: How long to wait before resending a report that has not changed, in seconds.
-        self.quiet_seconds = 0.0
+        self.resend_seconds = 0.0
         self._reported: ActorReport | None = None
-        self._quiet_until = 0.0
+        self._resend_at = 0.0
 
     def run_once(self) -> None:
         """Run the loop once: process the inbox, carry out the resulting work, and report to the supervisor."""
@@ -92,7 +92,7 @@ class Actor:
     def dispatch(self, sender: Address, message: Message, now: float) -> None:
         if type(message) is Hello:
             if sender == SUPERVISOR:
-                self._next_report = self._quiet_until = 0.0
+                self._next_report = self._resend_at = 0.0
             self.neighbour_started(sender)
         elif type(message) is Shutdown:
             self.shut_down(message, now)
@@ -110,9 +110,9 @@ class Actor:
         """Send the supervisor a heartbeat with this actor's state."""
         self._next_report = now + REPORT_INTERVAL_SECONDS
         report = ActorReport(os.getpid(), self.is_ready, self.facts(), self.metrics(), self.state())
-        is_due = now >= self._quiet_until or report != self._reported
+        is_due = now >= self._resend_at or report != self._reported
         if is_due and self.mailbox.send(SUPERVISOR, report):
-            self._reported, self._quiet_until = report, now + self.quiet_seconds
+            self._reported, self._resend_at = report, now + self.resend_seconds
 
     def report_damage(self, damage: DamageFound) -> None:
         """Report a damaged file to the supervisor, which stops the affected actors."""

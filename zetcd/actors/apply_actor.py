@@ -503,7 +503,7 @@ class ApplyActor(Actor):
         if self._responses.committed(output):
             self._background.compaction_pace.stop_pausing_at(now)
         self._report_changes(output)
-        for change in output.changes_due:
+        for change in output.pending_member_changes:
             self._responses.send_to_origin(change.origin, change.changed)
         if self._applier.state.consistent_index - self._reported_index >= _APPLIED_ENTRIES_MAX:
             self._report_applied(now)

@@ -35,7 +35,7 @@ _Inbox = Hello | Shutdown | ActorGone
 INBOX: Final = UnionDecoder(_Inbox)
 
 #: How often to poll the inbox, even if there is no activity on ZeroMQ's file descriptor.
-_ITERATION_SECONDS: Final = 0.25
+_POLL_SECONDS: Final = 0.25
 
 
 def neighbours(_config: Config, _instance: int) -> tuple[Address, ...]:
@@ -82,7 +82,7 @@ class PeerTlsActor(Actor):
             self._due.clear()
             self.run_once()
             with suppress(TimeoutError):
-                async with asyncio.timeout(_ITERATION_SECONDS):
+                async with asyncio.timeout(_POLL_SECONDS):
                     await self._due.wait()
 
     def handle(self, sender: Address, message: Message, now: float) -> None:

@@ -81,7 +81,7 @@ _ENTRY_COPYING_ROLES: Final = frozenset(
 
 #: How long an actor may go without reporting when nothing has changed, as a fraction of the supervisor's timeout for
 #: stuck actors.
-_QUIET_SHARE: Final = 0.15
+_REPORT_INTERVAL_SHARE: Final = 0.15
 
 #: The garbage collection threshold. Python's default of 700 would trigger a collection for every list request or large
 #: batch.
@@ -160,7 +160,7 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
         )
         setting = ActorContext(config, SystemClock(), mailbox, context)
         actor, extra_sources = build(setting)
-        actor.quiet_seconds = _QUIET_SHARE * _shortest_timeout(config.supervisor)
+        actor.resend_seconds = _REPORT_INTERVAL_SHARE * _shortest_timeout(config.supervisor)
         # The objects created so far live as long as the process, so exclude them from garbage collection.
         gc.collect()
         gc.freeze()

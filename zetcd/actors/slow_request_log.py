@@ -20,7 +20,7 @@ from zetcd.messages.request_text import operation_name, request_text
 
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 #: The maximum number of requests that are logged for a slow batch.
-_SHOWN_MAX: Final = 10
+_LOGGED_MAX: Final = 10
 #: The placeholder that etcd logs when the client address is unknown.
 _NO_REMOTE: Final = "No remote client info."
 
@@ -40,9 +40,9 @@ def log_slow_apply(
         if entry.type is EntryType.NORMAL and entry.data
         for request in _BATCH_DECODER.decode(entry.data).requests
     ]
-    texts = [f"{operation_name(each)}:<{request_text(each)}>" for each in requests[:_SHOWN_MAX]]
-    if len(requests) > _SHOWN_MAX:
-        texts.append(f"and {len(requests) - _SHOWN_MAX} more")
+    texts = [f"{operation_name(each)}:<{request_text(each)}>" for each in requests[:_LOGGED_MAX]]
+    if len(requests) > _LOGGED_MAX:
+        texts.append(f"and {len(requests) - _LOGGED_MAX} more")
     bodies = [len(body) for due in output.results for body in due.results.bodies]
     structlog.get_logger().warning(
         "apply request took too long",

@@ -163,7 +163,7 @@ class SnapshotActor(Actor):
 
     def _on_scrub_damage(self, damage: DamageFound) -> None:
         if damage.part is DamagedPart.CHECKPOINT:
-            self._checkpointer.distrust(damage.file)
+            self._checkpointer.mark_missing(damage.file)
         self.mailbox.send(WAL if damage.part is DamagedPart.LOG else SUPERVISOR, damage)
 
     def _comparison(

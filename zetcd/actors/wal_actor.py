@@ -312,7 +312,7 @@ class WalActor(Actor):
             self._report_mark()
         if self._releaser.is_due and self._releaser.step():
             # Notify the raft actor, so that it does not try to send deleted entries.
-            self.mailbox.send(RAFT, self._marked())
+            self.mailbox.send(RAFT, self._marked_message())
         if now >= self._next_log_size:
             self._report_log_size(now)
 
@@ -411,16 +411,16 @@ class WalActor(Actor):
         self._reported_mark = self._storage.snapshot.index
         self._next_log_size = 0.0
         for each in (RAFT, SNAPSHOT):
-            self.mailbox.send(each, self._marked())
+            self.mailbox.send(each, self._marked_message())
 
-    def _marked(self) -> CheckpointMarked:
+    def _marked_message(self) -> CheckpointMarked:
         first_index = max(self._storage.start_index, self._repair.readable_index)
         return CheckpointMarked(self._storage.snapshot, first_index)
 
     def _step_repair(self, now: float) -> None:
         repair = self._repair
         if repair.step(now):
-            self.mailbox.send(RAFT, self._marked())
+            self.mailbox.send(RAFT, self._marked_message())
             self._next_report = now
         elif repair.damage is not None:
             self._next_report = now
@@ -450,7 +450,7 @@ class WalActor(Actor):
             self._format.checkpoint_floor,
             storage.segment_ends(),
             self._pressure.pause_seconds,
-            repair_index=self._repair.wanted_index,
+            repair_index=self._repair.needed_index,
         )
         self.mailbox.send(SNAPSHOT, size)
 
@@ -513,7 +513,7 @@ class WalActor(Actor):
         response = self._repair.read(read, min(read.bytes_max, self._config.read_bytes_max), now)
         if response is not None:
             if read.low < self._repair.readable_index:
-                self.mailbox.send(RAFT, self._marked())
+                self.mailbox.send(RAFT, self._marked_message())
             self._reply(response)
 
     def _reply(self, message: Appended | LogReadResp | LivenessResponse) -> None:

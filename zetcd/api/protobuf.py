@@ -140,7 +140,7 @@ def decode(kind: type[M], data: bytes) -> M:
     values = plan.missing.copy()
     repeated: dict[int, list[object]] = {}
     for number, raw in read_fields(data):
-        found = plan.places.get(number)
+        found = plan.fields_by_number.get(number)
         if found is None:
             continue  # A later version of etcd may add fields.
         place, read, is_repeated = found
@@ -174,7 +174,7 @@ class _DecodePlan(NamedTuple):
     """The precomputed tables for decoding one message type."""
 
     #: Maps a field number to the field's position in the struct, its reader, and whether it is repeated.
-    places: dict[int, tuple[int, Callable[[int | bytes], object], bool]]
+    fields_by_number: dict[int, tuple[int, Callable[[int | bytes], object], bool]]
     #: The default values for fields that are absent from a message.
     missing: list[object]
 

@@ -31,7 +31,7 @@ from zetcd.backup.continuity import (
     repair,
 )
 from zetcd.backup.join import SegmentMerger
-from zetcd.backup.lines import folder_for, has_forked, record_alive
+from zetcd.backup.lines import dispute_if_not_current, folder_for, has_forked
 from zetcd.backup.listing import ArchiveListing, list_archive
 from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.polls import Polls
@@ -219,7 +219,9 @@ class Archiver:
             self._check_history()
             folder = folder_for(self.archive, self._log_info(), without=self.archive.name)
             self._report(folder=folder.name)
-            self._report(is_disputed=record_alive(self.archive) or record_alive(folder))
+            self._report(
+                is_disputed=dispute_if_not_current(self.archive) or dispute_if_not_current(folder)
+            )
             raise LogReplaced(
                 f"a clone of this cluster is writing to {self.archive.name}"
             ) from error
@@ -376,12 +378,12 @@ class Archiver:
         if polls:
             self._recorded_poll = polls[-1].number
 
-    def review(self) -> ArchiveListing:
+    def check_archive(self) -> ArchiveListing:
         """List the archive and repair it if files are missing. Raises the same errors as `step`."""
         with self._switch_on_divergence():
-            found = self._review()
+            found = self._check_archive()
         is_alive = self.observation.has_leader and self.observation.history == self._history
-        disputed = record_alive(self.archive) if is_alive else found.summary.is_disputed
+        disputed = dispute_if_not_current(self.archive) if is_alive else found.summary.is_disputed
         if disputed and not self._is_disputed:
             self._log.error(
                 "two copies of this cluster use the archive; stop one, and run zetcd backup choose",
@@ -402,7 +404,7 @@ class Archiver:
             )
         self._has_reported_denial = bool(self.archive.denial)
 
-    def _review(self) -> ArchiveListing:
+    def _check_archive(self) -> ArchiveListing:
         if self._history and not self.archive.is_later_history:
             later = self.archive.of_history(self._history)
             if later.records.history() is not None:
@@ -436,7 +438,7 @@ class Archiver:
 
     def _follow(self) -> None:
         """Read new log entries, and start over if the next entry to archive is no longer in the log."""
-        if not self._hold.is_in_place():
+        if not self._hold.is_same_file():
             raise LogReplaced(f"the log in {self.paths.wal_dir} has been replaced or removed")
         try:
             self._tail.advance()
@@ -530,7 +532,7 @@ class Archiver:
         If the segment is damaged, remove it so that it is rewritten.
 
         Raises:
-            AnotherHistory: the segment's entries do not match this log.
+            HistoryDiverged: the segment's entries do not match this log.
         """
         try:
             self.archive.verify_segment(segment)

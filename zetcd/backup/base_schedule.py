@@ -5,7 +5,7 @@ written in these cases:
 
 * Restoring from the previous base backup would take too long. The member's latest checkpoint is used.
 * A scheduled backup is due, a segment has been lost, a restore would require a retired key, or a downgrade is being
-  prepared. A new checkpoint is requested from the member (`BaseSchedule.wanted`).
+  prepared. A new checkpoint is requested from the member (`BaseSchedule.requested_index`).
 """
 
 from __future__ import annotations
@@ -137,8 +137,8 @@ class BaseSchedule:
         self._requested: tuple[str | None, Index] = (None, -1)
         self._key_pause = self._keys_not_before = 0.0
         #: The minimum index of the next checkpoint to upload, or 0 if none has been requested.
-        self.wanted: Index = 0
-        self._wanted_since = 0.0
+        self.requested_index: Index = 0
+        self._requested_at = 0.0
         self._is_overdue = False
         #: The log index of the newest base backup, or 0 if there is none.
         self.newest_index: Index = 0
@@ -176,8 +176,12 @@ class BaseSchedule:
         self._base_keys = manifest.keys if manifest else None if newest else KeySet()
         self._base_ms = manifest.written_ms if manifest else 0
         self._periods = self._archive.records.periods(sizes)
-        if index >= self.wanted and not self._upload.is_running and not self._reason(0, None):
-            self.wanted, self._is_overdue = 0, False
+        if (
+            index >= self.requested_index
+            and not self._upload.is_running
+            and not self._reason(0, None)
+        ):
+            self.requested_index, self._is_overdue = 0, False
 
     def record_keys(self, entries: Sequence[LogEntry], revision: Revision) -> None:
         """Record a new `KeyPeriod` if the next segment requires different encryption keys."""
@@ -213,7 +217,7 @@ class BaseSchedule:
 
     def due(self, now: float, wall_ms: int, seen: MemberObservation) -> str:
         """Return the reason to request a checkpoint from the member now, or an empty string if there is none."""
-        if self.wanted or not self._since.last:
+        if self.requested_index or not self._since.last:
             return ""
         if self.newest_index < seen.downgrade_index:
             return "downgrade"
@@ -227,7 +231,7 @@ class BaseSchedule:
         self, reason: str, index: Index, now: float, seen: MemberObservation
     ) -> None:
         """Request a checkpoint at or after ``index``, the last archived entry."""
-        self.wanted, self._wanted_since, self._may_shrink = index, now, True
+        self.requested_index, self._requested_at, self._may_shrink = index, now, True
         if reason == "keys":
             pause = 2 * self._key_pause if self._requested[0] == seen.disk_key else 0.0
             self._key_pause = min(max(pause, _KEY_PAUSE_SECONDS_MIN), _KEY_PAUSE_SECONDS_MAX)
@@ -239,15 +243,15 @@ class BaseSchedule:
 
         If ``waits`` is True, block until the upload finishes.
         """
-        if self.wanted or is_base_due(self._since):
-            low = self._since.base_index + 1 if is_base_due(self._since) else self.wanted
+        if self.requested_index or is_base_due(self._since):
+            low = self._since.base_index + 1 if is_base_due(self._since) else self.requested_index
             fitting = [each for each in self._checkpoints.names() if low <= each.index <= index]
             if fitting:
                 self._upload.offer(fitting[-1], now)
             elif not seen.is_running or is_checkpointing(self._checkpoints):
-                self._wanted_since = now
-            elif self.wanted and not self._is_overdue:
-                self._is_overdue = now - self._wanted_since > _CHECKPOINT_SECONDS_MAX
+                self._requested_at = now
+            elif self.requested_index and not self._is_overdue:
+                self._is_overdue = now - self._requested_at > _CHECKPOINT_SECONDS_MAX
                 if self._is_overdue:
                     self._log.warning("cannot write a base backup", error=self.failure)
         if written := self._upload.finished(now, waits=waits):
@@ -257,8 +261,8 @@ class BaseSchedule:
         """Record that a base backup was written to the archive."""
         self._log.info("base backup written", entry=name.index, bytes=size)
         self.written_count += 1
-        if name.index >= self.wanted:
-            self.wanted, self._is_overdue = 0, False
+        if name.index >= self.requested_index:
+            self.requested_index, self._is_overdue = 0, False
         self.refresh(self._archive.sizes())
 
     def close(self) -> None:

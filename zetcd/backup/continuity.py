@@ -111,7 +111,7 @@ def archive_to_continue(first: StoredArchive, log: LogInfo) -> StoredArchive:
     """Return the archive that a log should be appended to, given the folder for its cluster id.
 
     Raises:
-        NotYet: the correct archive cannot be determined yet.
+        MemberNotReady: the correct archive cannot be determined yet.
         OSError: the archive is unreachable.
     """
     record = first.records.history()
@@ -158,7 +158,7 @@ def compare(archive: StoredArchive, contents: Contents, log: LogInfo) -> bool:
     """Compare the newest entries that the log and the archive share, and return whether they share any.
 
     Raises:
-        AnotherHistory: the entries differ, or the archive is ahead of the entire cluster.
+        HistoryDiverged: the entries differ, or the archive is ahead of the entire cluster.
         ArchiveAhead: the log has not caught up with the archive yet.
     """
     ordered = sorted(contents.segments, key=lambda each: (each.last, each.first), reverse=True)

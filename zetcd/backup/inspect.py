@@ -171,7 +171,7 @@ class _Times:
         #: The first requested revision.
         self.first_revision = start.revision or replay.state.current_revision + 1
         self._revisions: list[Revision] = []
-        self._walls_ms: list[int] = []
+        self._wall_times_ms: list[int] = []
 
     def execute(self, archive: StoredArchive, progress: Progress) -> None:
         """Replay all entries up to the end point.
@@ -185,7 +185,7 @@ class _Times:
                 is_whole = self._replay.advance([segment.entries], last, progress)
                 revision = self._replay.state.current_revision
                 self._revisions.append(revision)
-                self._walls_ms.append(timestamp.wall_ms)
+                self._wall_times_ms.append(timestamp.wall_ms)
                 if self._start.revision is None and timestamp.index <= self._start.index:
                     self.first_revision = revision + 1
                 if not is_whole or timestamp.index >= self._end.index:
@@ -197,4 +197,4 @@ class _Times:
     def of(self, revision: Revision) -> str:
         """Return the time at which the archiver observed a revision."""
         at = bisect_left(self._revisions, revision)
-        return time_text(self._walls_ms[at]) if at < len(self._revisions) else ""
+        return time_text(self._wall_times_ms[at]) if at < len(self._revisions) else ""

@@ -53,7 +53,7 @@ def folder_for(archive: StoredArchive, log: LogInfo, *, without: str = "") -> St
         without: the name of a folder to skip, because it is known to belong to a different fork.
 
     Raises:
-        NotYet: the folder cannot be determined until the member makes progress.
+        MemberNotReady: the folder cannot be determined until the member makes progress.
         ArchiveMismatch: a new folder is required, but the credentials do not allow creating one.
         OSError: the archive is unreachable.
     """
@@ -123,7 +123,7 @@ def _new_lineage(archive: StoredArchive, lines: list[Lineage], log: LogInfo) -> 
     return folder
 
 
-def record_alive(folder: StoredArchive) -> bool:
+def dispute_if_not_current(folder: StoredArchive) -> bool:
     """Mark the archive as disputed if this folder is not the current one. Return whether the archive is disputed."""
     lines = folder.lineages()
     if len(lines) < 2 or lines[-1].suffix == folder.suffix:

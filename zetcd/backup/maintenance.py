@@ -30,8 +30,8 @@ from zetcd.runtime.files.archive_hold import read_summary, write_summary
 from zetcd.runtime.processes.process import trim_heap
 
 #: The interval between full archive listings. Large archives are listed less often.
-_REVIEW_SECONDS: Final = 60.0
-_REVIEW_SECONDS_PER_SEGMENT: Final = 0.05
+_LISTING_SECONDS: Final = 60.0
+_LISTING_SECONDS_PER_SEGMENT: Final = 0.05
 #: The maximum clock skew between members before a warning is logged.
 _CLOCK_SECONDS_MAX: Final = 60.0
 #: The maximum interval between pruning runs. This is also the maximum delay before a failed trial restore is retried.
@@ -76,7 +76,7 @@ class ArchiveMaintenance:
         self._failures: dict[str, Exception] = {}
         #: The summary from the latest listing, or None if the archive has not been listed yet.
         self._summary: ArchiveSummary | None = None
-        self._review_at = self._prove_at = self._prune_at = 0.0
+        self._list_at = self._prove_at = self._prune_at = 0.0
         self._bases_seen = 0
         #: The last observed offset between the wall clock and the monotonic clock. If it jumps, pruning is paused until
         #: `_paused_until`.
@@ -97,16 +97,16 @@ class ArchiveMaintenance:
         """
         self._watch_clock(now)
         if archiver.bases.written_count != self._bases_seen:
-            self._bases_seen, self._review_at = archiver.bases.written_count, 0.0
+            self._bases_seen, self._list_at = archiver.bases.written_count, 0.0
             self._prune_at = 0.0
         while True:
             self._collect(waits=waits)
-            if now >= self._review_at:
-                self._review(archiver, now)
+            if now >= self._list_at:
+                self._check_archive(archiver, now)
             if self._running is not None or not self._begin_task(archiver, now) or not waits:
                 break
         self._publish(archiver)
-        return bool(archiver.bases.wanted or self._proof_index)
+        return bool(archiver.bases.requested_index or self._proof_index)
 
     def raise_failure(self) -> None:
         """Raise an error if any task has failed or a trial restore is still pending."""
@@ -131,12 +131,12 @@ class ArchiveMaintenance:
                 seconds=round(jump),
             )
 
-    def _review(self, archiver: Archiver, now: float) -> None:
-        self._review_at = now + _REVIEW_SECONDS
+    def _check_archive(self, archiver: Archiver, now: float) -> None:
+        self._list_at = now + _LISTING_SECONDS
         # The C library retains the buffers that uploads and merges have freed, so the process would slowly grow.
         trim_heap()
         try:
-            found, check = archiver.review(), self._why_unrestorable
+            found, check = archiver.check_archive(), self._why_unrestorable
             unrestorable = check(archiver.archive.cluster_id) if check else ""
         except LogReplaced:
             raise
@@ -148,7 +148,7 @@ class ArchiveMaintenance:
         self._summary = replace(
             found.summary, gaps=found.summary.gaps + archiver.losses, unrestorable=unrestorable
         )
-        self._review_at += found.pieces * _REVIEW_SECONDS_PER_SEGMENT
+        self._list_at += found.pieces * _LISTING_SECONDS_PER_SEGMENT
         last = found.restorable[-1].last_time if found.restorable else ""
         if last and parse_time(last, "") / 1000 > time.time() + _CLOCK_SECONDS_MAX:
             self._log.warning("the archive's time is ahead of this clock", archive_time=last)
@@ -177,7 +177,7 @@ class ArchiveMaintenance:
             self._proof_index, self._proof_since = archiver.committed, now
         # After a key change, the secret key (the age identity) may be unable to decrypt anything older than the
         # upcoming base backup.
-        awaits_base = archiver.bases.wanted and not archiver.bases.failure
+        awaits_base = archiver.bases.requested_index and not archiver.bases.failure
         names = (
             archiver.checkpoints.names()
             if archiver.observation.has_leader and not awaits_base
@@ -216,7 +216,7 @@ class ArchiveMaintenance:
         if self._running is None or not (waits or self._running[1].done()):
             return
         (task, outcome), self._running = self._running, None
-        self._review_at = 0.0
+        self._list_at = 0.0
         try:
             outcome.result()
         except Exception as error:  # noqa: BLE001 - whatever stops a task must not stop the archiving
@@ -244,7 +244,7 @@ class ArchiveMaintenance:
             needs_recovery_file=bool(self._why_unrestorable and not self._proof_seconds),
             retention=self._retention.flags if self._retention else "",
             failing=tuple(sorted(failing)),
-            checkpoint_wanted=max(archiver.bases.wanted, self._proof_index),
+            checkpoint_wanted=max(archiver.bases.requested_index, self._proof_index),
             base_index=archiver.bases.newest_index,
         )
         write_summary(directory, summary)

@@ -24,7 +24,7 @@ from zetcd.runtime.lmdb.trust import is_trusted
 
 #: A placeholder for `is_trusted`. It never matches a running member, so the store is only trusted after a clean
 #: shutdown.
-_NO_WITNESS: Final = "another process"
+_UNTRUSTED: Final = "another process"
 
 
 @contextmanager
@@ -85,11 +85,11 @@ def _open(path: Path, keys: EncryptionKeys | None, *, has_values: bool) -> LmdbB
 def state_at_clean_stop(store_dir: Path) -> tuple[SnapshotMetadata, Revision] | None:
     """Return a member's last applied entry and revision, or None if it has not shut down cleanly."""
     try:
-        if not is_trusted(store_dir, _NO_WITNESS):
+        if not is_trusted(store_dir, _UNTRUSTED):
             return None
         tables = describe_tables(str(store_dir / TABLES_NAME), map_bytes=MAP_BYTES_MIN)
         # Check again in case the member started during the read. A starting member updates the marker before it
         # modifies any page.
-        return (tables.snapshot, tables.revision) if is_trusted(store_dir, _NO_WITNESS) else None
+        return (tables.snapshot, tables.revision) if is_trusted(store_dir, _UNTRUSTED) else None
     except (OSError, NotCapable, lmdb.Error):
         return None

@@ -23,7 +23,7 @@ from zetcd.core.archive.times import time_text
 from zetcd.errors import CorruptArchive, NotArchived
 
 #: Warn the user if the requested time is more than this long after the last successful poll. Polls run once per second.
-_UNSEEN_MS_MAX: Final = 3000
+_POLL_GAP_MS_MAX: Final = 3000
 #: The number of extra segments to read after a binary search, because segments from different members overlap and the
 #: members' clocks differ.
 _SEGMENTS_AHEAD: Final = 16
@@ -191,7 +191,7 @@ def _note(route: RestoreChain, timestamp: Timestamp, later: Timestamp | None, wa
     if later.index > route.last:
         return f"the archive has a gap after {seen}, so the last state before the gap is used"
     exact_ms = later.since_ms or timestamp.wall_ms
-    if wall_ms - exact_ms <= _UNSEEN_MS_MAX:
+    if wall_ms - exact_ms <= _POLL_GAP_MS_MAX:
         return ""
     return (
         f"changes from the last {(wall_ms - exact_ms + 999) // 1000} s before the requested time may be missing. "

@@ -35,7 +35,7 @@ from zetcd.messages.node import Proposal, ProposalBatch
 from zetcd.messages.raft import BOOTSTRAP_TERM, EntryType, LogEntry
 from zetcd.messages.standby import ReplayRequest
 from zetcd.offline.restore import restored_index
-from zetcd.offline.temporary_store import NOBODY, finish_compaction, new_applier, open_store
+from zetcd.offline.temporary_store import NO_MEMBER_ID, finish_compaction, new_applier, open_store
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
 #: The number of entries to apply per transaction.
@@ -133,7 +133,7 @@ class ArchiveReplay:
         """
         is_restored = any(directory.iterdir())
         self._keys = disk_keys(key_file)
-        identity = Identity(cluster_id, NOBODY)
+        identity = Identity(cluster_id, NO_MEMBER_ID)
         self.backend = open_store(directory, identity, self._keys, is_restored=is_restored)
         self._bounded = _BoundedBackend(
             self.backend, _NO_LIMIT if revision_max is None else revision_max

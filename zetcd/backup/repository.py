@@ -65,7 +65,7 @@ from zetcd.messages.raft import LogEntry
 from zetcd.runtime.files.checkpoint_tables import write_store
 from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles, Verification, read_info
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.runtime.lmdb.checkpoint import store_maker
+from zetcd.runtime.lmdb.checkpoint import store_factory
 
 #: The number of bytes of a base backup to read per request.
 _READ_BYTES: Final = 4 * 1024 * 1024
@@ -403,7 +403,7 @@ class StoredArchive:
 
         info, path = self.info(base), str(directory / TABLES_NAME)
         try:
-            write_store(info, tables(), OSFileSystem(), path, keys=keys, make_store=store_maker())
+            write_store(info, tables(), OSFileSystem(), path, keys=keys, make_store=store_factory())
         except CorruptCheckpoint as error:
             raise CorruptArchive(f"{base}: {error.detail}") from None
 

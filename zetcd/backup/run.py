@@ -41,7 +41,7 @@ _LAST_PAUSE_SECONDS: Final = 0.1
 _CHECKPOINT_SECONDS: Final = 20.0
 #: How long to wait before reporting that the member is still catching up, or that entries have not been confirmed as
 #: committed.
-_QUIET_SECONDS: Final = 10.0
+_REPORT_DELAY_SECONDS: Final = 10.0
 #: The archiver's nice value. Archiving a put costs only 1% as much as executing it, so the archiver still makes
 #: progress at this lower priority.
 _NICE: Final = 5
@@ -81,7 +81,7 @@ class RunOptions(NamedTuple):
         return max(1.0, min(86_400.0, self.retention.seconds))
 
     def maintenance(self, every_seconds: float | None) -> ArchiveMaintenance:
-        """Create an `ArchiveMaintenance` that reports ``every_seconds`` to the member in its `Summary`."""
+        """Create an `ArchiveMaintenance` that reports ``every_seconds`` to the member in its `ArchiveSummary`."""
         return ArchiveMaintenance(
             self.prove_every,
             self.retention,
@@ -188,7 +188,7 @@ def _archive_once(
         while archiver.join():
             pass
         _maintain_once(archiver, maintenance)
-        if archiver.bases.wanted:
+        if archiver.bases.requested_index:
             reason = archiver.bases.failure or NO_CHECKPOINT
             if options.base_seconds:
                 raise OSError(
@@ -378,7 +378,7 @@ class ArchiverLoop:
                 raise
             if isinstance(error, LogReplaced):
                 self._discard_archiver()
-            return self._failed(error, is_last=is_last)
+            return self._on_failure(error, is_last=is_last)
         if self._reported and self._archiver is not None:
             self._log.info("archiving again", entry=self._archiver.index)
         self._pause, self._reported = POLL_SECONDS, ""
@@ -397,11 +397,11 @@ class ArchiverLoop:
             self._maintenance.step(archiver, now, waits=False)
         if archiver.observation.is_running or archiver.committed >= archiver.log_end:
             self._confirmed_at = now
-        elif now - self._confirmed_at > _QUIET_SECONDS:
+        elif now - self._confirmed_at > _REPORT_DELAY_SECONDS:
             _warn_of_unconfirmed(archiver, archiver.log_end)
             self._confirmed_at = float("inf")
 
-    def _failed(self, error: Exception, *, is_last: bool) -> float:
+    def _on_failure(self, error: Exception, *, is_last: bool) -> float:
         """Report a failure unless it was already reported, and return the delay before the next attempt."""
         is_covered = isinstance(error, ArchiveAhead) and error.agrees
         if is_last and not is_covered and not isinstance(error, NoLogYet):

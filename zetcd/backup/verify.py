@@ -41,7 +41,7 @@ def verify(
         OSError: the archive is unreachable, or there is not enough disk space.
     """
     contents = archive.contents()
-    wanted = _covering_routes(contents)
+    wanted = _covering_chains(contents)
     if not wanted:
         raise NotArchived("the archive does not contain any restorable data yet")
     started = [route.base for route in wanted]
@@ -85,7 +85,7 @@ def gaps_between(proved: Sequence[VerifiedRange]) -> list[tuple[Index, Index]]:
     return [(a.last + 1, b.first) for a, b in pairwise(ranges) if a.last + 1 < b.first]
 
 
-def _covering_routes(contents: Contents) -> list[RestoreChain]:
+def _covering_chains(contents: Contents) -> list[RestoreChain]:
     """Return restore routes that together cover the entire archive, in ascending order.
 
     Each restore route starts from the oldest possible base backup.

@@ -142,11 +142,11 @@ class AsyncLeaseSession:
             for claim in await self._client.run(self._claims.find_leftovers()):
                 if not claim.mutex.locked() and not claim.attempts_count:
                     async with claim.mutex:
-                        await _tried(self._client.run(claim.clean_up()), claim)
+                        await _try_clean_up(self._client.run(claim.clean_up()), claim)
             await asyncio.sleep(CLEAN_UP_SECONDS)
 
 
-async def _tried(clean_up: Awaitable[None], claim: Claim[asyncio.Lock]) -> None:
+async def _try_clean_up(clean_up: Awaitable[None], claim: Claim[asyncio.Lock]) -> None:
     try:
         await clean_up
     except ZetcdError as error:
@@ -200,7 +200,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
         try:
             await asyncio.wait((joining,))
         finally:
-            await _tried(self._leave(claim), claim)
+            await _try_clean_up(self._leave(claim), claim)
 
     async def _take_claim(self) -> Claim[asyncio.Lock]:
         """Wait until other attempts have finished and cleaned up, then return the claim with its mutex held."""

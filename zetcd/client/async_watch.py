@@ -36,7 +36,7 @@ class AsyncWatch:
         self._stream = stream
         self._owner = OwnerProcess()
         #: The response that `events` is currently iterating over, along with its remaining events.
-        self._begun: WatchResponse | None = None
+        self._current_response: WatchResponse | None = None
         self._unread: deque[Event] = deque()
 
     async def __aenter__(self) -> Self:
@@ -57,7 +57,7 @@ class AsyncWatch:
             if self._unread:
                 yield self._unread.popleft()
             elif (response := await self.next()) is not None:
-                self._begun = response
+                self._current_response = response
                 self._unread.extend(response.events)
 
     @property
@@ -86,8 +86,8 @@ class AsyncWatch:
         """
         self._check_process()
         client, stream = self._client, self._stream
-        if self._unread and self._begun is not None:
-            rest = replace(self._begun, events=tuple(self._unread))
+        if self._unread and self._current_response is not None:
+            rest = replace(self._current_response, events=tuple(self._unread))
             self._unread.clear()
             return rest
         until = time.monotonic() + as_seconds(timeout)

@@ -11,7 +11,7 @@ from zetcd.messages.client import GoAway
 #: When a member shuts down, its clients spread their reconnection attempts over this interval.
 _GOAWAY_SPREAD_SECONDS: Final = 0.1
 #: The maximum time that a member can instruct its clients to wait before reconnecting.
-_AWAY_SECONDS_MAX: Final = 10.0
+_RECONNECT_DELAY_SECONDS_MAX: Final = 10.0
 #: The maximum time reserved at the end of a write's timeout for receiving the response to the final attempt.
 _RESPONSE_SECONDS_MAX: Final = 0.5
 
@@ -57,5 +57,5 @@ def pause_after_goaway(rng: Random, goaway: GoAway, endpoints_count: int) -> flo
     # Add jitter so that clients do not all connect to the next member at once when their member shuts down.
     if endpoints_count > 1:
         return _GOAWAY_SPREAD_SECONDS * rng.random()
-    asked = min(max(goaway.reconnect_after_ms / 1000, 0), _AWAY_SECONDS_MAX)
+    asked = min(max(goaway.reconnect_after_ms / 1000, 0), _RECONNECT_DELAY_SECONDS_MAX)
     return asked * (1 + rng.random())

@@ -64,15 +64,15 @@ class PortDiagnoser:
         #: The endpoints where the latest connection attempt was not refused, but the handshake never completed.
         self._suspects: set[str] = set()
         #: The probe result for each endpoint, or "" if the probe found no problem or is still running.
-        self._found: dict[str, str] = {}
+        self._results: dict[str, str] = {}
 
     def connecting(self, endpoint: str) -> str:
         """Record a connection attempt, and describe any known problem with the endpoint. Return "" if there is none."""
-        if self._found.get(endpoint):
+        if self._results.get(endpoint):
             self._suspects.discard(endpoint)
-            return self._found.pop(endpoint)
-        if endpoint in self._suspects and endpoint not in self._found:
-            self._found[endpoint] = ""
+            return self._results.pop(endpoint)
+        if endpoint in self._suspects and endpoint not in self._results:
+            self._results[endpoint] = ""
             threading.Thread(target=self._probe, args=(endpoint,), daemon=True).start()
         self._suspects.add(endpoint)
         return ""
@@ -83,7 +83,7 @@ class PortDiagnoser:
 
     def _probe(self, endpoint: str) -> None:
         with contextlib.suppress(ValueError):
-            self._found[endpoint] = advice("tcp", *address_of(endpoint))
+            self._results[endpoint] = advice("tcp", *address_of(endpoint))
 
 
 def service_at(host: str, port: int) -> PortService:

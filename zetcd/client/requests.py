@@ -11,7 +11,7 @@ from typing import Final, TypedDict, Unpack
 from zetcd.client.arguments import as_bytes, validate_and_encode
 from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import InvalidArgument
-from zetcd.messages.auth import AuthChange, AuthQuestion, AuthResponse
+from zetcd.messages.auth import AuthChange, AuthQuery, AuthResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import UnaryRequest, UnaryResponse
 from zetcd.messages.kv import (
@@ -26,7 +26,7 @@ from zetcd.messages.standby import SwitchRequest, SwitchResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 
 #: The request and response types that a client supports. A `SwitchRequest` requires an etcd API endpoint.
-Request = UnaryRequest | AuthChange | AuthQuestion | SwitchRequest
+Request = UnaryRequest | AuthChange | AuthQuery | SwitchRequest
 Response = UnaryResponse | AuthResponse | SwitchResponse
 
 #: The ``range_end`` that selects ``key`` and every key after it.

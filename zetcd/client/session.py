@@ -299,7 +299,7 @@ class ClientSession:
         """
         assert self.state is not SessionState.CLOSED, "the client is closed"
         stream = WatchStream(validate_and_encode(request)[0])
-        self.watches.wanted[stream] = None
+        self.watches.active[stream] = None
         if self.state is SessionState.READY:
             self.watches.open(stream, self.welcome)
         elif self.state is SessionState.IDLE:
@@ -368,7 +368,7 @@ class ClientSession:
         self.state = SessionState.READY
         self._login.unanswered_at = ""
         self._timer_at = now + self._liveness.check_interval
-        for stream in list(self.watches.wanted):
+        for stream in list(self.watches.active):
             if stream.can_open:
                 self.watches.open(stream, self.welcome)
         self._send_waiting(now)
@@ -412,7 +412,7 @@ class ClientSession:
         stream = self.watches.streams.get(header.request_id)
         call = self._inflight.pop(header.request_id, None)
         if call is not None:
-            self._refused(call, error, now)
+            self._on_refused(call, error, now)
             self._send_waiting(now)
         elif stream is not None:
             self._stream_refused(stream, error, now)
@@ -421,7 +421,7 @@ class ClientSession:
         elif header.request_id == 0:
             self._session_refused(error, now)
 
-    def _refused(self, call: Call, error: ZetcdError, now: float) -> None:
+    def _on_refused(self, call: Call, error: ZetcdError, now: float) -> None:
         """Retry a rejected call if it is safe to do so and there is enough time left. Otherwise, fail the call."""
         if self._login.should_retry(error, call.attempts):
             call.is_sent = False
@@ -488,9 +488,9 @@ class ClientSession:
         # If the session expired only because it was idle, the client can reconnect to the same member.
         self._end_connection(error, now, moves=not isinstance(error, SessionExpired))
         if len(self._reconnects.refusing) >= len(self.options.endpoints):
-            self._fail_everything(error)
+            self._fail_all_calls(error)
 
-    def _fail_everything(self, error: ZetcdError) -> None:
+    def _fail_all_calls(self, error: ZetcdError) -> None:
         """Fail all calls immediately, because every endpoint has permanently rejected this client."""
         self._login.unanswered_at = ""
         self._reconnects.refusing.clear()
@@ -502,7 +502,7 @@ class ClientSession:
                 self._waiting.append(call)  # The credentials may be accepted later.
             elif not call.is_done:
                 self._fail(call, error)
-        for stream in list(self.watches.wanted):
+        for stream in list(self.watches.active):
             self.watches.fail(stream, error)
 
     def _on_watch(self, header: FrameHeader, body: memoryview, now: float) -> None:
@@ -572,7 +572,7 @@ class ClientSession:
         elif self._should_leave_learner(error):
             self._end_connection(error, now)
         elif isinstance(error, AuthFailed) or error.retry is RetryClass.NEVER:
-            self._fail_everything(error)
+            self._fail_all_calls(error)
             self._serve(now)
         else:
             self._end_connection(error, now)
@@ -632,7 +632,7 @@ class ClientSession:
             else:
                 self._fail_or_await_fence(call, lost_in_flight(str(error)), now)
         self._waiting.extendleft(reversed(repeated))
-        if not (self._waiting or self._retries or self.watches.wanted):
+        if not (self._waiting or self._retries or self.watches.active):
             self.state = SessionState.IDLE
             self._timer_at = _NEVER
             return
@@ -685,7 +685,7 @@ class ClientSession:
         self._timer_at = self._deadline_at = _NEVER
         calls = [*self._inflight.values(), *self.fence.unresolved, *self._unsent()]
         waiters = [call.waiter for call in calls if not call.is_done]
-        return waiters + [stream.waiter for stream in self.watches.wanted]
+        return waiters + [stream.waiter for stream in self.watches.active]
 
     # --- timers -------------------------------------------------------------------------------------
 
@@ -759,7 +759,7 @@ class ClientSession:
                 del self._inflight[call.request_id]
                 self.outbox.append(pack_frame(_CANCEL, call.request_id))
                 self._abandon(call, now)
-            error = call.timeout_error(self._obstacle())
+            error = call.timeout_error(self._blocking_error())
             self._fail(call, error)
             is_urgent = is_urgent or self._liveness.endangers_lease(call, error, now)
             if is_urgent or (is_inflight and self._liveness.last_response < call.sent_at):
@@ -770,7 +770,7 @@ class ClientSession:
             self._fail_over(needs_move, now, is_urgent=is_urgent)
         self._send_waiting(now)
 
-    def _obstacle(self) -> ZetcdError | None:
+    def _blocking_error(self) -> ZetcdError | None:
         """Return an error explaining why requests cannot currently be sent, or None if they can."""
         if self.state is SessionState.READY:
             return None if self.fence.call is None else NotConnected(_NOT_FENCED)
@@ -791,11 +791,11 @@ class ClientSession:
             assert self._deadline_at <= call.deadline
         for stream_id, stream in self.watches.streams.items():
             assert stream.stream_id == stream_id
-            assert stream in self.watches.wanted
+            assert stream in self.watches.active
         if self.state is SessionState.READY:
             assert self.connection is not None
             assert not self._waiting or len(self._inflight) >= self._inflight_max
         if self.state is SessionState.IDLE:
             assert not self._waiting
             assert not self._retries
-            assert not self.watches.wanted
+            assert not self.watches.active

@@ -25,7 +25,7 @@ def has_ordered_progress(etcd_version: str) -> bool:
 
 
 class SessionWatches:
-    """A session's active watches. Every watch in ``streams`` is also in ``wanted``."""
+    """A session's active watches. Every watch in ``streams`` is also in ``active``."""
 
     def __init__(self, outbox: list[bytes], new_id: Callable[[], int]) -> None:
         """Create an empty set of watches.
@@ -35,7 +35,7 @@ class SessionWatches:
         self._outbox = outbox
         self._new_id = new_id
         #: All active watches, oldest first.
-        self.wanted: dict[WatchStream, None] = {}
+        self.active: dict[WatchStream, None] = {}
         #: The watches that are open on the current connection, keyed by stream id.
         self.streams: dict[int, WatchStream] = {}
         #: The watches that have data to read or have just opened. The adapter removes them from this list.
@@ -96,7 +96,7 @@ class SessionWatches:
         self._end(stream)
 
     def _end(self, stream: WatchStream) -> None:
-        self.wanted.pop(stream, None)
+        self.active.pop(stream, None)
         if self.streams.pop(stream.stream_id, None) is not None:
             body = encode(WatchCloseRequest(stream.stream_id))
             self._outbox.append(pack_frame(_WATCH, stream.stream_id, body))
@@ -105,11 +105,11 @@ class SessionWatches:
     def fail(self, stream: WatchStream, error: ZetcdError) -> None:
         """Fail a watch that is not currently open, reporting ``error`` to its reader."""
         stream.error = error
-        self.wanted.pop(stream, None)
+        self.active.pop(stream, None)
         self.woken.append(stream)
 
     def suspend(self, error: ZetcdError) -> None:
         """Suspend all watches after a disconnect, until the session reconnects."""
         self.streams.clear()
-        for stream in self.wanted:
+        for stream in self.active:
             stream.suspend(error)

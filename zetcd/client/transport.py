@@ -90,7 +90,7 @@ class EndpointResolver:
         self.error = ""
 
     def begin(self, endpoint: str) -> str:
-        """Return the address to connect to, or "" if the host name is still being resolved (see `found`)."""
+        """Return the address to connect to, or "" if the host name is still being resolved (see `resolved_address`)."""
         was_in_vain = self._is_waiting
         self._is_waiting, self.error = False, ""
         self._host = ""
@@ -103,7 +103,7 @@ class EndpointResolver:
         self._is_waiting = True
         return ""
 
-    def found(self) -> str:
+    def resolved_address(self) -> str:
         """Return the address to connect to if the lookup started by `begin` has succeeded, and "" otherwise."""
         for answer in self.lookups.results():
             if self._is_waiting and answer.name == self._host:
@@ -321,7 +321,7 @@ class Transport:
 
     def _take_address(self, names: EndpointResolver) -> None:
         """Connect if the host name lookup has completed."""
-        found = names.found()
+        found = names.resolved_address()
         if found and self._held is not None:
             held, self._held = self._held, None
             self._connect(found)

@@ -38,22 +38,22 @@ def poll(descriptors: Iterable[int], seconds: float) -> bool:
 class Waiter:
     """Represents a thread that is waiting for a condition to become true."""
 
-    __slots__ = ("_asleep", "is_done", "thread")
+    __slots__ = ("_wakeup_lock", "is_done", "thread")
 
     def __init__(self, is_done: Callable[[], bool]) -> None:
         self.is_done = is_done
         self.thread = threading.get_ident()
-        self._asleep = threading.Lock()
-        self._asleep.acquire()
+        self._wakeup_lock = threading.Lock()
+        self._wakeup_lock.acquire()
 
     def sleep(self, seconds: float) -> bool:
         """Sleep for up to ``seconds``, and return whether `wake` was called."""
-        return self._asleep.acquire(timeout=min(max(seconds, 0), _PAUSE_SECONDS_MAX))
+        return self._wakeup_lock.acquire(timeout=min(max(seconds, 0), _PAUSE_SECONDS_MAX))
 
     def wake(self) -> None:
         """Wake the thread. If it is not sleeping, its next sleep returns immediately."""
-        if self._asleep.locked():
-            self._asleep.release()
+        if self._wakeup_lock.locked():
+            self._wakeup_lock.release()
 
 
 class Waiters:

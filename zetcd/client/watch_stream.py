@@ -156,13 +156,13 @@ class WatchStream:
         if response.canceled:
             self.error = error_of_cancel(response)
         elif response.created:
-            self._created(response)
+            self._on_created(response)
             self._consume(1, size)
         else:
-            self._delivered(response, size)
+            self._on_delivered(response, size)
         return True
 
-    def _created(self, response: WatchResponse) -> None:
+    def _on_created(self, response: WatchResponse) -> None:
         self.refusals = 0
         if self.is_created:
             return
@@ -171,7 +171,7 @@ class WatchStream:
         if self.next_revision <= 0:
             self.next_revision = response.header.revision + 1
 
-    def _delivered(self, response: WatchResponse, size: int) -> None:
+    def _on_delivered(self, response: WatchResponse, size: int) -> None:
         if response.fragment:
             self._fragments.extend(response.events)
             self._fragment_messages += 1

@@ -225,7 +225,7 @@ class LocalCluster:
             if not node.reap():
                 continue
             if not self._was_healthy:
-                return self._failed(node)
+                return self._report_failure(node)
             self._view.print_line(
                 f"{node.config.name} exited with code {node.exit_code}; to restart it, run: {node.start_command()}"
             )
@@ -236,7 +236,7 @@ class LocalCluster:
             return self._report_healthy()
         return ExitCode.OK
 
-    def _failed(self, node: LocalNode) -> ExitCode:
+    def _report_failure(self, node: LocalNode) -> ExitCode:
         self._view.print_line(f"{node.config.name} failed to start: exit code {node.exit_code}")
         if self._logs_to_files:
             lines = node.log_file.read_text(errors="replace").splitlines()

@@ -62,13 +62,13 @@ class WriteRates:
     """Measures each node's write rate between consecutive polls."""
 
     def __init__(self) -> None:
-        self._seen: dict[str, tuple[float, int]] = {}
+        self._last_samples: dict[str, tuple[float, int]] = {}
 
     def rate(self, status: NodeStatus, now: float) -> float:
         """Return the number of writes per second that the node has applied since the last poll."""
         count = status.fact_sum("apply", "requests")
-        before = self._seen.get(status.name)
-        self._seen[status.name] = (now, count)
+        before = self._last_samples.get(status.name)
+        self._last_samples[status.name] = (now, count)
         if before is None or now <= before[0] or count < before[1]:
             return 0.0
         return (count - before[1]) / (now - before[0])

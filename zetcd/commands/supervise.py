@@ -64,7 +64,7 @@ from zetcd.runtime.processes.process import (
     raise_descriptor_limit,
     set_process_name,
 )
-from zetcd.runtime.processes.spawner import Spawner, SpawnerGone
+from zetcd.runtime.processes.spawner import Spawner, SpawnerDied
 from zetcd.runtime.processes.stop_signals import received_signals, stop_signals
 from zetcd.runtime.tls.certificates import with_certificates
 from zetcd.supervision.identity import resolve_identity
@@ -174,7 +174,7 @@ def run_node(
     except ZetcdError as error:
         ending = NodeExit(exit_code_of(error), None)
         log.error("cannot start", error=str(error), exit_code=int(ending.code))
-    except SpawnerGone as error:
+    except SpawnerDied as error:
         log.error("the spawner died, and all actors with it", error=str(error))
     except OSError as error:
         ending = NodeExit(ExitCode.DISK, None)
@@ -309,7 +309,7 @@ def _run(
             context=context,
             clock=SystemClock(),
             signals=signals,
-            began=began,
+            started_at=began,
             notify_socket=notify_socket,
         )
         ending = NodeExit(supervisor.run(), supervisor.stop_signal)

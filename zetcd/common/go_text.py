@@ -162,17 +162,17 @@ def duration_text(seconds: float) -> str:
     if nanoseconds < 1_000_000_000:
         for unit, size in (("ms", 1_000_000), ("µs", 1_000), ("ns", 1)):
             if nanoseconds >= size:
-                return f"{_trimmed(nanoseconds / size)}{unit}"
+                return f"{_format_decimal(nanoseconds / size)}{unit}"
         return "0s"
     minutes, rest = divmod(nanoseconds, 60_000_000_000)
     hours, minutes = divmod(minutes, 60)
-    text = f"{_trimmed(rest / 1e9)}s"
+    text = f"{_format_decimal(rest / 1e9)}s"
     if hours:
         return f"{hours}h{minutes}m{text}"
     return f"{minutes}m{text}" if minutes else text
 
 
-def _trimmed(number: float) -> str:
+def _format_decimal(number: float) -> str:
     text = f"{number:.9f}".rstrip("0").rstrip(".")
     return text or "0"
 

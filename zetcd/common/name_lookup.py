@@ -175,10 +175,10 @@ class NameLookups:
         responses = [self._results.popleft() for _ in range(len(self._results))]
         for response in responses:
             if response.addresses:
-                self._remember(response)
+                self._cache_response(response)
         return responses
 
-    def _remember(self, response: LookupResult) -> None:
+    def _cache_response(self, response: LookupResult) -> None:
         self.known.pop(response.name, None)
         if len(self.known) >= _KNOWN_MAX:
             del self.known[next(iter(self.known))]

@@ -380,7 +380,7 @@ class ProposalQueue:
             self._slots_used -= 1
         return batch.pendings
 
-    def pendings_of(self, batch_id: int) -> list[Pending]:
+    def requests_of(self, batch_id: int) -> list[Pending]:
         """Return the requests in a batch, or an empty list if the batch is unknown."""
         batch = self._batches.get(batch_id)
         return [] if batch is None else batch.pendings

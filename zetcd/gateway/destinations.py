@@ -91,7 +91,7 @@ class OverviewRequests:
 
 
 class RequestQueues:
-    """The gateway's request queues. `RequestRouter` adds requests to them, and `Service` processes them."""
+    """The gateway's request queues. `RequestRouter` adds requests to them, and `RequestPipeline` processes them."""
 
     def __init__(
         self,

@@ -1,7 +1,7 @@
 """Handles per-member maintenance requests: status, leadership transfer, defragmentation and snapshots.
 
-Each request is forwarded to another actor on the node. `Service` sends the messages returned by this module and passes
-the replies back.
+Each request is forwarded to another actor on the node. `RequestPipeline` sends the messages returned by this module and
+passes the replies back.
 """
 
 from __future__ import annotations

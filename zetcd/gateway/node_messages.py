@@ -72,7 +72,7 @@ _NEED_APPLY: Final = kinds_with(Route.MEMBER_TABLE, Route.LOGIN) | {_Barrier, Co
 
 
 class NodeMessageHandler:
-    """Handles the messages that a `Service` receives from the node's other actors."""
+    """Handles the messages that a `RequestPipeline` receives from the node's other actors."""
 
     def __init__(
         self,
@@ -124,7 +124,7 @@ class NodeMessageHandler:
         """Handle one message. The two most frequent message types bypass the dispatch table for speed."""
         if type(message) is ApplyResults:
             if self._limits.is_active:
-                pendings = self._queues.proposals.pendings_of(message.batch_id)
+                pendings = self._queues.proposals.requests_of(message.batch_id)
                 self._limits.written.applied(pendings, message, now)
             self._queues.proposals.deliver_results(message, now)
         elif type(message) is ReadIndexResult:

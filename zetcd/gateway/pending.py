@@ -129,7 +129,7 @@ class Pending:
         self.leader_response: Message | None = None
 
 
-class TakesEncodedRanges:
+class EncodedRangeRecipient:
     """Marker class for recipients that accept a range result in the form of an `EncodedRange`."""
 
 

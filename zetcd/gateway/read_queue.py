@@ -69,7 +69,7 @@ class ReadQueue:
             self._order.append(response.connection)
         lane.append(response)
 
-    def add_later(self, response: RunningRead, now: float) -> None:
+    def retry_later(self, response: RunningRead, now: float) -> None:
         """Queue a read to be retried after a short delay."""
         response.retry_at = now + RETRY_SECONDS
         self._waiting.append(response)

@@ -40,7 +40,7 @@ from zetcd.gateway.auth import user_answers
 from zetcd.gateway.auth.guard import Authorizer
 from zetcd.gateway.gate import ReadinessGate
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import INTERNAL_CREDENTIALS, Pending, Replies, TakesEncodedRanges
+from zetcd.gateway.pending import INTERNAL_CREDENTIALS, EncodedRangeRecipient, Pending, Replies
 from zetcd.gateway.read_queue import ReadQueue, RunningRead
 from zetcd.gateway.reads import children, ranges, records, search, sizes
 from zetcd.gateway.reads.plain_size import DowngradeSpaceCheck
@@ -76,7 +76,7 @@ _BYTES_PER_COST: Final = 1_024
 #: Maximum number of times to attempt a read. A read is restarted if its revision is compacted before any results have
 #: been sent.
 _STARTS_MAX: Final = 3
-_EVERYTHING: Final = RangeRequest(b"\0", b"\0")
+_ALL_KEYS: Final = RangeRequest(b"\0", b"\0")
 #: Handlers for the listing requests. They omit any keys that the caller is not allowed to read.
 _LISTS: Final[dict[type, Callable[..., Slices]]] = {
     ChildrenRequest: children.list_children,
@@ -378,7 +378,7 @@ class ReadServer:
             ):
                 if self._queue.is_largest_advancing:
                     self._extend(pending, now)
-                self._queue.add_later(response, now)
+                self._queue.retry_later(response, now)
                 return 0
             cost = self._read_slice(response, now)
         if pending.is_open:
@@ -431,7 +431,7 @@ class ReadServer:
         if taken_bytes != response.consumed_bytes:
             response.consumed_bytes = taken_bytes
             response.pending.deadline = max(response.pending.deadline, now + self._stall_seconds)
-        self._queue.add_later(response, now)
+        self._queue.retry_later(response, now)
 
     # --- request types ----------------------------------------------------------------------------
 
@@ -439,7 +439,9 @@ class ReadServer:
         request, iteration = pending.request, self._context
         meter = Meter(self._budget_of(pending))
         if isinstance(request, RangeRequest):
-            encoded = iteration.encoded if isinstance(pending.owner, TakesEncodedRanges) else None
+            encoded = (
+                iteration.encoded if isinstance(pending.owner, EncodedRangeRecipient) else None
+            )
             return ranges.read_range(iteration, request, meter, encoded)
         if isinstance(request, TxnRequest):
             return ranges.read_txn(iteration, pending, request, meter)
@@ -473,7 +475,7 @@ class ReadServer:
         if caller is None or not self._is_auth_enabled:
             return None
         try:
-            self._authorizer.authorize_read(caller, _EVERYTHING, self._context.transaction)
+            self._authorizer.authorize_read(caller, _ALL_KEYS, self._context.transaction)
         except PermissionDenied:
             return partial(self._check_keys, caller)
         return None

@@ -85,7 +85,7 @@ class WriteCheck:
         #: The error message of the most recent failed write.
         self._error = ""
         #: The time at which the ongoing write problem was first detected.
-        self._found_since = _NEVER
+        self._detected_at = _NEVER
         #: The cutover attempt that is pausing clients, and the time at which it was first detected.
         self._held_attempt, self._held_since = 0, _NEVER
 
@@ -114,8 +114,8 @@ class WriteCheck:
             self._probed_at, self._waits_since = now, min(self._waits_since, now)
             self._queues.to_raft.append(self._queues.proposals.probe())
         found = (Cause.LISTENER, listeners) if listeners else self._cause(now)
-        self._found_since = _NEVER if found is None else min(self._found_since, now)
-        return found if now - self._found_since >= SUSTAINED_SECONDS else None
+        self._detected_at = _NEVER if found is None else min(self._detected_at, now)
+        return found if now - self._detected_at >= SUSTAINED_SECONDS else None
 
     def _count(self, now: float) -> None:
         """Record the outcomes of the proposals since the last check."""

@@ -56,7 +56,7 @@ class MemberProgress(NamedTuple):
     applied: Index
     committed: Index
     #: The highest applied index among the other members that are serving clients, or None if no such member is known.
-    elsewhere: Index | None
+    max_peer_applied: Index | None
     #: Whether the apply actor is running or waiting for a CPU.
     is_computing: bool = False
     #: Whether the apply actor is blocked on disk I/O, or log writes to disk have fallen far behind.
@@ -114,15 +114,15 @@ class StepAsidePolicy:
         self._applied = progress.applied
         if progress.is_backlog_nearly_full:
             self.lag = STALLED
-        if progress.elsewhere is None or not self.lag:
+        if progress.max_peer_applied is None or not self.lag:
             self._is_overtaken = False
-        elif progress.is_backlog_nearly_full or progress.elsewhere > progress.applied:
+        elif progress.is_backlog_nearly_full or progress.max_peer_applied > progress.applied:
             # If no member is further ahead, the others may also have stalled without reporting it yet.
             self._is_overtaken = True
         self.reason = self._next_reason(progress)
 
     def _next_reason(self, progress: MemberProgress) -> str:
-        if progress.is_contradicted and progress.elsewhere is not None:
+        if progress.is_contradicted and progress.max_peer_applied is not None:
             return CONTRADICTED
         is_due = self.reason or progress.is_backlog_nearly_full or self._is_behind(_ASIDE_FACTOR)
         return self.lag if is_due and self._is_overtaken else ""
@@ -132,9 +132,9 @@ class StepAsidePolicy:
             self.lag = ""
         if not self._is_behind(_ASIDE_FACTOR):
             self.reason = ""
-        self._target = max(progress.committed, progress.elsewhere or 0)
+        self._target = max(progress.committed, progress.max_peer_applied or 0)
         self.behind_seconds = self._idle_seconds = self._disk_seconds = 0.0
-        if progress.elsewhere is not None and progress.applied >= progress.elsewhere:
+        if progress.max_peer_applied is not None and progress.applied >= progress.max_peer_applied:
             self._is_catching_up = False
 
     def _is_behind(self, factor: float) -> bool:
@@ -142,7 +142,7 @@ class StepAsidePolicy:
 
     def _count_delay(self, progress: MemberProgress, seconds: float) -> None:
         # The member that reported the target index may no longer be available.
-        self._target = min(self._target, max(progress.committed, progress.elsewhere or 0))
+        self._target = min(self._target, max(progress.committed, progress.max_peer_applied or 0))
         self.behind_seconds += seconds
         if progress.applied != self._applied:
             self._idle_seconds = 0.0

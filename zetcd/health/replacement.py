@@ -135,11 +135,13 @@ def _voter_step(
         return _refuse(
             refusal or f"the member is still running. To replace it anyway, run: {again}"
         )
-    refusal = refusal_to_replace(health, verdict.members) or _taken(order.peer_urls, old, members)
+    refusal = refusal_to_replace(health, verdict.members) or _url_conflict(
+        order.peer_urls, old, members
+    )
     return _refuse(refusal) if refusal else ReplaceStep(Action.REMOVE, old)
 
 
-def _taken(urls: Sequence[str], old: Member, members: Sequence[Member]) -> str:
+def _url_conflict(urls: Sequence[str], old: Member, members: Sequence[Member]) -> str:
     for other in members:
         for url in urls:
             if other.id != old.id and url in other.peer_urls:
@@ -171,7 +173,7 @@ def _after_removal(
             "several former members had this name but different peer URLs; specify --peer-urls"
         )
     urls_wanted = order.peer_urls or former[0].peer_urls
-    refusal = _taken(urls_wanted, former[0], members)
+    refusal = _url_conflict(urls_wanted, former[0], members)
     return _refuse(refusal) if refusal else ReplaceStep(Action.ADD, Member(0, name, urls_wanted))
 
 

@@ -313,7 +313,7 @@ AuthChange = (
 )
 
 #: Auth requests that a member serves from its local store.
-AuthQuestion = (
+AuthQuery = (
     AuthStatusRequest
     | AuthenticateRequest
     | UserGetRequest
@@ -322,7 +322,7 @@ AuthQuestion = (
     | RoleListRequest
 )
 
-#: The response types, listed in the same order as the requests in `AuthChange` and `AuthQuestion`.
+#: The response types, listed in the same order as the requests in `AuthChange` and `AuthQuery`.
 AuthResponse = (
     AuthEnableResponse
     | AuthDisableResponse

@@ -16,7 +16,7 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from zetcd.common.scalars import NodeID
-from zetcd.messages.auth import AuthChange, AuthQuestion, AuthResponse
+from zetcd.messages.auth import AuthChange, AuthQuery, AuthResponse
 from zetcd.messages.base import ConfidentialMessage, Message
 from zetcd.messages.browse import BrowseRequest, BrowseResponse
 from zetcd.messages.cluster import (
@@ -263,7 +263,7 @@ UnaryRequest = (
     | DefragmentRequest
     | SnapshotReadRequest
     | AuthChange
-    | AuthQuestion
+    | AuthQuery
     | LimitSetRequest
     | LimitListRequest
     | TopRequest

@@ -86,7 +86,7 @@ class Defragment(Message, frozen=True, tag=231):
 
     request_id: int
     #: How long defragmentation is allowed to pause between slices of work.
-    rest_seconds: float = 0.0
+    throttle_seconds: float = 0.0
 
 
 class Defragmented(Message, frozen=True, tag=232):
@@ -104,7 +104,7 @@ class SnapshotRead(Message, frozen=True, tag=233):
     snapshot_id: int
     offset: int
     #: How long snapshot creation is allowed to pause between slices of work.
-    rest_seconds: float = 0.0
+    throttle_seconds: float = 0.0
     #: The log index that the store must reach before a new snapshot is taken.
     needed_index: Index = 0
     #: See `LeaderInfo.unconfirmed_index`.

@@ -49,7 +49,7 @@ from zetcd.offline.owner import as_owner_of
 from zetcd.offline.rebuild import loss_error, no_log, recovered_store, unaccepted_loss
 from zetcd.offline.survey import Survey
 from zetcd.runtime.files.checkpoints import CheckpointFiles
-from zetcd.runtime.files.damaged_files import DAMAGED_NAME, has_later_format, set_log_aside
+from zetcd.runtime.files.damaged_files import DAMAGED_NAME, has_newer_format, set_log_aside
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import HISTORY_NAME
 from zetcd.runtime.files.log_options import LogOptions
@@ -58,7 +58,7 @@ from zetcd.runtime.files.runtime_directory import DataDirectory
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
-from zetcd.supervision.repair_files import LEDGER_NAME, OTHERS_NAME
+from zetcd.supervision.repair_files import LEDGER_NAME, OTHER_VOTERS_NAME
 
 #: An LMDB map size large enough to hold a copy of any store.
 _MAP_BYTES: Final = 1 << 40
@@ -142,7 +142,7 @@ def _owned_file(paths: MemberPaths) -> Path:
 def _checked_identity(survey: Survey, min_index: Index) -> Identity:
     """Check that the member can recover as much data as the administrator expects, and return its identity."""
     end = survey.recovery.recoverable
-    if survey.log is None and has_later_format(_FILES, str(survey.paths.wal_dir)):
+    if survey.log is None and has_newer_format(_FILES, str(survey.paths.wal_dir)):
         raise WalCorruption(
             "the log uses a format from a newer version of zetcd; run that version instead"
         )
@@ -298,7 +298,7 @@ def _write_checkpoint(survey: Survey, identity: Identity, store: LmdbBackend) ->
 def _clear_repairs(paths: MemberPaths) -> None:
     """Clear the repair records, so that past repairs do not make the member wait for peers or give up."""
     (paths.data_dir / DAMAGED_NAME / LEDGER_NAME).unlink(missing_ok=True)
-    (paths.wal_dir / OTHERS_NAME).unlink(missing_ok=True)
+    (paths.wal_dir / OTHER_VOTERS_NAME).unlink(missing_ok=True)
 
 
 def _bump_batch(amount: int) -> bytes:

@@ -113,17 +113,17 @@ def defragment(paths: MemberPaths, progress: Progress = no_progress) -> tuple[in
                 "store will be rebuilt without free pages the next time the member starts"
             )
         if problem := probe(paths.store_dir, progress):
-            raise _damaged(paths, problem)
+            raise _corruption_error(paths, problem)
         try:
             with as_owner_of(paths.store_dir / "data.mdb"):
                 return _shrink(paths.store_dir, progress)
         except lmdb.Error as error:
             if not is_damage(error):
                 raise OSError(str(error)) from error
-            raise _damaged(paths, str(error)) from error
+            raise _corruption_error(paths, str(error)) from error
 
 
-def _damaged(paths: MemberPaths, problem: str) -> CorruptStore:
+def _corruption_error(paths: MemberPaths, problem: str) -> CorruptStore:
     return CorruptStore(
         f'{paths.store_dir}: {problem}. See "Damaged data" in `zetcd manual troubleshooting`'
     )

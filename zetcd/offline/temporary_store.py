@@ -16,7 +16,7 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 #: The maximum number of history records to remove or hash in a single transaction.
 RECORDS_PER_STEP: Final = 10_000
 #: An id that does not match any member. Using it prevents the applier from building responses.
-NOBODY: Final = 0
+NO_MEMBER_ID: Final = 0
 
 
 def open_store(
@@ -41,7 +41,7 @@ def open_store(
 
 def new_applier(backend: Backend) -> Applier:
     """Create a state machine that applies entries without building responses."""
-    return Applier(backend, Lessor(LessorOptions(ttl_seconds_min=1)), ApplierOptions(NOBODY))
+    return Applier(backend, Lessor(LessorOptions(ttl_seconds_min=1)), ApplierOptions(NO_MEMBER_ID))
 
 
 def finish_compaction(applier: Applier) -> None:

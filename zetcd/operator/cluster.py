@@ -179,7 +179,7 @@ class Cluster:
     @property
     def is_healthy(self) -> bool:
         """Whether the cluster has a leader and all voters are healthy."""
-        return bool(self.leader) and self._counting("", 0) == self.voter_count
+        return bool(self.leader) and self._stable_voters_count("", 0) == self.voter_count
 
     @property
     def can_add(self) -> bool:
@@ -233,9 +233,9 @@ class Cluster:
     def _can_spare(self, replica: Replica, needed: int) -> bool:
         if replica.health is not None and replica.health.votes:
             needed = max(needed, self.voter_count - 1)
-        return self._counting(replica.name, self.waits.settle) >= needed
+        return self._stable_voters_count(replica.name, self.waits.settle) >= needed
 
-    def _counting(self, without: str, seconds: float) -> int:
+    def _stable_voters_count(self, without: str, seconds: float) -> int:
         own = (each for each in self.voters if each.name != without and each.is_healthy)
         unknown = sum(self.health[f"{each.id:x}"].counts for each in self.unknown)
         return unknown + sum(self.is_stable_for(each.pod, seconds) for each in own)

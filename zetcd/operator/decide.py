@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from zetcd.operator.actions import Save, State, Step, step
 from zetcd.operator.cluster import Cluster
-from zetcd.operator.report import bare_status, status_of
+from zetcd.operator.report import status_of, status_without_cluster
 from zetcd.operator.rules import (
     authentication,
     certificates,
@@ -98,10 +98,10 @@ def decide(observed: ObservedState) -> Decision:
     """Return the steps to run, the status to report, and the delay before the next reconcile pass."""
     refusal, idle = record.refusal_of(observed), observed.waits.resync
     if observed.is_deleted:
-        return Decision((), bare_status(State.DELETING, "", None), idle)
+        return Decision((), status_without_cluster(State.DELETING, "", None), idle)
     accepted = record.with_accepted_spec(observed, refusal)
     if accepted is None:
-        return Decision((), bare_status(State.STUCK, "", refusal), _STUCK_SECONDS)
+        return Decision((), status_without_cluster(State.STUCK, "", refusal), _STUCK_SECONDS)
     if accepted != observed.record:
         saving = Step(State.UPDATING, "accept the spec", (Save(accepted),), rule="accept")
         return Decision((saving,), {}, _BUSY_SECONDS)

@@ -34,7 +34,7 @@ _LAG_SECONDS: Final = 50
 _SPACE_REASONS: Final = {"alarm-nospace": "AlarmNoSpace", "space-low": "QuotaNear"}
 
 
-def bare_status(state: State, text: str, refusal: SpecRefusal | None) -> Json:
+def status_without_cluster(state: State, text: str, refusal: SpecRefusal | None) -> Json:
     """Return the status for a resource that does not have a cluster."""
     problem = (refusal.reason, refusal.text) if refusal else None
     conditions = [_condition("SpecAccepted", problem)]

@@ -118,11 +118,11 @@ class _Connection:
         """Connect to the source cluster, and start copying data."""
         number = self._source.connect_ex(target)
         if number in (0, errno.EINPROGRESS):
-            self._loop.add_writer(self._source.fileno(), self._connected)
+            self._loop.add_writer(self._source.fileno(), self._on_connected)
         else:
             self._fail(number)
 
-    def _connected(self) -> None:
+    def _on_connected(self) -> None:
         self._loop.remove_writer(self._source.fileno())
         if number := self._source.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             self._fail(number)

@@ -77,7 +77,9 @@ def install_unit(host: Host, recipient: str) -> None:
     path = host.unit_file(units.ARCHIVER)
     text = path.read_text(errors="replace") if path.exists() else ""
     is_outdated = bool(text) and TARGET_NAME not in text
-    write_retention(host, units.carried_flags(text, recipient) if is_outdated else units.RETENTION)
+    write_retention(
+        host, units.inherited_flags(text, recipient) if is_outdated else units.RETENTION
+    )
     if is_outdated:
         host.write(path.with_name(f"{path.name}.old"), text, FileMode.EVERYBODY)
         host.write(path, units.archiver_unit(host), FileMode.EVERYBODY)

@@ -31,7 +31,7 @@ from zetcd.setup.report import SetupError, print_line
 #: The minimum memory required by an empty member and its archiver. The same minimum applies to disk space.
 _BYTES_MIN: Final = 400 * MIB
 #: A member's peak disk usage, as a multiple of its storage quota.
-_DISK_QUOTAS: Final = 7
+_DISK_QUOTA_FACTOR: Final = 7
 #: The memory required to keep the store in RAM, as a multiple of the store's size. With less memory, the store is kept
 #: on disk.
 _MEMORY_QUOTAS: Final = 3
@@ -103,7 +103,7 @@ def assess(
         yield "ports", Grade.OK, f"{', '.join(str(e.port) for e in _listeners(config))} are free"
     yield "clock", *_assess_clock(found)
     yield "memory", *_assess_size(found.memory_bytes, "of memory", _MEMORY_QUOTAS * quota + GIB)
-    yield "room", *_assess_size(found.free_bytes, "of free disk space", _DISK_QUOTAS * quota)
+    yield "room", *_assess_size(found.free_bytes, "of free disk space", _DISK_QUOTA_FACTOR * quota)
     sync = f"sync latency is {found.sync_seconds * 1000:.1f} ms"
     if found.sync_seconds > _SYNC_SECONDS_GOOD:
         yield (

@@ -65,7 +65,7 @@ def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: f
     ):
         path = host.directory / f"{name}.crt"
         present = next(iter(_certificates(path)), None)
-        if present is not None and not _is_ours(present, secret):
+        if present is not None and not _is_issued_by_cluster(present, secret):
             continue
         key = private_key(host, path.with_suffix(".key"), readers)
         fresh = authority.issue(issuer.pair(), subject, key, now, now + _VALID_SECONDS).certificate
@@ -132,7 +132,7 @@ def _certificates(path: Path) -> list[x509.Certificate]:
         return []
 
 
-def _is_ours(certificate: x509.Certificate, secret: ClusterSecret) -> bool:
+def _is_issued_by_cluster(certificate: x509.Certificate, secret: ClusterSecret) -> bool:
     return common_name_of(certificate.issuer).startswith(secret.label)
 
 
@@ -144,7 +144,11 @@ def _is_outdated(present: x509.Certificate, fresh: x509.Certificate, now: float)
 
 
 def _trust(path: Path, secret: ClusterSecret, ours: Iterable[Authority]) -> str:
-    added = (certificate_pem(each) for each in _certificates(path) if not _is_ours(each, secret))
+    added = (
+        certificate_pem(each)
+        for each in _certificates(path)
+        if not _is_issued_by_cluster(each, secret)
+    )
     return "".join(each.certificate for each in ours) + b"".join(added).decode()
 
 

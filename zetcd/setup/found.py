@@ -58,7 +58,7 @@ class RestoreOptions(NamedTuple):
 
 def init(host: Host, place: MemberAddress, url: str, primary: Primary | None = None) -> None:
     """Set up the first member of an empty cluster, or of a standby for ``primary``."""
-    secret = install.earlier_secret(host)
+    secret = install.saved_secret(host)
     planned = install.plan(host, place, shared=primary.settings if primary else None)
     access = recovery.access_from_environment(url)
     if secret is None:
@@ -86,7 +86,7 @@ def init_restored(
     host: Host, place: MemberAddress, order: RestoreOptions, progress: Progress
 ) -> None:
     """Set up the first member of a new cluster, using data, users and keys restored from an archive."""
-    secret, planned = install.earlier_secret(host), install.plan(host, place)
+    secret, planned = install.saved_secret(host), install.plan(host, place)
     config, url = planned.config, recovery.archive_named_in(order.recovery_file)
     recipient = Identities(order.recovery_file).recipients[0]
     access = recovery.access_from_environment(order.url or url, recipient)

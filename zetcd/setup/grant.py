@@ -30,7 +30,7 @@ from zetcd.setup.credentials import client_variables, environment_text, private_
 from zetcd.setup.host import FileMode, Host
 from zetcd.setup.member_config import check_name, native_url
 from zetcd.setup.report import SetupError, print_line
-from zetcd.setup.rotate import require_begun
+from zetcd.setup.rotate import require_new_ca_trusted
 from zetcd.setup.secret import DAY_SECONDS, ClusterSecret, Stage, own_secret
 
 #: The file that records which application owns the credentials in a directory.
@@ -67,7 +67,7 @@ def grant(host: Host, order: Grant) -> None:
     with admin.connect_as_root(secret) as client, output.locked():
         members = client.member_list().members
         if secret.stage is Stage.BEGIN:
-            require_begun(secret, members)
+            require_new_ca_trusted(secret, members)
         has_user = order.name in client.user_list().users
         has_role = order.name in client.role_list().roles
         _check_name_is_free(client, order, has_user=has_user, has_role=has_role)

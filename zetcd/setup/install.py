@@ -39,7 +39,7 @@ class InstallPlan(NamedTuple):
     text: str
 
 
-def earlier_secret(host: Host) -> ClusterSecret | None:
+def saved_secret(host: Host) -> ClusterSecret | None:
     """Return the secret saved by a previous run, if any.
 
     Raise `SetupError` if the machine was set up by some other means.

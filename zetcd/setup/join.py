@@ -95,7 +95,7 @@ def _adopt_settings(host: Host, config: Config, seen: overview.Overview) -> None
 
 
 def _secret_to_use(host: Host, secret_file: Path) -> ClusterSecret:
-    given, earlier = read_secret(secret_file), install.earlier_secret(host)
+    given, earlier = read_secret(secret_file), install.saved_secret(host)
     if not given.cluster_id:
         text = f"{secret_file} was copied before zetcd init finished; copy it again"
         raise SetupError(text, ExitCode.CONFIG)

@@ -57,7 +57,7 @@ def check_incoming(secret: ClusterSecret, config: Config, members: Sequence[Memb
         listener.settimeout(_HANDSHAKE_SECONDS)
         while missing and time.monotonic() < deadline:
             with suppress(OSError):
-                missing.discard(_next_caller(listener, context))
+                missing.discard(_accept_peer(listener, context))
     if missing:
         raise SetupError(
             f"{', '.join(sorted(missing))} cannot reach this machine at {config.initial_advertise_peer_urls[0]}; "
@@ -71,7 +71,7 @@ def _context(secret: ClusterSecret, subject: Subject) -> ssl.SSLContext:
     return tls_context(secret.active_generation.members, subject, trusted, [Channel.RAFT.protocol])
 
 
-def _next_caller(listener: socket.socket, context: ssl.SSLContext) -> str:
+def _accept_peer(listener: socket.socket, context: ssl.SSLContext) -> str:
     with listener.accept()[0] as plain:
         plain.settimeout(_HANDSHAKE_SECONDS)
         with context.wrap_socket(plain, server_side=True) as secure:

@@ -128,7 +128,7 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
         members = client.member_list().members
         _require_others_healthy(client, config)
     if stage is Stage.SWITCH:
-        require_begun(wanted, members)
+        require_new_ca_trusted(wanted, members)
     elif stage is Stage.FINISH:
         _require_switched(wanted, members)
     endpoints = dict.fromkeys([*config.advertise_client_urls, *admin.client_urls(members)])
@@ -196,7 +196,7 @@ def _require_others_healthy(client: Client, config: Config) -> None:
         time.sleep(_POLL_SECONDS)
 
 
-def require_begun(secret: ClusterSecret, members: Sequence[Member]) -> None:
+def require_new_ca_trusted(secret: ClusterSecret, members: Sequence[Member]) -> None:
     """Raise `SetupError` unless every member accepts certificates issued by the newest CA."""
     trusted = admin.client_authorities(secret.generations)
     for each in members:

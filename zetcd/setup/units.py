@@ -162,10 +162,10 @@ WantedBy=timers.target
 
 def exec_line(*arguments: str) -> str:
     """Return the value of ``ExecStart=`` that runs zetcd with exactly these arguments."""
-    return " ".join(_word(each).replace("$", "$$") for each in (*program(), *arguments))
+    return " ".join(_quote(each).replace("$", "$$") for each in (*program(), *arguments))
 
 
-def _word(text: str) -> str:
+def _quote(text: str) -> str:
     is_plain = re.fullmatch(r"[\w./:=-]+", text)
     return text if is_plain else json.dumps(text, ensure_ascii=False).replace("%", "%%")
 
@@ -209,7 +209,7 @@ def retention_in(text: str) -> str:
     return " ".join(re.findall(r"--keep(?:-daily|-weekly)?[ =][\w.]+", _without_comments(text)))
 
 
-def carried_flags(text: str, recipient: str) -> str:
+def inherited_flags(text: str, recipient: str) -> str:
     """Return a unit's retention flags and, unless it belongs to another cluster, its additional recipients."""
     keys = re.findall(r"--recipient[\s=\\\"']+(age1\w+)", _without_comments(text))
     others = [each for each in keys if each != recipient] if recipient in keys else []

@@ -50,7 +50,7 @@ class CounterpartProbe:
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
         self._connected_at = self._next_at = 0.0
         #: The result of the latest poll, or None if the other cluster's state is unknown.
-        self.found: Counterpart | None = None
+        self.last_result: Counterpart | None = None
 
     def poll(self, source: SourceClient, member: MemberSocket) -> None:
         """Compare the roles of the two clusters, and stop any primary that has been replaced.
@@ -73,9 +73,9 @@ class CounterpartProbe:
             )
             found, reason = Counterpart(obstacle=obstacle.value), str(error)
             self._pause(_SLOW_SECONDS if error.is_denial else 0.0)
-        if reason and found != self.found:
+        if reason and found != self.last_result:
             self._log.warning("cannot ask the other cluster for its role", reason=reason)
-        self.found = found
+        self.last_result = found
 
     def _pause(self, seconds: float) -> None:
         self._next_at = monotonic() + seconds
@@ -93,7 +93,7 @@ class CounterpartProbe:
         # roles between the two queries.
         status = member.request(SwitchRequest())
         if status.outcome is not Outcome.DONE or status.record != own.record:
-            return self.found
+            return self.last_result
         conflict = conflict_between(_side_of(status), other)
         if not self._stop_replaced(source, member, status, other):
             self._pause(_SLOW_SECONDS)

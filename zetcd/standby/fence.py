@@ -30,7 +30,7 @@ _ATTEMPT_BITS: Final = (1 << 24) - 1
 #: different member may be able to respond.
 _SETTLE_SECONDS: Final = 1.0
 #: How long a newly promoted primary waits before retrying if the source's address points to a different cluster.
-_ELSEWHERE_SECONDS: Final = 60.0
+_OTHER_CLUSTER_RETRY_SECONDS: Final = 60.0
 
 
 class SourceFence:
@@ -92,7 +92,7 @@ class SourceFence:
         self.check_cluster(header.cluster_id)
         return header.revision
 
-    def may_be_raised(self, seconds: float) -> bool:
+    def has_alarms(self, seconds: float) -> bool:
         """Return whether the etcd member reports any alarms. Unlike `state`, this does not write a log entry."""
         status = self._source.call(
             "Maintenance/Status", pb.StatusRequest(), pb.StatusResponse, seconds
@@ -184,7 +184,7 @@ def _settle(
     if record.phase is Phase.OPEN:
         is_zetcd = fence.is_zetcd(seconds)
         # An etcd source stays fenced once the standby has been promoted.
-        if is_zetcd or (record.is_standby and fence.may_be_raised(seconds)):
+        if is_zetcd or (record.is_standby and fence.has_alarms(seconds)):
             fences = fence.state(seconds).fences
     done = []
     for action in settle(record, fences, overdue):
@@ -207,7 +207,7 @@ class CutoverCleaner:
     def __init__(self) -> None:
         self._fence: SourceFence | None = None
         #: The last observed connection, role, attempt and phase, and the time at which they last changed.
-        self._seen: tuple[SourceClient, bool, int, Phase] | None = None
+        self._last_observed: tuple[SourceClient, bool, int, Phase] | None = None
         self._since = 0.0
         self._next_at = 0.0
 
@@ -218,8 +218,8 @@ class CutoverCleaner:
         """
         record = status.record
         seen = (source, record.is_standby, record.attempt, record.phase)
-        if seen != self._seen or self._fence is None:
-            self._seen, self._since, self._next_at = seen, monotonic(), 0.0
+        if seen != self._last_observed or self._fence is None:
+            self._last_observed, self._since, self._next_at = seen, monotonic(), 0.0
             self._fence = SourceFence(source, status)
         if monotonic() < self._next_at or not record.attempt or record.is_forced:
             return []
@@ -236,7 +236,7 @@ class CutoverCleaner:
             # Back off if etcd's former addresses now point to this cluster, because every query would add a log entry.
             is_primary = record.phase is Phase.OPEN and not record.is_standby
             if is_primary and error.code is Code.FAILED_PRECONDITION:
-                self._next_at = monotonic() + _ELSEWHERE_SECONDS
+                self._next_at = monotonic() + _OTHER_CLUSTER_RETRY_SECONDS
         except ZetcdError:
             pass
         return done

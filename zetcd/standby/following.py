@@ -130,7 +130,7 @@ class RevisionAssembler:
         """Add the events from a watch response, and return any revisions that are now complete.
 
         Raises:
-            Obstructed: a revision is too large.
+            ReplicationBlocked: a revision is too large.
         """
         whole = []
         for event in events:
@@ -262,12 +262,12 @@ class Follower:
         """Buffer complete revisions from the watch, with the granted TTLs of their leases.
 
         Raises:
-            Obstructed: the revisions are not a valid continuation of those already buffered.
+            ReplicationBlocked: the revisions are not a valid continuation of those already buffered.
         """
         for events in revisions:
             revision = events[0].kv.mod_revision
             if revision == self.end:
-                self._repeated(events)
+                self._on_repeated(events)
                 continue
             if revision != self.end + 1:
                 raise ReplicationBlocked(
@@ -282,7 +282,7 @@ class Follower:
         self._mark(self.end, now)
         self._trim()
 
-    def _repeated(self, events: tuple[Event, ...]) -> None:
+    def _on_repeated(self, events: tuple[Event, ...]) -> None:
         if not self._buffer:
             self._sample = events
         elif not frozenset(events) <= frozenset(self._buffer[-1].events):
@@ -297,7 +297,7 @@ class Follower:
         ``applied`` is the revision that the member had reached before the read.
 
         Raises:
-            Obstructed: the source's revision has decreased.
+            ReplicationBlocked: the source's revision has decreased.
         """
         if revision < applied:
             detail = (
@@ -355,7 +355,7 @@ class Follower:
         """Return the next proposal, if any. The first one also records the source's cluster id on the standby.
 
         Raises:
-            Obstructed: the watch is not connected to the standby's source.
+            ReplicationBlocked: the watch is not connected to the standby's source.
         """
         status, origin = self.status, self.origin
         if status is None or origin is None or self.is_stopped:
@@ -382,7 +382,7 @@ class Follower:
         """Process the response to a `proposal`.
 
         Raises:
-            Obstructed: the standby did not apply the proposal.
+            ReplicationBlocked: the standby did not apply the proposal.
         """
         self.record_member_status(status, now)
         if status.outcome is Outcome.DIFFERS:

@@ -47,7 +47,7 @@ from zetcd.standby.source import CALL_SECONDS, SourceClient, SourceError
 
 #: The placeholder TTL for a lease that no longer exists on the source. The watch will soon deliver delete events for
 #: the lease's keys.
-GONE_TTL: Final = 1
+MISSING_LEASE_TTL: Final = 1
 #: The maximum number of leases per log entry and per request to the source.
 _LEASES_MAX: Final = 2_000
 #: The snapshot timeout. It is long because a zetcd source builds the whole file before sending the first byte.
@@ -80,11 +80,11 @@ def _propose(member: MemberSocket, request: ReplayRequest, seconds: float = CALL
 def granted_ttls(
     source: SourceClient, leases: Sequence[LeaseID], seconds: float = CALL_SECONDS
 ) -> dict[LeaseID, int]:
-    """Return each lease's granted TTL, or `GONE_TTL` for a lease that no longer exists."""
+    """Return each lease's granted TTL, or `MISSING_LEASE_TTL` for a lease that no longer exists."""
     ttls: list[int] = []
     for start in range(0, len(leases), _LEASES_MAX):
         ttls += _ttls_of(source, leases[start : start + _LEASES_MAX], seconds)
-    return {lease: max(ttl, GONE_TTL) for lease, ttl in zip(leases, ttls, strict=True)}
+    return {lease: max(ttl, MISSING_LEASE_TTL) for lease, ttl in zip(leases, ttls, strict=True)}
 
 
 def _ttls_of(source: SourceClient, leases: Sequence[LeaseID], seconds: float) -> Sequence[int]:
@@ -129,7 +129,9 @@ def copy_leases(
     _check(response.header, status)
     listed = {each.ID for each in response.leases}
     own = {each.id: each.granted_ttl for each in status.leases}
-    requested = sorted(each for each in listed if all_ttls or own.get(each, GONE_TTL) == GONE_TTL)
+    requested = sorted(
+        each for each in listed if all_ttls or own.get(each, MISSING_LEASE_TTL) == MISSING_LEASE_TTL
+    )
     ttls = granted_ttls(source, requested, seconds)
     granted = [ReplayedLease(each, ttl) for each, ttl in ttls.items() if own.get(each) != ttl]
     dropped = sorted(own.keys() - listed)

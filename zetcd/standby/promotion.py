@@ -37,8 +37,8 @@ from zetcd.standby.two_primaries import claim
 from zetcd.supervision.status_query import query_status
 
 #: The longest it can take for a source failure to show up in the health verdict.
-_NOTICE_SECONDS: Final = 8.0
-_DOES_NOT_STOP: Final = (
+_DETECTION_SECONDS: Final = 8.0
+_NOT_STOPPED_WARNING: Final = (
     "The other cluster will not be stopped, so make sure that "
     "clients use only one of the two clusters."
 )
@@ -73,11 +73,11 @@ def promote(
         )
         is_lost = not record.is_standby or (standby is not None and standby.is_source_lost)
         if is_rehearsal:
-            report(f"This is a rehearsal. {_DOES_NOT_STOP}")
+            report(f"This is a rehearsal. {_NOT_STOPPED_WARNING}")
         elif not is_lost:
             report(
                 "Either the source is still responding, or no replicator has reported it as unreachable. "
-                f"{_DOES_NOT_STOP}"
+                f"{_NOT_STOPPED_WARNING}"
             )
         else:
             _commit_claim(member, claim(status.record))
@@ -95,10 +95,10 @@ def _standby(config: Config, report: PrintLine, *, waits: bool) -> Standby | Non
         status = query_status(config).status
         return status.verdict.standby if status and status.verdict else None
 
-    end, standby = monotonic() + _NOTICE_SECONDS, current()
+    end, standby = monotonic() + _DETECTION_SECONDS, current()
     if waits and not (standby and standby.is_source_lost):
         report(
-            f"Checking whether the source is still responding. This may take up to {_NOTICE_SECONDS:.0f} s."
+            f"Checking whether the source is still responding. This may take up to {_DETECTION_SECONDS:.0f} s."
         )
         while monotonic() < end and not (standby and standby.is_source_lost):
             sleep(0.2)
@@ -113,7 +113,7 @@ def _staleness(standby: Standby | None) -> str:
     if standby.is_following and not standby.is_source_lost:
         return (
             f"It is {standby.lag_seconds:,.1f} s behind the source. The actual lag may be higher, because a "
-            f"source failure in the last {_NOTICE_SECONDS:.0f} s would not have been detected yet."
+            f"source failure in the last {_DETECTION_SECONDS:.0f} s would not have been detected yet."
         )
     return (
         f"This cluster was last known to be up to date {standby.lag_seconds:,.0f} s ago. The actual lag may be "

@@ -41,7 +41,7 @@ _ETCD_DEFAULT_QUOTA: Final = 2 * 1024**3
 _QUOTA_METRIC: Final = re.compile(rb"^etcd_server_quota_backend_bytes ([0-9.e+]+)$", re.MULTILINE)
 _MIB: Final = 1024**2
 #: Messages describing what the readiness check cannot verify, keyed by code.
-_UNSEEN: Final = {
+_UNVERIFIABLE: Final = {
     "unseen-settings": (
         "Could not read the source's settings, so the following were not compared: revocation lists, tokens, "
         "the progress notification interval and additional listeners. The settings can be read only if you run "
@@ -112,9 +112,9 @@ def client_differences(
     """Yield the differences that clients would notice after a cutover, plus anything that cannot be checked."""
     if etcd is None:
         yield from probes.higher_limits(config, options)
-        yield _unseen("unseen-settings")
+        yield _unverifiable("unseen-settings")
     if len(status.members) > 1:
-        yield _unseen("unseen-machines")
+        yield _unverifiable("unseen-machines")
     if not comparison.requires_certificates(config) and probes.requires_client_certificate(options):
         yield Difference(
             "client-transport-security",
@@ -128,7 +128,7 @@ def client_differences(
             yield from probes.v2_api(address, options.tls)
         for each in etcd.left_out if etcd else ():
             yield Difference("left-out", f"Not carried over: {each}", blocks=False)
-        yield _unseen("unseen-scripts")
+        yield _unverifiable("unseen-scripts")
 
 
 def config_edit_problems(
@@ -144,8 +144,8 @@ def config_edit_problems(
         yield Difference("not-restarted", text, blocks=not is_zetcd)
 
 
-def _unseen(code: str) -> Difference:
-    return Difference(code, _UNSEEN[code], blocks=False)
+def _unverifiable(code: str) -> Difference:
+    return Difference(code, _UNVERIFIABLE[code], blocks=False)
 
 
 def machine_problems(

@@ -110,7 +110,9 @@ class Replicator:
     def _report(self) -> None:
         """Send a status report to the member's supervisor, and pick up any change to ``pass-to``."""
         with self._changed:
-            report = replace(self._core.report(monotonic()), counterpart=self._counterpart.found)
+            report = replace(
+                self._core.report(monotonic()), counterpart=self._counterpart.last_result
+            )
         status = query_status(self._config, replicator=report).status
         apply = status.states.apply if status is not None and status.state == "ready" else None
         with self._changed:

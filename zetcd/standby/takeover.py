@@ -241,7 +241,7 @@ class Cutover:
     def _check_failback(self) -> Iterator[str]:
         replicators = way_back.replicators_at(self._source, self._status.cluster_id)
         if not replicators:
-            self._print_line(f"Note: {way_back.UNSEEN}")
+            self._print_line(f"Note: {way_back.UNCHECKED_WARNING}")
         elif problem := way_back.problem_of(replicators, self._status.cluster_id):
             yield problem
 
@@ -320,8 +320,8 @@ class Cutover:
             return attempt.failed(_text(error))
         if after.step is attempt.step:
             sleep(_POLL_SECONDS)
-        elif after.step in _SHOWN:
-            number, name, text = _SHOWN[after.step]
+        elif after.step in _PROGRESS_MESSAGES:
+            number, name, text = _PROGRESS_MESSAGES[after.step]
             self._step(number, name, f"{text.format(after)} ({monotonic() - began:.2f} s)")
         return after
 
@@ -410,7 +410,7 @@ class Cutover:
 
 
 #: The progress message for each step.
-_SHOWN: Final = {
+_PROGRESS_MESSAGES: Final = {
     CutoverStep.FENCE: (3, "Hold", "all members have paused their clients (attempt {0.number})"),
     CutoverStep.DRAIN: (4, "Fence", "the source's final revision is {0.last}"),
     CutoverStep.PROMOTE: (

@@ -23,7 +23,7 @@ _LATE_SECONDS: Final = 20.0
 #: The archiving interval to assume with ``--once``, which might only be run once a day.
 _ONCE_SECONDS: Final = 26 * 3600.0
 #: The archiving interval to assume if the archiver is running an older version.
-_UNKNOWN_SECONDS: Final = 300.0
+_DEFAULT_ARCHIVE_INTERVAL_SECONDS: Final = 300.0
 #: How long a replicator can go without reporting before it is considered down. It normally reports twice a second. The
 #: timeout is long enough to allow for a restart.
 _REPLICATOR_SECONDS: Final = 10.0
@@ -79,7 +79,7 @@ class ArchiverMonitor:
         summary = self._summary() or ArchiveSummary()
         if (every is None or silent >= _SILENT_SECONDS) and summary.every_seconds is not None:
             every = summary.every_seconds
-        allowed = _UNKNOWN_SECONDS if every is None else every or _ONCE_SECONDS
+        allowed = _DEFAULT_ARCHIVE_INTERVAL_SECONDS if every is None else every or _ONCE_SECONDS
         is_behind = lag_seconds >= allowed + _LATE_SECONDS
         return ArchiveCondition(
             int(lag_seconds) if is_behind else 0,

@@ -41,7 +41,7 @@ from zetcd.core.membership.joining import is_own_cluster
 from zetcd.core.wal.segment import SEGMENT_HEADER_BYTES, decode_segment_header, parse_segment_name
 from zetcd.errors import CannotJoin, ConfigError, Problem, WalCorruption, ZetcdError, error_of
 from zetcd.messages.codec import decoder_of, encode
-from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME, has_later_format
+from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME, has_newer_format
 from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
 from zetcd.runtime.peers.member_query import find_cluster, query_identity
 from zetcd.runtime.peers.routes import PeerRoutes
@@ -79,7 +79,7 @@ def resolve_identity(config: Config, stop: int, ask: QueryMembers | None = None)
     try:
         identity = log_identity(Path(config.wal_dir))
     except WalCorruption:
-        if has_later_format(OSFileSystem(), config.wal_dir):
+        if has_newer_format(OSFileSystem(), config.wal_dir):
             raise
         identity = None
     if identity is None:
@@ -236,7 +236,7 @@ def log_identity(directory: Path) -> MemberIdentity | None:
 def _query_members(config: Config) -> JoinIdentity:
     if config.peer_tunnel is not None:
         relay_in_thread(config)
-    joining = _joining(config)._replace(former_id=_former_id(config))
+    joining = _join_config(config)._replace(former_id=_former_id(config))
     return query_identity(joining, config.listen_peer_urls, routes=PeerRoutes.of(config))
 
 
@@ -244,7 +244,7 @@ def _find_own_cluster(config: Config) -> JoinIdentity | None:
     if config.peer_tunnel is not None:
         relay_in_thread(config)
     return find_cluster(
-        _joining(config),
+        _join_config(config),
         config.listen_peer_urls,
         lambda response: is_own_cluster(
             response, config.cluster_id(), config.initial_cluster_token
@@ -263,11 +263,11 @@ def _bootstrap_wait_seconds(config: Config) -> float:
     """
     addresses = [parse_url(url, PEER_SCHEMES) for url in config.initial_advertise_peer_urls]
     is_local = all(each.is_loopback for each in addresses)
-    is_prompt = is_local and (config.peer_tunnel is None or _joining(config).query_urls)
-    return config.raft.founding_wait + (0.0 if is_prompt else PeerTimeouts.of(config).contact)
+    is_prompt = is_local and (config.peer_tunnel is None or _join_config(config).query_urls)
+    return config.raft.founding_wait + (0.0 if is_prompt else PeerTimeouts.of(config).first_connect)
 
 
-def _joining(config: Config) -> JoinConfig:
+def _join_config(config: Config) -> JoinConfig:
     if not config.join:
         return JoinConfig.of(config.name, parse_initial_cluster(config.initial_cluster))
     own = config.initial_advertise_peer_urls

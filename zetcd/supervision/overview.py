@@ -25,7 +25,7 @@ from zetcd.messages.state import ActorStates
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
 
 #: How long to keep collecting member details after a request. The console polls every 5 s.
-_WANTED_SECONDS: Final = 12.0
+_COLLECTION_SECONDS: Final = 12.0
 _DETAILS_SECONDS: Final = 5.0
 #: Other members' reports are ignored if the raft actor has not sent a cluster view for this long.
 _VIEW_SECONDS: Final = 3.0
@@ -80,7 +80,7 @@ class NodeOverview:
         if now >= self._sampled_at + POINT_SECONDS:
             self._sample(now)
         is_wanted = any(each.condition.wants_details for each in view.reports)
-        return now < self._requested_at + _WANTED_SECONDS, self._own_details(
+        return now < self._requested_at + _COLLECTION_SECONDS, self._own_details(
             now
         ) if is_wanted else b""
 

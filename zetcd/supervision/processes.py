@@ -43,7 +43,7 @@ class ActorProcess:
     #: The process id, or 0 until the spawner responds.
     pid: int = 0
     #: Whether the process must be killed as soon as its pid is known.
-    is_unwanted: bool = False
+    is_kill_pending: bool = False
     sampler: ProcessSampler | None = None
     facts: tuple[tuple[str, str], ...] = _NO_FACTS
     state: ActorState | None = None
@@ -55,7 +55,7 @@ class ProcessTable:
     """Tracks all processes that belong to a node."""
 
     def __init__(self, spawner_pid: int, now: float) -> None:
-        self._began = now
+        self._started_at = now
         self._own = (
             ("supervisor-0", os.getpid(), ProcessSampler(os.getpid(), now)),
             ("spawner-0", spawner_pid, ProcessSampler(spawner_pid, now)),
@@ -139,7 +139,7 @@ class ProcessTable:
                 pid=pid,
                 incarnation=incarnation if pid == os.getpid() else 0,
                 state="ready",
-                uptime_seconds=now - self._began,
+                uptime_seconds=now - self._started_at,
                 **sampler.sample(now)._asdict(),
             )
             for name, pid, sampler in self._own

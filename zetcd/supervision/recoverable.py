@@ -43,7 +43,7 @@ class RecoverableMonitor:
         self._position: object = None
         self._due_at = 0.0
         self._survey: tuple[object, Future[Recoverable | None]] | None = None
-        self._found: Recoverable | None = None
+        self._result: Recoverable | None = None
 
     def observe(
         self, states: ActorStates, repair: RepairCondition, now: float
@@ -64,11 +64,11 @@ class RecoverableMonitor:
             )
         position = (raft and raft.last_index, apply and apply.applied, repair.part)
         if position != self._position:
-            self._position, self._due_at, self._found = position, now + _SETTLE_SECONDS, None
+            self._position, self._due_at, self._result = position, now + _SETTLE_SECONDS, None
         # If there is no raft state and no repair in progress, the member is still loading its log.
         if raft is not None or repair.part:
             self._advance(states, now)
-        return self._found
+        return self._result
 
     def _advance(self, states: ActorStates, now: float) -> None:
         if self._survey is None:
@@ -77,7 +77,7 @@ class RecoverableMonitor:
         elif self._survey[1].done():
             (position, survey), self._survey = self._survey, None
             if position == self._position:
-                self._found, self._due_at = survey.result(), now + _REPEAT_SECONDS
+                self._result, self._due_at = survey.result(), now + _REPEAT_SECONDS
 
     def _run(self, states: ActorStates) -> Recoverable | None:
         config = self._config

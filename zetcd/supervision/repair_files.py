@@ -30,7 +30,7 @@ from zetcd.telemetry import log as telemetry
 
 #: A file in the WAL directory that records the number of other voters, for use when the log and store are unreadable.
 #: It does not exist if there are no other voters, and is empty if it was written by version 0.4.0.
-OTHERS_NAME: Final = "other-voters"
+OTHER_VOTERS_NAME: Final = "other-voters"
 LEDGER_NAME: Final = "repairs.json"
 _BYTES_MAX: Final = 1 << 20
 
@@ -43,7 +43,7 @@ class RepairFiles:
         self._files = files
         self._checkpoints = CheckpointFiles(files, config.snapshot_dir(), config.cluster_id())
         self.ledger_path = f"{config.data_dir}/{DAMAGED_NAME}/{LEDGER_NAME}"
-        self._others_path = f"{config.wal_dir}/{OTHERS_NAME}"
+        self._other_voters_path = f"{config.wal_dir}/{OTHER_VOTERS_NAME}"
         self._log = telemetry.get_logger()
 
     # --- persistent state -----------------------------------------------------------------------
@@ -62,17 +62,17 @@ class RepairFiles:
 
     def read_other_voters(self, guess: int) -> int:
         """Return the recorded number of other voters."""
-        content = self._read(self._others_path)
+        content = self._read(self._other_voters_path)
         if content is None:
             return 0
         return max(1, int(content[:3]) if content.isdigit() else guess)
 
     def write_other_voters(self, count: int) -> None:
         if count:
-            self._write(self._others_path, b"%d" % count)
+            self._write(self._other_voters_path, b"%d" % count)
         else:
             with suppress(OSError):
-                self._files.unlink(self._others_path)
+                self._files.unlink(self._other_voters_path)
 
     def _read(self, path: str) -> bytes | None:
         try:

@@ -202,25 +202,25 @@ class Repairs:
         policy, files = self.policy, self._files
         if now >= self._next_move and (move := policy.next_move(running)) is not None:
             job = partial(files.move, move, self._machine.time())
-            self._start(job, partial(self._moved, move, now + _RETRY_SECONDS))
+            self._start(job, partial(self._on_moved, move, now + _RETRY_SECONDS))
         elif policy.confirmed_voters != self._recorded_voters:
             self._recorded_voters = policy.confirmed_voters
             self._start(partial(files.write_other_voters, self._recorded_voters))
         elif now >= self._next_check and policy.is_open(Part.CHECKPOINT):
             self._next_check = now + _CHECK_SECONDS
-            self._start(files.is_checkpoint_missing, self._checked)
+            self._start(files.is_checkpoint_missing, self._on_checked)
         elif now >= self._next_cleanup and not policy.needs_damaged_files:
             self._next_cleanup = now + _CLEANUP_SECONDS
             self._start(self._clean_up)
 
-    def _moved(self, move: Move, retry_at: float, is_done: object) -> None:
+    def _on_moved(self, move: Move, retry_at: float, is_done: object) -> None:
         self._is_checkpoint_missing = True
         if is_done:
             self.policy.record_moved(move)
         else:
             self._next_move = retry_at
 
-    def _checked(self, lacks_checkpoint: object) -> None:
+    def _on_checked(self, lacks_checkpoint: object) -> None:
         self._is_checkpoint_missing = bool(lacks_checkpoint)
 
     def _clean_up(self) -> None:

@@ -61,7 +61,7 @@ RESTART_GROUPS: Final = ((ActorRole.RAFT, ActorRole.WAL),)
 
 #: Roles that are restarted no matter how often they crash. While they are down, the member can still serve everything
 #: except logins.
-EXPENDABLE: Final = frozenset({ActorRole.PASSWORD, ActorRole.AUDIT})
+ALWAYS_RESTARTED: Final = frozenset({ActorRole.PASSWORD, ActorRole.AUDIT})
 
 #: Roles that handle untrusted input. Their crashes count toward the restart limit only if they occur during startup.
 EXPOSED: Final = frozenset(
@@ -130,7 +130,7 @@ class Actions(NamedTuple):
     """The actions for the supervisor to take, in field order. Each tuple is sorted."""
 
     #: Actors that have exited. The remaining actors must be notified.
-    gone: tuple[ActorKey, ...] = ()
+    exited: tuple[ActorKey, ...] = ()
     #: Actors to kill with SIGKILL.
     kill: tuple[ActorKey, ...] = ()
     #: Actors to fork.
@@ -149,9 +149,9 @@ class _Actor:
     #: The last time the kernel showed that the actor was active. Updated while the actor's report is overdue.
     active_at: float = 0.0
     #: The first activity sample since the actor's last report, or None if none was taken.
-    first_seen: Activity | None = None
+    first_sample: Activity | None = None
     #: The most recent activity sample since the actor's last report.
-    last_seen: Activity | None = None
+    last_sample: Activity | None = None
     #: The reason that the actor is being killed.
     kill_reason: str = ""
     is_ready: bool = False
@@ -165,9 +165,9 @@ class _Actor:
     @property
     def busy_seconds(self) -> float:
         """The actor's observed CPU time since its last report."""
-        if self.first_seen is None or self.last_seen is None:
+        if self.first_sample is None or self.last_sample is None:
             return 0.0
-        return self.last_seen.cpu_seconds - self.first_seen.cpu_seconds
+        return self.last_sample.cpu_seconds - self.first_sample.cpu_seconds
 
 
 @dataclass(slots=True)
@@ -196,7 +196,7 @@ class RestartPolicy:
         self._now = now
         for group in self._groups:
             group.start_at = now
-        self._gone: list[ActorKey] = []
+        self._exited: list[ActorKey] = []
         self._kill: list[ActorKey] = []
         self._stop: Stop | None = None
         self._is_stopped = False
@@ -214,7 +214,7 @@ class RestartPolicy:
         if actor.phase in (Phase.STARTING, Phase.RUNNING):
             actor.phase = Phase.RUNNING
             actor.last_contact_at = now
-            actor.first_seen = actor.last_seen = None
+            actor.first_sample = actor.last_sample = None
             actor.is_ready = is_ready
 
     def exited(self, key: ActorKey, exit_code: int, now: float, entry: Index = 0) -> None:
@@ -232,7 +232,7 @@ class RestartPolicy:
         )
         phase, actor.phase = actor.phase, Phase.WAITING
         actor.is_ready = False
-        self._gone.append(key)
+        self._exited.append(key)
         is_socket_error = (
             exit_code == ExitCode.DISK and key[0] in _WITHOUT_WRITES and phase is not Phase.STARTING
         )
@@ -269,16 +269,16 @@ class RestartPolicy:
     def record_activity(self, key: ActorKey, activity: Activity, now: float) -> None:
         """Record a thread activity sample for an actor that has stopped reporting."""
         actor = self._actors[key]
-        before, actor.last_seen = actor.last_seen, activity
-        actor.first_seen = actor.first_seen or activity
-        has_worked = before is not None and activity.has_worked_since(before)
+        before, actor.last_sample = actor.last_sample, activity
+        actor.first_sample = actor.first_sample or activity
+        has_worked = before is not None and activity.was_active_since(before)
         if has_worked or activity.is_runnable or activity.waits_for_disk:
             actor.active_at = now
 
     def record_progress(self, key: ActorKey) -> None:
         """Reset the CPU time count for an actor that is making progress despite not reporting."""
         actor = self._actors[key]
-        actor.first_seen = actor.last_seen
+        actor.first_sample = actor.last_sample
 
     def handle_timer(self, now: float) -> None:
         """Check for actors that are stuck or failed to start. Call this only after draining the inbox."""
@@ -291,7 +291,7 @@ class RestartPolicy:
         for key, actor in self._actors.items():
             if actor.phase is Phase.RUNNING and (how := self._stuck_reason(key, now)):
                 self._kill_actor(key, how)
-                seen = actor.last_seen
+                seen = actor.last_sample
                 actor.has_hung = seen is None or not (seen.is_stopped or seen.waits_for_disk)
                 self._count_crash(key, how, now, has_started=True)
             elif actor.phase is Phase.STARTING:
@@ -300,7 +300,7 @@ class RestartPolicy:
     def _stuck_reason(self, key: ActorKey, now: float) -> str:
         """Return the reason a running actor is considered stuck, or an empty string if it is not stuck."""
         actor, config = self._actors[key], self._config
-        idle, seen = now - max(actor.last_contact_at, actor.active_at), actor.last_seen
+        idle, seen = now - max(actor.last_contact_at, actor.active_at), actor.last_sample
         if seen is not None and seen.is_stopped:
             is_stuck = idle > config.silent_seconds_max
             return f"was suspended by a signal for {idle:.1f} s" if is_stuck else ""
@@ -346,7 +346,7 @@ class RestartPolicy:
 
     def ready(self) -> Actions:
         """Return the actions that have become due since the last call."""
-        gone, self._gone = tuple(sorted(self._gone)), []
+        gone, self._exited = tuple(sorted(self._exited)), []
         kill, self._kill = tuple(sorted(self._kill)), []
         if self._is_stopped:
             stop, self._stop = self._stop, None
@@ -369,7 +369,7 @@ class RestartPolicy:
             actor = self._actors[key]
             actor.phase = Phase.STARTING
             actor.last_contact_at = self._now
-            actor.first_seen = actor.last_seen = None
+            actor.first_sample = actor.last_sample = None
             actor.restarts += 1
             actor.has_hung = False
         return tuple(sorted(started))
@@ -383,7 +383,7 @@ class RestartPolicy:
     def _count_crash(self, key: ActorKey, how: str, now: float, *, has_started: bool) -> None:
         """Count a crash and schedule the group's restart, or stop the member if the restart limit is reached."""
         group, window = self._group_of[key], self._config.restart_window_seconds
-        if key[0] not in EXPENDABLE and not (has_started and key[0] in EXPOSED):
+        if key[0] not in ALWAYS_RESTARTED and not (has_started and key[0] in EXPOSED):
             count = _record_in_window(group.counted, now, window)
             if count >= self._config.restarts_max:
                 names = _names(group.members)

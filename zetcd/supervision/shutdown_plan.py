@@ -50,7 +50,7 @@ class ShutdownPlan:
     def __init__(self, actors: Iterable[ActorKey], now: float, drain_seconds: float) -> None:
         """Plan to stop the running ``actors`` within ``drain_seconds`` of ``now``."""
         self._running = sorted(actors)
-        self._began = now
+        self._started_at = now
         self._drain_seconds = drain_seconds
         #: Number of stages whose actors have been asked to stop.
         self._stop_requested = 0
@@ -91,8 +91,8 @@ class ShutdownPlan:
 
     def _stage_end(self) -> float:
         if not self._stop_requested:
-            return self._began
-        return self._began + self._drain_seconds * _STAGE_ENDS[self._stop_requested - 1]
+            return self._started_at
+        return self._started_at + self._drain_seconds * _STAGE_ENDS[self._stop_requested - 1]
 
     def _kill_at(self) -> float:
-        return self._began + self._drain_seconds * _STAGE_ENDS[-1]
+        return self._started_at + self._drain_seconds * _STAGE_ENDS[-1]

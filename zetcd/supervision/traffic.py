@@ -19,7 +19,7 @@ from zetcd.messages.top import GatewayTraffic, MemberTraffic, TopResult, Traffic
 from zetcd.runtime.mailbox import Address
 
 #: How long to keep collecting traffic statistics after a request. The console polls every 5 s.
-_WANTED_SECONDS: Final = 12.0
+_COLLECTION_SECONDS: Final = 12.0
 #: How often the gateways are polled.
 _ROUND_SECONDS: Final = 2.0
 #: How long a gateway's traffic report remains valid.
@@ -48,7 +48,7 @@ class NodeTraffic:
         self._view: ClusterView | None = None
         self._viewed_at = self._requested_at = self._round_at = float("-inf")
         #: The time at which gateway polling started, or None if the gateways are not being polled.
-        self._began: float | None = None
+        self._started_at: float | None = None
         #: Maps each gateway that is waiting for a response to its deadline.
         self._waiting: dict[Address, float] = {}
 
@@ -68,17 +68,17 @@ class NodeTraffic:
         contains this member's own statistics, if any peer has requested them.
         """
         self._view, self._viewed_at = view, now
-        own = self._own(now) if self._is_wanted_elsewhere(now) else None
-        return now < self._requested_at + _WANTED_SECONDS, b"" if own is None else encode(own)
+        own = self._own(now) if self._is_requested_by_peer(now) else None
+        return now < self._requested_at + _COLLECTION_SECONDS, b"" if own is None else encode(own)
 
     def take(self, now: float) -> list[tuple[Address, TrafficQuery | TopResult]]:
         """Return the queries and responses that are due to be sent."""
-        if now >= self._requested_at + _WANTED_SECONDS and not self._is_wanted_elsewhere(now):
-            self._began, self._round_at, self._reports = None, float("-inf"), {}
+        if now >= self._requested_at + _COLLECTION_SECONDS and not self._is_requested_by_peer(now):
+            self._started_at, self._round_at, self._reports = None, float("-inf"), {}
             return []
         due: list[tuple[Address, TrafficQuery | TopResult]] = []
-        if self._began is None:
-            self._began = now
+        if self._started_at is None:
+            self._started_at = now
         if now >= self._round_at + _ROUND_SECONDS:
             self._round_at = now
             due += [(each, self._query) for each in self._gateways]
@@ -91,7 +91,7 @@ class NodeTraffic:
                     due.append((gateway, TopResult(members, pressure)))
         return due
 
-    def _is_wanted_elsewhere(self, now: float) -> bool:
+    def _is_requested_by_peer(self, now: float) -> bool:
         if self._view is None or now >= self._viewed_at + _VIEW_SECONDS:
             return False
         return any(each.condition.wants_traffic for each in self._view.reports)
@@ -102,7 +102,7 @@ class NodeTraffic:
             key: each for key, (each, at) in self._reports.items() if now < at + _FRESH_SECONDS
         }
         silent = tuple(str(each) for each in self._gateways if each not in fresh)
-        if silent and (self._began is None or now < self._began + _ROUND_SECONDS):
+        if silent and (self._started_at is None or now < self._started_at + _ROUND_SECONDS):
             return None
         return MemberTraffic(self._name, tuple(fresh.values()), silent)
 

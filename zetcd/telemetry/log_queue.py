@@ -29,7 +29,7 @@ _HEADER: Final = struct.Struct(">Q")
 #: How often an idle output checks whether its file has been rotated.
 _REOPEN_SECONDS: Final = 1.0
 #: How long to wait at shutdown for an output to accept the remaining lines.
-_TIMEOUT_SECONDS: Final = 2.0
+_FLUSH_TIMEOUT_SECONDS: Final = 2.0
 
 
 class LogQueue:
@@ -132,4 +132,4 @@ class _Writer:
         with self._changed:
             self._is_closing = True
             self._changed.notify()
-        self._thread.join(_TIMEOUT_SECONDS)
+        self._thread.join(_FLUSH_TIMEOUT_SECONDS)

@@ -48,7 +48,7 @@ class Cluster:
         )
         with contextlib.ExitStack() as on_failure:
             on_failure.push(self)
-            self._members = self._ask("start")
+            self._members = self._request("start")
             on_failure.pop_all()
         return self
 
@@ -81,7 +81,7 @@ class Cluster:
 
     def leader(self) -> Member:
         """Wait until there is a leader, and return it."""
-        return self._ask("leader")[0]
+        return self._request("leader")[0]
 
     def kill_leader(self) -> Member:
         """Kill the leader and return it, without waiting for the election."""
@@ -91,22 +91,22 @@ class Cluster:
 
     def kill(self, member: Member) -> None:
         """Kill all of a member's processes with SIGKILL."""
-        self._ask("kill", self._name_of(member))
+        self._request("kill", self._name_of(member))
 
     def restart(self, member: Member) -> None:
         """Restart a member with its existing data.
 
         If a majority of members are then running, wait for the restarted member to become ready.
         """
-        self._ask("restart", self._name_of(member))
+        self._request("restart", self._name_of(member))
 
     def pause(self, member: Member) -> None:
         """Suspend a member with SIGSTOP. Its connections remain open, but it stops responding."""
-        self._ask("pause", self._name_of(member))
+        self._request("pause", self._name_of(member))
 
     def resume(self, member: Member) -> None:
         """Resume a paused member."""
-        self._ask("resume", self._name_of(member))
+        self._request("resume", self._name_of(member))
 
     def _name_of(self, member: Member) -> str:
         if member not in self.members:
@@ -118,7 +118,7 @@ class Cluster:
             raise ClusterError("the cluster is not running: use it in a with statement")
         return self._keeper
 
-    def _ask(self, action: Action, name: str = "") -> tuple[Member, ...]:
+    def _request(self, action: Action, name: str = "") -> tuple[Member, ...]:
         keeper, line = self._running(), b""
         assert keeper.stdin is not None
         assert keeper.stdout is not None

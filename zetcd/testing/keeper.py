@@ -34,12 +34,12 @@ from zetcd.supervision.status_query import query_status
 from zetcd.testing.messages import ClusterError, Command, Member, Reply
 
 #: How long to wait for a member to start or for a leader to be elected.
-_PATIENCE_SECONDS: Final = 60.0
+_TIMEOUT_SECONDS: Final = 60.0
 _POLL_SECONDS: Final = 0.02
 #: How often an idle keeper checks that the test process still exists.
 _IDLE_SECONDS: Final = 0.2
 #: The timeout for a member's status response.
-_ASK_SECONDS: Final = 0.3
+_STATUS_TIMEOUT_SECONDS: Final = 0.3
 _LOG_TAIL_CHARACTERS: Final = 2_000
 
 
@@ -109,19 +109,21 @@ class Keeper:
         self, nodes: list[LocalNode], fits: Callable[[NodeStatus], bool], failure: str
     ) -> LocalNode:
         """Wait until exactly one of ``nodes`` has a status that satisfies ``fits``, and return that node."""
-        deadline = time.monotonic() + _PATIENCE_SECONDS
+        deadline = time.monotonic() + _TIMEOUT_SECONDS
         while time.monotonic() < deadline:
             if self._is_ending():
                 raise SystemExit
             for node in self._active():
                 if node.reap():
                     raise _error(node, f"{node.config.name} exited with code {node.exit_code}")
-            statuses = [(each, query_status(each.config, _ASK_SECONDS).status) for each in nodes]
+            statuses = [
+                (each, query_status(each.config, _STATUS_TIMEOUT_SECONDS).status) for each in nodes
+            ]
             found = [each for each, status in statuses if status is not None and fits(status)]
             if len(found) == 1:
                 return found[0]
             time.sleep(_POLL_SECONDS)
-        raise _error(nodes[0], f"{failure} within {_PATIENCE_SECONDS:g} s")
+        raise _error(nodes[0], f"{failure} within {_TIMEOUT_SECONDS:g} s")
 
 
 def _is_ready(status: NodeStatus) -> bool:
@@ -155,7 +157,7 @@ def _kill(node: LocalNode) -> None:
     """Kill a member, and wait until its files and ports are closed."""
     # Suspend the member first, so that it cannot fork a process that SIGKILL would miss.
     _signal(node, signal.SIGSTOP)
-    deadline = time.monotonic() + _PATIENCE_SECONDS
+    deadline = time.monotonic() + _TIMEOUT_SECONDS
     for each in _signal(node, signal.SIGKILL):
         with contextlib.suppress(psutil.NoSuchProcess):
             while time.monotonic() < deadline and (

@@ -32,7 +32,7 @@ def interrupted_at(function):
 def test_a_watch_skips_no_event(client, endpoints):
     with client.watch("k") as watch, Client(endpoints, timeout=PATIENCE_SECONDS) as writer:
         writer.put("k", "first")
-        with interrupted_at("_delivered"):
+        with interrupted_at("_on_delivered"):
             client.wait(PATIENCE_SECONDS)
         writer.put("k", "second")
         assert next(watch.events()).kv.value == b"first"

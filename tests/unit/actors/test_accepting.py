@@ -6,12 +6,12 @@ import asyncio
 
 import pytest
 
-from zetcd.actors.gateway.accepting import ROUNDS_MAX, AcceptPacer
+from zetcd.actors.gateway.accepting import ITERATIONS_MAX, AcceptPacer
 
 
 @pytest.mark.parametrize(
     ("connections", "is_busy", "suspensions"),
-    [(5, False, 0), (1, True, 1), (ROUNDS_MAX - 5, True, 1), (2 * ROUNDS_MAX + 9, True, 3)],
+    [(5, False, 0), (1, True, 1), (ITERATIONS_MAX - 5, True, 1), (2 * ITERATIONS_MAX + 9, True, 3)],
 )
 def test_turns_go_on_after_a_burst_and_now_and_then_within_one(connections, is_busy, suspensions):
     told = []

@@ -130,7 +130,7 @@ def test_reports_come_at_intervals_and_when_the_actor_becomes_ready(stage: Stage
 
 
 def test_a_report_without_news_is_left_out_for_a_while_but_news_never_wait(stage: Stage) -> None:
-    stage.actor.quiet_seconds = 0.75
+    stage.actor.resend_seconds = 0.75
     stage.turn()
     stage.reports()
     counts = []

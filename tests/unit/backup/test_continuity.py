@@ -341,7 +341,7 @@ def test_members_that_begin_at_different_checkpoints_write_one_archive(
         for names in turns.split():
             turn(names)
         for each in archivers.values():
-            each.review()
+            each.check_archive()
         turn("ab")
         count = len(stored.contents().segments)
         turn("ab")
@@ -371,7 +371,7 @@ def test_missing_segments_are_written_again_from_the_log(
     segments = stored.contents().segments
     for each in lost:
         stored.remove(segments[each])
-    following.review()
+    following.check_archive()
     following.step(5.0, 5 * SECOND)
     assert [each.revision for each in verify(stored, tmp_path, ignored)] == [history.revision]
     if 0 not in lost:

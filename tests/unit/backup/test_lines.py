@@ -58,7 +58,7 @@ class Copy:
         try:
             self.archiver = self.archiver or self.open()
             self.archiver.step(1.0)
-            self.archiver.review()
+            self.archiver.check_archive()
         except LogReplaced:
             return self.stop().archive()
         self.name = exact_name(self.archiver.archive)

@@ -32,7 +32,7 @@ from zetcd.core.archive.retention import Retention
 from zetcd.errors import CorruptArchive, ExitCode
 from zetcd.messages.kv import PutRequest
 from zetcd.offline.check.replay import hash_of
-from zetcd.runtime.files.archive_hold import read_summary, wanted_checkpoint
+from zetcd.runtime.files.archive_hold import read_summary, requested_checkpoint
 
 DAY = 86_400
 #: 1970-01-05, a Monday.
@@ -71,7 +71,7 @@ def settle(
         archiver.step(now)
         maintenance.step(archiver, now, waits=True)
         names = history.checkpoints.names()
-        if wanted_checkpoint(history.paths.wal_dir) > (names[-1].index if names else 0):
+        if requested_checkpoint(history.paths.wal_dir) > (names[-1].index if names else 0):
             history.checkpoint()
 
 
@@ -148,7 +148,7 @@ def test_a_single_run_waits_for_its_base_backup_despite_a_missed_poll(tmp_path, 
     missed = []
 
     def ask() -> MemberObservation:
-        if wanted_checkpoint(history.paths.wal_dir):
+        if requested_checkpoint(history.paths.wal_dir):
             if not missed:
                 missed.append(MemberObservation())
                 return missed[0]

@@ -101,7 +101,7 @@ class NameServer:
 
 def looked_up(names: EndpointResolver) -> str:
     assert select.select([names.lookups], [], [], PATIENCE_SECONDS)[0], "waited too long"
-    return names.found()
+    return names.resolved_address()
 
 
 def test_every_address_is_tried_and_the_one_that_works_stays_first() -> None:
@@ -122,7 +122,7 @@ def test_a_silent_name_server_delays_one_attempt_only() -> None:
     looked_up(names)
     server.answers.clear()
     assert names.begin(ENDPOINT) == ""
-    assert names.found() == ""
+    assert names.resolved_address() == ""
     assert names.begin(ENDPOINT) == "tcp://10.0.0.1:2382"
     server.answers.set()
 

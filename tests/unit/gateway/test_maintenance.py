@@ -123,7 +123,9 @@ def test_background_work_may_be_throttled_for_a_tenth_of_the_time_that_its_clien
     for deadline_ms in (0, 2_000, 120_000, 3_600_000):
         stage.request(DefragmentRequest(), deadline_ms=deadline_ms)
     stage.turn()
-    assert [each.rest_seconds for each in stage.defragments] == pytest.approx([0.5, 0.2, 12, 60])
+    assert [each.throttle_seconds for each in stage.defragments] == pytest.approx(
+        [0.5, 0.2, 12, 60]
+    )
 
 
 def test_a_defragmentation_is_applys_matter_and_may_take_as_long_as_it_takes(stage: Stage) -> None:

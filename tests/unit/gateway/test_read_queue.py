@@ -23,7 +23,7 @@ def test_a_connection_with_many_reads_has_one_turn_like_any_other():
 
 def test_an_answer_that_waits_comes_back_in_time():
     queue, answer = ReadQueue(MIB), answer_of(1)
-    queue.add_later(answer, 5.0)
+    queue.retry_later(answer, 5.0)
     queue.wake(5.0, 10)
     assert (queue.take(), queue.wake_at()) == (None, 5.0 + RETRY_SECONDS)
     queue.wake(queue.wake_at(), 10)

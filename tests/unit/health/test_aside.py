@@ -57,7 +57,7 @@ def test_a_member_that_takes_no_entries_learns_from_the_others_that_it_is_behind
 def test_a_member_steps_aside_before_its_backlog_is_full_if_another_one_serves():
     member = Member()
     assert all(member.run(5, speed=10, is_backlog_nearly_full=True))
-    assert not any(member.run(1, speed=10, is_backlog_nearly_full=True, elsewhere=None))
+    assert not any(member.run(1, speed=10, is_backlog_nearly_full=True, max_peer_applied=None))
     assert not member.run(1, speed=10)[-1]
 
 
@@ -73,15 +73,15 @@ def test_a_long_entry_is_no_reason_even_if_the_others_have_finished_it():
 def test_nobody_steps_aside_while_nothing_is_committed():
     member = Member()
     at = member.applied
-    assert not any(member.run(60, speed=0, committed=at, elsewhere=at, waits_for_disk=True))
+    assert not any(member.run(60, speed=0, committed=at, max_peer_applied=at, waits_for_disk=True))
 
 
 @pytest.mark.parametrize("elsewhere", [None, 100])
 def test_it_keeps_its_clients_unless_another_member_does_better(elsewhere):
     member = Member()
-    assert not any(member.run(10, speed=0, elsewhere=elsewhere))
+    assert not any(member.run(10, speed=0, max_peer_applied=elsewhere))
     assert all(member.run(1, speed=0))
-    assert not any(member.run(1, speed=0, elsewhere=None))
+    assert not any(member.run(1, speed=0, max_peer_applied=None))
 
 
 def test_a_long_replay_counts_although_apply_computes():

@@ -9,11 +9,11 @@ from zetcd.operator.effects.act import ActionExecutor, write_status
 from zetcd.operator.effects.kube import KubeError
 from zetcd.operator.manifests import Owner
 from zetcd.operator.names import Names
-from zetcd.operator.report import bare_status, with_failure
+from zetcd.operator.report import status_without_cluster, with_failure
 from zetcd.operator.world import ObservedState
 
 WORLD = ObservedState(now=1, name="main", namespace="prod", uid="uid", spec=RECORD.accepted)
-STATUS = bare_status(State.STUCK, "", None)
+STATUS = status_without_cluster(State.STUCK, "", None)
 
 
 @pytest.fixture

@@ -162,8 +162,8 @@ def test_additional_recipients_are_carried_over_only_from_this_clusters_unit():
     unit = (
         '# --recipient age1x\nExecStart=zetcd --recipient="age1ann" --recipient age1own --keep 9d'
     )
-    assert units.carried_flags(unit, "age1own") == "--keep 9d --recipient age1ann"
-    assert units.carried_flags(unit, "age1new") == "--keep 9d"
+    assert units.inherited_flags(unit, "age1own") == "--keep 9d --recipient age1ann"
+    assert units.inherited_flags(unit, "age1new") == "--keep 9d"
 
 
 def test_a_move_to_another_name_of_the_same_folder_leaves_it_restorable(host, tmp_path):

@@ -116,7 +116,7 @@ def test_a_password_survives_the_file_of_variables(tmp_path):
 def test_a_configuration_made_by_hand_is_refused(tmp_path):
     (tmp_path / "config.toml").touch()
     with pytest.raises(SetupError):
-        files.earlier_layout(Host.of(tmp_path))
+        files.saved_layout(Host.of(tmp_path))
 
 
 def test_the_replicators_unit_is_that_of_the_manual():

@@ -20,7 +20,7 @@ from zetcd.messages.storage import StorageAppend
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import LogOptions, open_log
-from zetcd.runtime.lmdb.checkpoint import LmdbSource, store_maker
+from zetcd.runtime.lmdb.checkpoint import LmdbSource, store_factory
 from zetcd.supervision.repairs import Repairs, SystemCalls
 
 WELL = ObservedState(applied=9, other_voters=0, serves_from=9, log_counts=True)
@@ -69,7 +69,7 @@ def stores(config: Config) -> list[str]:
 
 def make_checkpoint(config: Config, *, has_pages: bool = False) -> Path:
     files = CheckpointFiles(OSFileSystem(), config.snapshot_dir(), config.cluster_id())
-    with closing(store_maker()(f"{config.data_dir}/source", None)) as store:
+    with closing(store_factory()(f"{config.data_dir}/source", None)) as store:
         initialise(store, Identity(config.cluster_id(), config.member_id()), ())
         info = files.make(LmdbSource(store, map_bytes=config.map_bytes()), has_pages=has_pages)
     return Path(files.path(str(info.name)))

@@ -77,7 +77,7 @@ class Node:
             self.policy.handle_timer(self.now)
             more = self.ready()
             found = Actions(
-                found.gone + more.gone,
+                found.exited + more.exited,
                 found.kill + more.kill,
                 found.start + more.start,
                 found.stop or more.stop,
@@ -104,7 +104,7 @@ def test_everything_starts_at_once_and_is_ready_when_all_have_said_so() -> None:
 
 @pytest.mark.parametrize("key", [APPLY, WATCH, GATEWAY, OTHER_GATEWAY])
 def test_these_restart_alone_after_the_pause(node: Node, key: ActorKey) -> None:
-    assert node.exit(key, KILLED) == Actions(gone=(key,))
+    assert node.exit(key, KILLED) == Actions(exited=(key,))
     assert not node.policy.is_ready()
     assert node.policy.next_timer() == pytest.approx(node.now + 0.1)
     assert node.wait(0.05) == Actions()
@@ -115,15 +115,15 @@ def test_these_restart_alone_after_the_pause(node: Node, key: ActorKey) -> None:
 
 @pytest.mark.parametrize(("key", "other"), [(RAFT, WAL), (WAL, RAFT)])
 def test_raft_and_wal_share_fate(node: Node, key: ActorKey, other: ActorKey) -> None:
-    assert node.exit(key, 1) == Actions(gone=(key,), kill=(other,))
+    assert node.exit(key, 1) == Actions(exited=(key,), kill=(other,))
     # The restart delay has elapsed, but the other actor is still alive. Restarting now could leave the two with
     # conflicting views of the disk.
     assert node.wait(1.0) == Actions()
-    assert node.exit(other, KILLED) == Actions(gone=(other,), start=(RAFT, WAL))
+    assert node.exit(other, KILLED) == Actions(exited=(other,), start=(RAFT, WAL))
 
 
 def test_an_unasked_clean_exit_is_a_death_too(node: Node) -> None:
-    assert node.exit(WATCH, 0).gone == (WATCH,)
+    assert node.exit(WATCH, 0).exited == (WATCH,)
     assert node.wait(0.1).start == (WATCH,)
 
 
@@ -133,7 +133,7 @@ def test_the_fifth_death_within_the_window_stops_the_member(node: Node) -> None:
         assert node.wait(0.5).start == (APPLY,)
         node.report(APPLY)
     reason = "apply-0 exited with code 1 (the failure count for apply-0 reached 5 within 30 s)"
-    assert node.exit(APPLY, 1) == Actions(gone=(APPLY,), stop=Stop(ExitCode.GIVE_UP, reason))
+    assert node.exit(APPLY, 1) == Actions(exited=(APPLY,), stop=Stop(ExitCode.GIVE_UP, reason))
 
 
 @pytest.mark.parametrize("key", [GATEWAY, WATCH])
@@ -217,20 +217,20 @@ def test_a_start_that_works_may_take_longer_than_the_limit():
 
 def test_the_member_serves_on_however_often_passwords_end_their_actor(node: Node) -> None:
     for _ in range(3 * CONFIG.restarts_max):
-        assert node.exit(PASSWORD, KILLED) == Actions(gone=(PASSWORD,))
+        assert node.exit(PASSWORD, KILLED) == Actions(exited=(PASSWORD,))
         assert node.wait(CONFIG.restart_pause_seconds_max).start == (PASSWORD,)
 
 
 def test_clients_that_make_libzmq_abort_do_not_stop_the_member(node: Node) -> None:
     for _ in range(3 * CONFIG.restarts_max):
-        assert node.exit(GATEWAY, -signal.SIGABRT) == Actions(gone=(GATEWAY,))
+        assert node.exit(GATEWAY, -signal.SIGABRT) == Actions(exited=(GATEWAY,))
         assert node.wait(CONFIG.restart_pause_seconds_max).start == (GATEWAY,)
 
 
 def test_a_flood_that_makes_libzmq_abort_raft_does_not_stop_the_member(node: Node) -> None:
     for _ in range(3 * CONFIG.restarts_max):
-        assert node.exit(RAFT, -signal.SIGABRT) == Actions(gone=(RAFT,), kill=(WAL,))
-        assert node.exit(WAL, KILLED) == Actions(gone=(WAL,))
+        assert node.exit(RAFT, -signal.SIGABRT) == Actions(exited=(RAFT,), kill=(WAL,))
+        assert node.exit(WAL, KILLED) == Actions(exited=(WAL,))
         assert node.wait(CONFIG.restart_pause_seconds_max).start == (RAFT, WAL)
 
 
@@ -285,7 +285,7 @@ def test_no_restart_at_all_when_none_is_allowed() -> None:
 )
 def test_some_exit_codes_stop_the_member_at_once(node: Node, code: ExitCode) -> None:
     reason = f"wal-0 exited with {code.name} ({int(code)})"
-    assert node.exit(WAL, code) == Actions(gone=(WAL,), stop=Stop(code, reason))
+    assert node.exit(WAL, code) == Actions(exited=(WAL,), stop=Stop(code, reason))
     assert node.wait(100) == Actions()
 
 
@@ -353,7 +353,7 @@ def test_a_late_report_of_a_killed_actor_does_not_revive_it(node: Node) -> None:
 
 def test_nothing_is_started_after_a_stop(node: Node) -> None:
     node.policy.stop()
-    assert node.exit(WATCH, 0) == Actions(gone=(WATCH,))
+    assert node.exit(WATCH, 0) == Actions(exited=(WATCH,))
     assert node.wait(10.0, silent=ALL) == Actions()
 
 

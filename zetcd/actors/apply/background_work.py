@@ -105,7 +105,7 @@ class BackgroundWork:
         #: The number of changes removed by the previous compaction slice.
         self._removed_last = 0
         #: The start time of the current compaction.
-        self._compaction_began = _NEVER
+        self._compaction_started_at = _NEVER
         #: Defragmentation does not start copying until compaction has passed this revision.
         self._copy_after = 0
         #: The time at which to count the next slice of keys.
@@ -133,7 +133,7 @@ class BackgroundWork:
     def advance(self, now: float) -> None:
         """Run one slice of each task that is due."""
         if self._applier.is_history_held:
-            self._review_hold(now)
+            self._maybe_release_hold(now)
         if self._applier.is_compacting and now >= self.compaction_pace.wake_at():
             self._compact(self.compaction_pace, now)
         if self._backend.is_defragmenting and now >= self.copy_pace.wake_at():
@@ -141,7 +141,7 @@ class BackgroundWork:
         if self._applier.key_counts.has_step and now >= self._next_key_count:
             self._count_keys(now)
 
-    def _review_hold(self, now: float) -> None:
+    def _maybe_release_hold(self, now: float) -> None:
         """Stop retaining history for a reader if a defragmentation is running or a NOSPACE alarm is active.
 
         A reader whose history is no longer retained has to start over.
@@ -178,7 +178,7 @@ class BackgroundWork:
 
     def _compact(self, pace: SlicePacer, now: float) -> None:
         """Remove a slice of old history."""
-        self._compaction_began = min(self._compaction_began, now)
+        self._compaction_started_at = min(self._compaction_started_at, now)
         if self._applier.alarms.list_alarms(AlarmType.NOSPACE):
             # Writes are rejected until compaction frees up space, so do not pause between slices.
             pace.stop_pausing_at(now)
@@ -243,8 +243,8 @@ class BackgroundWork:
         structlog.get_logger().info(
             "finished scheduled compaction",
             compact_revision=self._applier.state.compact_revision,
-            took=duration_text(max(0.0, self._clock.now() - self._compaction_began)),
+            took=duration_text(max(0.0, self._clock.now() - self._compaction_started_at)),
             current_db_size_bytes=size.file_bytes,
             current_db_size_in_use_bytes=size.used_bytes,
         )
-        self._compaction_began = _NEVER
+        self._compaction_started_at = _NEVER

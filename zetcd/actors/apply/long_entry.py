@@ -47,7 +47,7 @@ class LongEntry:
         self.pauses = 0
         #: The time elapsed between the transaction's first pause and its most recent one.
         self.seconds = 0.0
-        self._began = 0.0
+        self._started_at = 0.0
         self._next_log = 0.0
         self._backlog: Backlog | None = None
         self.ended()
@@ -69,8 +69,8 @@ class LongEntry:
         """
         self.pauses += 1
         if self.pauses == 1:
-            self._began, self._next_log = now, now + _LOG_SECONDS
-        self.seconds = now - self._began
+            self._started_at, self._next_log = now, now + _LOG_SECONDS
+        self.seconds = now - self._started_at
         if self.pauses == _LONG_PAUSES:
             self._mark_entry()
         if self.seconds > self._timeout_seconds:

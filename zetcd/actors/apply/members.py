@@ -131,7 +131,7 @@ class Members:
     def changed(self, *, is_caught_up: bool) -> None:
         """Recheck this member's published details and the shared encryption key after the member table changes."""
         applier = self._applier
-        own = applier.capabilities_of(self.publication.wanted.id)
+        own = applier.capabilities_of(self.publication.desired.id)
         self.publication.members_changed(applier.members, applier.outdated, own.encryption_keys)
         if self._encryption is not None:
             self._encryption.select_keys(applier.peer_key_ids, is_caught_up=is_caught_up)
@@ -143,7 +143,7 @@ class Members:
 
     def log_published(self) -> None:
         """Log the same "published local member" message as etcd, because some tools wait for it."""
-        member = self.publication.wanted
+        member = self.publication.desired
         structlog.get_logger().info(
             "published local member to cluster through raft",
             local_member_id=f"{member.id:x}",

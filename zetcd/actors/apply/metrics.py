@@ -40,7 +40,7 @@ class ApplyMetrics:
         self._defragment_seconds = Histogram.of(_DEFRAGMENT_SECONDS)
         #: Slice durations for each background task.
         self._slice_seconds: dict[str, Histogram] = {}
-        self._defragment_began = 0.0
+        self._defragment_started_at = 0.0
         self.is_defragmenting = False
         #: Request durations, keyed by request type and whether the request succeeded.
         self._request_seconds: dict[tuple[type[Message], bool], Histogram] = {}
@@ -78,13 +78,13 @@ class ApplyMetrics:
 
     def defragmentation_began(self, now: float) -> None:
         """Record the start of a defragmentation."""
-        self._defragment_began, self.is_defragmenting = now, True
+        self._defragment_started_at, self.is_defragmenting = now, True
 
     def defragmentation_ended(self, now: float, *, is_success: bool) -> None:
         """Record the end of a defragmentation, and its duration if it succeeded."""
         self.is_defragmenting = False
         if is_success:
-            self._defragment_seconds.observe(now - self._defragment_began)
+            self._defragment_seconds.observe(now - self._defragment_started_at)
 
     def _record_duration(
         self, kind: type[Message], seconds: float, count: int, *, is_success: bool

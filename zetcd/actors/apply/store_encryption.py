@@ -107,7 +107,7 @@ class StoreEncryption:
         self._next_at = float("inf")
         #: Whether the store file needs to be replaced. This is set once all records have been re-encrypted, because
         #: free pages still contain old data.
-        self.wants_new_file = False
+        self.needs_new_file = False
         self._is_replacing = False
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
@@ -122,7 +122,7 @@ class StoreEncryption:
         )
         self._use(agreed.store_key)
         self._log_keys.use(agreed.log_key)
-        lacking = agreed.lacking if is_caught_up else ()
+        lacking = agreed.members_without_key if is_caught_up else ()
         if lacking and lacking != self.waits_for:
             if agreed.refusal:
                 self._log.error("writes are refused", reason=agreed.refusal)
@@ -159,7 +159,7 @@ class StoreEncryption:
         self._done_count, self._next_key = 0, b""
         self._tables = [] if noted == (key_id,) else list(ENCRYPTED_TABLES)
         self._next_at = self._clock() if self._tables else float("inf")
-        self.wants_new_file = self._is_replacing = False
+        self.needs_new_file = self._is_replacing = False
         self._log.info("using encryption key", key=self._name(), is_store_complete=not self._tables)
 
     def advance(self) -> None:
@@ -176,11 +176,11 @@ class StoreEncryption:
             del self._tables[0]
         now = self._clock()
         self._next_at = now + _PAUSE_FACTOR * (now - began) if self._tables else float("inf")
-        self.wants_new_file = not self._tables
+        self.needs_new_file = not self._tables
 
     def defragmentation_began(self) -> None:
         """Record that the store is being copied to a new file, which will not contain any old data."""
-        self.wants_new_file, self._is_replacing = False, True
+        self.needs_new_file, self._is_replacing = False, True
 
     def defragmentation_ended(self, failure: str) -> None:
         """Handle the end of a defragmentation. ``failure`` is the error text, or empty on success."""
@@ -219,7 +219,7 @@ class StoreEncryption:
     def progress(self) -> EncryptionProgress:
         """Return the current encryption key and how much of the store has been encrypted with it."""
         percent = 100
-        if self._tables or self.wants_new_file or self._is_replacing:
+        if self._tables or self.needs_new_file or self._is_replacing:
             percent = min(99, 100 * self._done_count // max(1, self._total_count))
         key = "" if self._keys.current == CLEAR else self._name()
         return EncryptionProgress(key, percent, tuple(self.waits_for))

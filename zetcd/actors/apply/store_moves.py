@@ -56,10 +56,10 @@ def memory_samples(moves: StoreMoves | None) -> tuple[MetricSample, ...]:
 
 def reported_budget(moves: StoreMoves | None) -> int:
     """Return the store's rounded memory budget, in bytes."""
-    return 0 if moves is None else _rounded(moves.budget.soft_bytes)
+    return 0 if moves is None else _round_down(moves.budget.soft_bytes)
 
 
-def _rounded(size: int) -> int:
+def _round_down(size: int) -> int:
     """Round down to five significant bits, so that small changes in free memory do not trigger new reports."""
     shift = max(0, size.bit_length() - 5)
     return size >> shift << shift

@@ -29,13 +29,13 @@ from zetcd.core.checkpoint.checkpoint_format import CheckpointName
 from zetcd.core.mvcc.backend import Backend
 from zetcd.errors import CorruptCheckpoint, DataDirMismatch, MissingEncryptionKey, WalCorruption
 from zetcd.messages.damage import DamageFound, Part
-from zetcd.runtime.files.checkpoint_tables import StoreMaker
+from zetcd.runtime.files.checkpoint_tables import StoreFactory
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem, ReadFailed
 from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.runtime.lmdb.checkpoint import store_maker
+from zetcd.runtime.lmdb.checkpoint import store_factory
 from zetcd.runtime.lmdb.placement import MemoryPlacement, placement_of
 from zetcd.runtime.lmdb.places import active_dir_of
 from zetcd.telemetry.progress import StartProgress
@@ -113,7 +113,7 @@ def open_tables_of(
     open_tables: Callable[[Path], _Tables],
     damaged_files: DamagedFiles | None = None,
     *,
-    make_store: StoreMaker | None = None,
+    make_store: StoreFactory | None = None,
 ) -> _Tables:
     """Rebuild the store file if it cannot be trusted, then open it with ``open_tables``."""
     found = damaged_files or DamagedFiles()
@@ -151,7 +151,7 @@ def restore_checkpoint(
     filesystem: FileSystem,
     directory: Path,
     damaged_files: DamagedFiles,
-    make_store: StoreMaker | None = None,
+    make_store: StoreFactory | None = None,
 ) -> CheckpointName | None:
     """Restore the newest intact checkpoint into an empty directory.
 
@@ -166,7 +166,9 @@ def restore_checkpoint(
     files = CheckpointFiles(filesystem, config.snapshot_dir(), config.cluster_id())
     for name in reversed(files.names()):
         try:
-            _restore(config, files, name, directory, make_store or store_maker(config.map_bytes()))
+            _restore(
+                config, files, name, directory, make_store or store_factory(config.map_bytes())
+            )
         except CorruptCheckpoint as error:
             structlog.get_logger().error(
                 "a checkpoint is damaged", checkpoint=str(name), error=str(error)
@@ -188,7 +190,7 @@ def _restore(
     files: CheckpointFiles,
     name: CheckpointName,
     directory: Path,
-    make_store: StoreMaker,
+    make_store: StoreFactory,
 ) -> None:
     progress = StartProgress(config.memory_dir or config.runtime_dir, time.monotonic)
     files.progress = progress.record

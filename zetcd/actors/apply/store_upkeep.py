@@ -91,7 +91,7 @@ class StoreMaintenance:
     def _defragment(self, sender: Address, message: Defragment, now: float) -> None:
         """Start a defragmentation unless one is already running, and notify the sender when it finishes."""
         self._responses.defragment_waits.append((sender, message.request_id))
-        self.background.copy_pace.stop_pausing_at(self._clock.now() + message.rest_seconds)
+        self.background.copy_pace.stop_pausing_at(self._clock.now() + message.throttle_seconds)
         if not self._backend.is_defragmenting:
             self.background.begin_defragmentation()
 
@@ -99,7 +99,7 @@ class StoreMaintenance:
         """Run the next re-encryption step if one is due."""
         if now >= encryption.wake_at():
             encryption.advance()
-        if encryption.wants_new_file and not self._backend.is_defragmenting:
+        if encryption.needs_new_file and not self._backend.is_defragmenting:
             encryption.defragmentation_began()
             self.background.begin_defragmentation()
 

@@ -11,9 +11,9 @@ from collections.abc import Callable
 from typing import Final
 
 #: The accept queue is assumed to be empty after this many event loop iterations without a new connection.
-_QUIET_ROUNDS: Final = 2
+_IDLE_ITERATIONS: Final = 2
 #: The maximum number of event loop iterations for which the actor's work is suspended.
-ROUNDS_MAX: Final = 64
+ITERATIONS_MAX: Final = 64
 
 
 class AcceptPacer:
@@ -22,21 +22,21 @@ class AcceptPacer:
     def __init__(self, suspend: Callable[[bool], None]) -> None:
         """``suspend`` is called with True to suspend the actor's work, and with False to resume it."""
         self._suspend = suspend
-        self._rounds = 0
-        self._quiet_rounds = 0
+        self._iterations = 0
+        self._idle_iterations = 0
 
     def accepted(self, *, is_busy: bool) -> None:
         """Record a new connection. ``is_busy`` means that work is scheduled for the next event loop iteration."""
-        self._quiet_rounds = 0
-        if is_busy and not self._rounds:
+        self._idle_iterations = 0
+        if is_busy and not self._iterations:
             self._suspend(True)
-            self._next_round()
+            self._next_iteration()
 
-    def _next_round(self) -> None:
-        if self._rounds >= ROUNDS_MAX or self._quiet_rounds > _QUIET_ROUNDS:
-            self._rounds = 0
+    def _next_iteration(self) -> None:
+        if self._iterations >= ITERATIONS_MAX or self._idle_iterations > _IDLE_ITERATIONS:
+            self._iterations = 0
             self._suspend(False)
             return
-        self._rounds += 1
-        self._quiet_rounds += 1
-        asyncio.get_running_loop().call_soon(self._next_round)
+        self._iterations += 1
+        self._idle_iterations += 1
+        asyncio.get_running_loop().call_soon(self._next_iteration)

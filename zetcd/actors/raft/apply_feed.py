@@ -14,7 +14,7 @@ from zetcd.runtime.mailbox import Mailbox
 
 #: After a request from a local client, committed entries are sent to the apply actor without batching for this many
 #: seconds.
-_AWAITED_SECONDS: Final = 1.0
+_UNBATCHED_SECONDS: Final = 1.0
 #: If no client is waiting, entries are sent on the next tick or as soon as this many have accumulated.
 _BATCHED_ENTRIES_MAX: Final = 64
 
@@ -24,11 +24,11 @@ class ApplyFeed:
 
     def __init__(self, mailbox: Mailbox, tick_seconds: float) -> None:
         self._mailbox = mailbox
-        self._awaited_ticks_max = int(_AWAITED_SECONDS / tick_seconds) + 1
+        self._unbatched_ticks_max = int(_UNBATCHED_SECONDS / tick_seconds) + 1
         #: Whether a client has a watch on this member.
         self.is_watched = False
         #: The number of remaining ticks during which a local client is assumed to be waiting for a response.
-        self._awaited_ticks = 0
+        self._unbatched_ticks = 0
         #: Committed entries that are being buffered because no client is waiting for them.
         self.batched: list[StorageApply] = []
         self._batched_count = 0
@@ -43,7 +43,7 @@ class ApplyFeed:
         if (
             is_urgent
             or self.is_watched
-            or self._awaited_ticks > 0
+            or self._unbatched_ticks > 0
             or self._batched_count >= _BATCHED_ENTRIES_MAX
         ):
             self.flush()
@@ -73,7 +73,7 @@ class ApplyFeed:
 
     def expect_response(self) -> None:
         """Record that a local client is waiting for a response."""
-        self._awaited_ticks = self._awaited_ticks_max
+        self._unbatched_ticks = self._unbatched_ticks_max
         self.flush()
 
     def watch(self, *, is_wanted: bool) -> None:
@@ -83,6 +83,6 @@ class ApplyFeed:
 
     def tick(self) -> None:
         """Send the entries that have accumulated since the last tick."""
-        if self._awaited_ticks:
-            self._awaited_ticks -= 1
+        if self._unbatched_ticks:
+            self._unbatched_ticks -= 1
         self.flush()

@@ -35,7 +35,7 @@ class DeferredProposals:
         self.messages: deque[tuple[ForwardProposal, float, int]] = deque()
         self._bytes = 0
         #: The most recent time at which this member was known to be the leader.
-        self.led_at = float("-inf")
+        self.last_leader_at = float("-inf")
 
     def offer(self, core: RawNode, message: ForwardProposal, now: float) -> None:
         """Pass a forwarded proposal to the core, or queue it for later."""
@@ -62,4 +62,7 @@ class DeferredProposals:
             return True
         if core.is_leader:
             return refusal is not RefusalReason.TRANSFERRING and not refusal.is_too_many_requests
-        return now >= self.led_at + self._seconds_max or core.propose(message.proposals) is None
+        return (
+            now >= self.last_leader_at + self._seconds_max
+            or core.propose(message.proposals) is None
+        )

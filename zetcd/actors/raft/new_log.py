@@ -37,7 +37,7 @@ _FOUNDERS_ADVICE: Final = (
     "started: leave that member out of initial-cluster, and bootstrap the cluster in new data directories"
 )
 #: This advice is only given when the member's log contains no data.
-_JOIN_INSTEAD: Final = (
+_JOIN_ADVICE: Final = (
     "If the other members have a leader, then this member's initial-cluster setting is outdated and produced "
     "the wrong ids. In that case, move this member's empty data directory aside and start the member with "
     "initial-cluster-state=existing"
@@ -120,7 +120,7 @@ class NewLogNotice:
         waiting = core.recovery_status()
         missing: tuple[str, ...] = ()
         if not info.leader:
-            missing = self._missing(core, waiting, now)
+            missing = self._missing_members(core, waiting, now)
             status = core.status()
             unconfirmed = status.last_index if status.last_index > status.committed else 0
             self._report_missing(replace(info, missing=missing, unconfirmed_index=unconfirmed), now)
@@ -140,13 +140,13 @@ class NewLogNotice:
                 member=f"{older.sender:016x}",
                 its_history=describe(older.history),
                 its_commit_index=older.commit,
-                mend=f"{_NO_LEADER_ADVICE}. {_JOIN_INSTEAD}. To bootstrap an empty cluster anyway, stop both "
+                mend=f"{_NO_LEADER_ADVICE}. {_JOIN_ADVICE}. To bootstrap an empty cluster anyway, stop both "
                 f"this member and the peer identified in this warning, then run {dismiss}",
             )
         elif waiting.refusing and (waiting.restored_revision or _is_any_restored(core, waiting)):
             self._explain_restore(core, waiting)
         elif waiting.is_bootstrapping and not waiting.refusing:
-            advice = _FOUNDERS_ADVICE + ("" if waiting.restored_revision else f". {_JOIN_INSTEAD}")
+            advice = _FOUNDERS_ADVICE + ("" if waiting.restored_revision else f". {_JOIN_ADVICE}")
             self._log.warning(_FOUNDERS_MISSING, missing=missing, mend=advice)
         else:
             self._log.warning(_NO_LEADER, missing=missing, mend=_NO_LEADER_ADVICE)
@@ -171,7 +171,7 @@ class NewLogNotice:
             mend=_RESTORED_DIFFERENTLY_ADVICE,
         )
 
-    def _missing(
+    def _missing_members(
         self, core: RawNode, waiting: RecoveryStatus | None, now: float
     ) -> tuple[str, ...]:
         """Return the members that this member is waiting for.

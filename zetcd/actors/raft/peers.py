@@ -113,7 +113,7 @@ class Peers:
         #: The latest commit update sent to each peer, in encoded form.
         self.last_commit_update: dict[NodeID, bytes] = {}
         #: Recently removed members, each with the time at which it will be disconnected.
-        self._leaving: dict[NodeID, tuple[Member, float]] = {}
+        self._recently_removed: dict[NodeID, tuple[Member, float]] = {}
         self._next_removal_notice = now
         self._next_introduction = now + _INTRODUCTION_INTERVAL_SECONDS
         self._next_link_check = self._next_introduction
@@ -189,10 +189,10 @@ class Peers:
         self.removed = frozenset(each.id for each in table.removed)
         for gone in table.removed:
             if gone.id in peers and gone.id in self.last_commit_update:
-                self._leaving[gone.id] = (gone, now + _REMOVAL_NOTICE_SECONDS)
+                self._recently_removed[gone.id] = (gone, now + _REMOVAL_NOTICE_SECONDS)
         members = {each.id for each in table.members}
         self.last_contact = {each: at for each, at in self.last_contact.items() if each in members}
-        for each in self.last_commit_update.keys() - members - self._leaving.keys():
+        for each in self.last_commit_update.keys() - members - self._recently_removed.keys():
             del self.last_commit_update[each]
         return self.connect()
 
@@ -213,7 +213,7 @@ class Peers:
     def connect(self) -> MemberTable:
         """Connect to all peers whose address is known, and return them with their host names resolved."""
         members = self.table.members()
-        leaving = [member for member, _ in self._leaving.values()]
+        leaving = [member for member, _ in self._recently_removed.values()]
         others = [each for each in (*members, *leaving) if each.id != self._node_id]
         self._addresses.track_members(url for each in others for url in each.peer_urls)
         # Request lookups for new host names right away.
@@ -297,14 +297,14 @@ class Peers:
         Raft sends the commit update only once, and the update can be lost or arrive before the entry that it commits.
         In that case, a client that asked the member to remove itself would never learn the outcome.
         """
-        if not self._leaving or now < self._next_removal_notice:
+        if not self._recently_removed or now < self._next_removal_notice:
             return
         self._next_removal_notice = now + _REMOVAL_NOTICE_INTERVAL_SECONDS
-        for node_id, (_, until) in list(self._leaving.items()):
+        for node_id, (_, until) in list(self._recently_removed.items()):
             if now < until:
                 self._links.send(node_id, self.last_commit_update[node_id])
             else:
-                del self._leaving[node_id], self.last_commit_update[node_id]
+                del self._recently_removed[node_id], self.last_commit_update[node_id]
                 self.connect()
 
     def moved(self) -> dict[NodeID, tuple[str, ...]]:

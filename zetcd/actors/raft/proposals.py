@@ -43,7 +43,7 @@ class Proposals:
         if self.deferred.messages:
             self.deferred.advance(core, now)
         if core.is_leader:
-            self.deferred.led_at = now
+            self.deferred.last_leader_at = now
         if self._own or self._forwarded:
             self.flush(core, now)
 

@@ -21,7 +21,7 @@ class _Wait(NamedTuple):
     since: float
     #: The timeout multiplier. It doubles on each reconnect, so that delivery eventually succeeds even on the slowest
     #: link.
-    timeout: int
+    timeout_factor: int
 
 
 class Stalls:
@@ -40,9 +40,9 @@ class Stalls:
             if wait is None or wait.append.match_index != append.match_index:
                 wait = _Wait(append, now, 1)
             elif wait.append != append:
-                wait = _Wait(append, now, wait.timeout)
-            elif now - wait.since >= wait.timeout * self._times.delivery(append.bytes_count):
-                wait = _Wait(append, now, 2 * wait.timeout)
+                wait = _Wait(append, now, wait.timeout_factor)
+            elif now - wait.since >= wait.timeout_factor * self._times.delivery(append.bytes_count):
+                wait = _Wait(append, now, 2 * wait.timeout_factor)
                 stalled.append(append.peer)
             self._waits[append.peer] = wait
         return stalled

@@ -76,13 +76,13 @@ class PeerVersions:
         else:
             found = MemberVersion(sender, log_version, first_release_with(log_version))
         if found != known:
-            self._remember(found, is_news=known is not None or log_version != LOG_VERSION)
+            self._store_version(found, is_news=known is not None or log_version != LOG_VERSION)
             self.send()
         if not log_version and now >= self._next_reminder.get(sender, 0.0):
             self._next_reminder[sender] = now + _REMINDER_SECONDS
             self.send((sender,))
 
-    def _remember(self, found: MemberVersion, *, is_news: bool) -> None:
+    def _store_version(self, found: MemberVersion, *, is_news: bool) -> None:
         self._peers[found.id] = found
         if len(self._peers) > _SENDERS_MAX:
             earliest = next(iter(self._peers))

@@ -40,9 +40,9 @@ class LogRepair:
         #: The sequence number of the newest damaged segment.
         self._segment = -1
         #: The time at which the damage was first detected.
-        self._found_at = now
+        self._detected_at = now
         #: The lowest checkpoint index that allows the repair to proceed, or 0 if no checkpoint is needed.
-        self.wanted_index: Index = 0
+        self.needed_index: Index = 0
         #: The index of the checkpoint most recently verified by the snapshot actor.
         self._verified_index: Index = 0
         #: Maps each peer to its failed log read and the time of the first failure. Key 0 stands for the apply actor.
@@ -70,13 +70,13 @@ class LogRepair:
             self._record_damage(parse_segment_name(damage.file) or 0, damage.reason, now)
 
     def _on_verified(self, verified: CheckpointVerified) -> None:
-        if self.wanted_index:
+        if self.needed_index:
             self._verified_index = verified.snapshot.index
 
     def _record_damage(self, segment: int, reason: str, now: float) -> None:
         """Record that a segment is damaged."""
         if self.damage is None:
-            self.damage, self._found_at = LogDamage(reason), now
+            self.damage, self._detected_at = LogDamage(reason), now
         self._segment = max(self._segment, segment)
 
     def read(self, read: LogRead, bytes_max: int, now: float) -> LogReadResp | None:
@@ -119,11 +119,11 @@ class LogRepair:
         marked = storage.snapshot.index
         # If a peer is waiting for unreadable entries, request a checkpoint for that peer first. The last entries in the
         # sealed segments might not be committed until the peer has caught up.
-        self.wanted_index = self._awaited_index if self._awaited_index > marked else max(1, sealed)
+        self.needed_index = self._awaited_index if self._awaited_index > marked else max(1, sealed)
         if min(marked, self._verified_index) < max(1, sealed):
             return False
-        if not self._releaser.has_archived(sealed) and now < self._found_at + _ARCHIVE_SECONDS:
+        if not self._releaser.has_archived(sealed) and now < self._detected_at + _ARCHIVE_SECONDS:
             return False
         storage.drop_through(self._segment)
-        self.damage, self.wanted_index, self._verified_index = None, 0, 0
+        self.damage, self.needed_index, self._verified_index = None, 0, 0
         return True

@@ -27,7 +27,7 @@ from zetcd.messages.raft import HardState, SnapshotMetadata
 from zetcd.messages.snapshot import LogSize
 from zetcd.messages.state import WalActorState
 from zetcd.messages.storage import StorageAppend
-from zetcd.runtime.files.damaged_files import refuse_later_format
+from zetcd.runtime.files.damaged_files import refuse_newer_format
 from zetcd.runtime.files.durable import FileSystem, ReadFailed
 from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_storage import LogStorage, open_log
@@ -48,7 +48,7 @@ def open_usable_log(
         WalCorruption: the log was written by a newer release.
     """
     directory = setting.config.wal_dir
-    refuse_later_format(filesystem, directory)
+    refuse_newer_format(filesystem, directory)
 
     def attempt(checkpoint: SnapshotMetadata | None) -> LogStorage | LogDamage:
         try:
@@ -98,17 +98,17 @@ class UnusableLog(Actor):
     ) -> None:
         super().__init__(setting.mailbox, setting.clock)
         self._attempt = attempt
-        self._began = self.clock.now()
-        self._retry_at = self._began + _RETRY_SECONDS
+        self._started_at = self.clock.now()
+        self._retry_at = self._started_at + _RETRY_SECONDS
         self._checkpoint: SnapshotMetadata | None = None
-        self._record_damage(damage, self._began)
+        self._record_damage(damage, self._started_at)
         structlog.get_logger().warning(
             "the log cannot be used: this member has no vote until it is repaired",
             reason=damage.reason,
         )
 
     def _record_damage(self, damage: LogDamage, now: float) -> None:
-        may_pass = damage.is_unreadable and now < self._began + PERSISTENT_ERROR_SECONDS
+        may_pass = damage.is_unreadable and now < self._started_at + PERSISTENT_ERROR_SECONDS
         self._damage = replace(damage, may_pass=may_pass)
         self._request_checkpoint()
 

@@ -30,7 +30,7 @@ from zetcd.errors import Compacted, CorruptCheckpoint
 from zetcd.messages.damage import CheckpointVerified, DamageFound, Part
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogSize
 from zetcd.runtime.clock import Clock
-from zetcd.runtime.files.archive_hold import wanted_checkpoint
+from zetcd.runtime.files.archive_hold import requested_checkpoint
 from zetcd.runtime.files.checkpoint_tables import CheckpointSource
 from zetcd.runtime.files.checkpoints import CheckpointDraft, CheckpointFiles, Verification
 from zetcd.runtime.files.durable import ReadFailed
@@ -83,7 +83,7 @@ class Checkpointer:
             log_bytes_min=config.snapshot.log_bytes_min,
             log_bytes_max=config.snapshot.log_bytes_max,
         )
-        self._kept = config.snapshot.checkpoints_kept
+        self._checkpoints_kept = config.snapshot.checkpoints_kept
         self._pause_seconds = files.slice_bytes / config.snapshot.write_bytes_per_second
         #: The log size that the wal actor last reported, or None before its first report.
         self._log_size: LogSize | None = None
@@ -94,10 +94,10 @@ class Checkpointer:
         #: The checkpoint that has been verified since the repair index was set, if any.
         self._verified: CheckpointName | None = None
         #: The minimum checkpoint index that a peer needs; see `CheckpointNeeded.index`.
-        self.wanted_by_peer: Index = 0
+        self.peer_needed_index: Index = 0
         self._applied_index: Index = 0
         self._draft: CheckpointDraft | None = None
-        self._draft_began = 0.0
+        self._draft_started_at = 0.0
         #: The value of `LogSize.bytes_since_mark` when the current checkpoint was started.
         self._log_bytes_before = 0
         self._verification: Verification | None = None
@@ -177,9 +177,9 @@ class Checkpointer:
             self._reported_mark = index
 
     def _kept_count(self, newest: CheckpointInfo | None) -> int:
-        return kept_count(self._kept, 0 if newest is None else newest.store_bytes)
+        return kept_count(self._checkpoints_kept, 0 if newest is None else newest.store_bytes)
 
-    def distrust(self, file_name: str) -> None:
+    def mark_missing(self, file_name: str) -> None:
         """Treat a checkpoint as missing, without reporting its damage again."""
         name = parse_name(file_name)
         if name is not None and name not in self._damaged:
@@ -257,7 +257,7 @@ class Checkpointer:
         )
         is_wanted = any(
             index < each <= self._applied_index
-            for each in (wanted_checkpoint(self._wal_dir), self._floor, self.wanted_by_peer)
+            for each in (requested_checkpoint(self._wal_dir), self._floor, self.peer_needed_index)
         )
         if is_wanted or is_due(growth, self._options):
             self._begin_unless_converting(store, version, now)
@@ -300,7 +300,7 @@ class Checkpointer:
             self._newest = None
 
     def _begin(self, store: CheckpointSource, now: float) -> None:
-        self._draft_began = now
+        self._draft_started_at = now
         try:
             self._draft = self._files.begin(store)
         except OSError as error:
@@ -334,7 +334,7 @@ class Checkpointer:
         `zetcd.actors.disk_pressure`.
         """
         size, history = self._log_size, draft.history
-        is_awaited = self.wanted_by_peer > self._marked_index or (
+        is_awaited = self.peer_needed_index > self._marked_index or (
             history is not None and history.delays_compaction
         )
         if size is None or size.pause_seconds <= self._pause_seconds or is_awaited:
@@ -360,7 +360,7 @@ class Checkpointer:
         self._damaged = [name for name in self._damaged if name != info.name]
         self._created_count += 1
         self._bytes_written += info.trailer.file_bytes
-        self._seconds_last = self._clock.now() - self._draft_began
+        self._seconds_last = self._clock.now() - self._draft_started_at
         self.seconds.observe(self._seconds_last)
         self._log.info(
             "checkpoint created",

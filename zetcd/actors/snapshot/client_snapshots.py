@@ -160,7 +160,7 @@ class Backups:
                 mend="stop the member and use zetcdutl export, which includes the whole log",
             )
         self._last_id += 1
-        rest_until = now + request.rest_seconds
+        rest_until = now + request.throttle_seconds
         self._backups[self._last_id] = _Backup(
             self._last_id, sender, request.needed_index, now, rest_until, waiting=[request]
         )

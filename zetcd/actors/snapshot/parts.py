@@ -102,7 +102,7 @@ def checkpoint_part(checkpointer: Checkpointer, store: StoreView) -> Part:
     """Return the actor part that creates checkpoints and asks the wal actor to mark them in the log."""
 
     def on_wanted(wanted: CheckpointNeeded) -> None:
-        checkpointer.wanted_by_peer = wanted.index
+        checkpointer.peer_needed_index = wanted.index
 
     store.before_close.append(checkpointer.before_store_close)
     return Part(

@@ -157,7 +157,7 @@ class SnapshotTransfer:
         self._local_copy: _LocalCopy | None = None
         #: The expected digest of the received file; empty until verification starts.
         self._verifying = b""
-        self._began = 0.0
+        self._started_at = 0.0
         self._progress = ProgressLog(clock.now)
         self._sent_bytes = 0
         self._fetched_bytes = 0
@@ -197,7 +197,7 @@ class SnapshotTransfer:
             return
         held = self._incoming.held
         self._receiver = Receiver(receiving_options(self._config), offer, held, now)
-        self._began = now
+        self._started_at = now
         self._log.info(
             "fetching a snapshot",
             index=name.index,
@@ -211,7 +211,7 @@ class SnapshotTransfer:
         try:
             self._local_copy = _LocalCopy(offer, self._files.verification(name))
         except (CorruptCheckpoint, FileNotFoundError, ReadFailed) as error:
-            self._fetch_instead(offer, error, now)
+            self._fall_back_to_fetch(offer, error, now)
 
     def _advance_local_check(self, present: _LocalCopy, now: float) -> None:
         try:
@@ -219,7 +219,7 @@ class SnapshotTransfer:
                 return
         except (CorruptCheckpoint, ReadFailed) as error:
             self._end_local_check()
-            self._fetch_instead(present.offer, error, now)
+            self._fall_back_to_fetch(present.offer, error, now)
             return
         self._end_local_check()
         self._send_to_raft(SnapshotFetched(present.offer))
@@ -229,7 +229,7 @@ class SnapshotTransfer:
             self._local_copy.verification.close()
             self._local_copy = None
 
-    def _fetch_instead(self, offer: InstallSnapshot, error: Exception, now: float) -> None:
+    def _fall_back_to_fetch(self, offer: InstallSnapshot, error: Exception, now: float) -> None:
         """Remove the damaged local copy, and fetch the snapshot instead."""
         name = name_of(offer.snapshot)
         if isinstance(error, CorruptCheckpoint):
@@ -282,7 +282,7 @@ class SnapshotTransfer:
             "snapshot fetched",
             index=incoming.name.index,
             bytes=receiver.length_total,
-            seconds=round(now - self._began, 3),
+            seconds=round(now - self._started_at, 3),
         )
         self._end_fetch(receiver, "")
 

@@ -143,7 +143,7 @@ class Connection:
             + pack_field(b":scheme", scheme.encode())
             + pack_field(b":authority", authority.encode())
         )
-        self._rest = (
+        self._common_headers = (
             pack_field(b"content-type", b"application/grpc")
             + pack_field(b"te", b"trailers")
             + pack_field(b"user-agent", agent.encode())
@@ -177,7 +177,7 @@ class Connection:
         self._last_id += 2
         stream_id = self._last_id
         self._streams[stream_id] = _Stream(self._stream_send_window)
-        block = self._head + pack_field(b":path", path.encode()) + self._rest
+        block = self._head + pack_field(b":path", path.encode()) + self._common_headers
         block += b"".join(pack_field(k.encode(), v.encode()) for k, v in metadata.items())
         for start in range(0, len(block), FRAME_PAYLOAD_BYTES_MAX):
             part = block[start : start + FRAME_PAYLOAD_BYTES_MAX]

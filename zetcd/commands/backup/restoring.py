@@ -26,7 +26,12 @@ from zetcd.commands.backup.options import (
     target_of,
     with_archive_options,
 )
-from zetcd.commands.zetcdutl.new_member import bump_of, how_to_start, member_of, member_options
+from zetcd.commands.zetcdutl.new_member import (
+    bump_of,
+    member_of,
+    member_options,
+    start_instructions,
+)
 from zetcd.errors import InvalidArgument
 
 if TYPE_CHECKING:
@@ -350,7 +355,7 @@ def restore_command(
         )
     click.echo(
         f"Restored revision {revision} into {config.data_dir} as member {config.member_id():x} of the new "
-        f"cluster {config.cluster_id():x}\n{how_to_start(config, with_token=True)}",
+        f"cluster {config.cluster_id():x}\n{start_instructions(config, with_token=True)}",
         nl=False,
     )
 

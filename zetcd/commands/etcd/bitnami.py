@@ -15,7 +15,7 @@ from zetcd.commands.etcd.flags import FLAGS
 from zetcd.commands.etcd.settings import LauncherError, Settings
 
 _PASSWORD: Final = "ETCD_ROOT_PASSWORD"  # noqa: S105 - the name of a variable
-_WAIVER: Final = "ALLOW_NONE_AUTHENTICATION"
+_ALLOW_NO_AUTH_VARIABLE: Final = "ALLOW_NONE_AUTHENTICATION"
 #: The suffix of a variable that names a file with another variable's value.
 _FILE: Final = "_FILE"
 #: The prefix of the variables from which Bitnami's image writes a configuration file.
@@ -51,17 +51,21 @@ def read_variables(given: Mapping[str, str], config_file: Path = _CONFIG_FILE) -
         OSError: a file that a variable names is unreadable.
     """
     environment = dict(given)
-    for name in (_PASSWORD, _WAIVER, *_REFUSED, *map(variable_of, FLAGS)):
+    for name in (_PASSWORD, _ALLOW_NO_AUTH_VARIABLE, *_REFUSED, *map(variable_of, FLAGS)):
         if file := environment.pop(name + _FILE, ""):
             environment[name] = Path(file).read_text(errors="surrogateescape").rstrip("\n")
     _refuse_unsupported(environment)
-    is_bitnami = not {_PASSWORD, _PASSWORD + _FILE, _WAIVER}.isdisjoint({*given, *environment})
+    is_bitnami = not {_PASSWORD, _PASSWORD + _FILE, _ALLOW_NO_AUTH_VARIABLE}.isdisjoint(
+        {*given, *environment}
+    )
     password = environment.pop(_PASSWORD, "")
-    is_waived = environment.get(_WAIVER, "").lower() in _YES and not given.get(_PASSWORD + _FILE)
+    is_waived = environment.get(_ALLOW_NO_AUTH_VARIABLE, "").lower() in _YES and not given.get(
+        _PASSWORD + _FILE
+    )
     if is_bitnami and not password and not is_waived:
         raise LauncherError(
             f"the root password is empty; set {_PASSWORD} or {_PASSWORD}{_FILE}. To serve without a password, "
-            f"remove both and set {_WAIVER}=yes"
+            f"remove both and set {_ALLOW_NO_AUTH_VARIABLE}=yes"
         )
     if not password.isprintable():
         raise LauncherError(f"{_PASSWORD} contains a line break or another unprintable character")
@@ -88,5 +92,7 @@ def add_defaults(settings: Settings) -> None:
 
 def without_password(given: Mapping[str, str]) -> dict[str, str]:
     """Return the environment for a member whose authentication is known to be enabled."""
-    removed = (_PASSWORD, _PASSWORD + _FILE, _WAIVER + _FILE)
-    return {name: value for name, value in given.items() if name not in removed} | {_WAIVER: "yes"}
+    removed = (_PASSWORD, _PASSWORD + _FILE, _ALLOW_NO_AUTH_VARIABLE + _FILE)
+    return {name: value for name, value in given.items() if name not in removed} | {
+        _ALLOW_NO_AUTH_VARIABLE: "yes"
+    }

@@ -184,11 +184,11 @@ def _check_tls(settings: Settings) -> None:
         assert isinstance(hosts, tuple)
         raise LauncherError(
             "AllowedCNs and AllowedHostnames are mutually exclusive "
-            f"(cns={_quoted(names)}, hostnames={_quoted(hosts)})"
+            f"(cns={_quote_list(names)}, hostnames={_quote_list(hosts)})"
         )
 
 
-def _quoted(texts: tuple[str, ...]) -> str:
+def _quote_list(texts: tuple[str, ...]) -> str:
     return "[" + " ".join(f'"{each}"' for each in texts) + "]"
 
 

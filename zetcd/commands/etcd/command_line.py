@@ -37,7 +37,7 @@ def read_command_line(arguments: Sequence[str]) -> tuple[Settings, tuple[str, ..
 
     Raises:
         UsageError: a flag is unknown or has an invalid value.
-        HelpWanted: ``--help`` or ``-h`` was specified.
+        HelpRequested: ``--help`` or ``-h`` was specified.
     """
     settings = Settings()
     rest = list(arguments)

@@ -317,7 +317,7 @@ def _observation(table: _Table) -> None:
     table.supported("warning-unary-request-duration", _DURATION, "300ms")
 
 
-def _rest(table: _Table) -> None:
+def _other_flags(table: _Table) -> None:
     table.section = "Gateway"
     table.supported("enable-grpc-gateway", _BOOL, "true")
     table.section = "Integrity, compaction and other settings"
@@ -438,7 +438,7 @@ DEPRECATED: Final = {
 
 def _build() -> dict[str, Flag]:
     table = _Table()
-    for add in (_member, _clustering, _security, _observation, _rest):
+    for add in (_member, _clustering, _security, _observation, _other_flags):
         add(table)
     found = {flag.name: flag for flag in table.flags}
     assert len(found) == len(table.flags), "a flag is listed twice"

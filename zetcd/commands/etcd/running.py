@@ -64,7 +64,7 @@ Usage:
 
 #: The width of the help text.
 _COLUMNS: Final = 100
-_SHORT: Final = {
+_TREATMENT_PREFIXES: Final = {
     Treatment.ACTED_ON: "",
     Treatment.IGNORED: "Ignored with a warning: ",
     Treatment.REFUSED: "Refused: ",
@@ -235,7 +235,7 @@ def help_text() -> str:
             section = flag.section
             lines += ["", f"{section}:"]
         lines.append(f"  --{flag.name} {_format_default(flag)}".rstrip())
-        note = _SHORT[flag.treatment] + flag.note
+        note = _TREATMENT_PREFIXES[flag.treatment] + flag.note
         if note:
             lines += textwrap.wrap(
                 note[0].upper() + note[1:] + ".",

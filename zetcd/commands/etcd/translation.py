@@ -120,7 +120,12 @@ def translate(settings: Settings, *, has_data: bool = False) -> Translation:
     for assignment in own if isinstance(own, tuple) else ():
         _assign(table, assignment)
     gates = read_gates(str(settings.value("feature-gates")), settings.gate_flags())
-    warnings = (*settings.warnings, *_ignored(settings, values), *changed, *gate_warnings(gates))
+    warnings = (
+        *settings.warnings,
+        *_ignored_warnings(settings, values),
+        *changed,
+        *gate_warnings(gates),
+    )
     return Translation(table, warnings)
 
 
@@ -155,7 +160,7 @@ def _refuse(values: dict[str, Value]) -> None:
         raise LauncherError("not implemented by zetcd: " + "; ".join(refused))
 
 
-def _ignored(settings: Settings, values: dict[str, Value]) -> list[str]:
+def _ignored_warnings(settings: Settings, values: dict[str, Value]) -> list[str]:
     warnings = [
         DEPRECATED.get(name, f"--{name} is ignored: {FLAGS[name].note}")
         for name, value in values.items()

@@ -36,7 +36,7 @@ _BOOLEANS: Final = {
     **dict.fromkeys(("0", "f", "F", "false", "FALSE", "False"), False),
 }
 #: The context key that stores the arguments after ``--``, for commands that run another program.
-_REST: Final = "zetcd.rest"
+_TRAILING_ARGS: Final = "zetcd.rest"
 
 
 def duration(value: str | float) -> float:
@@ -406,7 +406,7 @@ class CtlCommand(click.Command):
         if self.keeps_rest and "--" in args:
             position = args.index("--")
             args, rest = args[:position], args[position + 1 :]
-        ctx.meta[_REST] = rest
+        ctx.meta[_TRAILING_ARGS] = rest
         return super().parse_args(ctx, args)
 
 
@@ -442,9 +442,9 @@ def with_flag_values(command: click.Command, context: click.Context, args: list[
     return shown
 
 
-def rest_of_line() -> list[str]:
+def trailing_args() -> list[str]:
     """Return the arguments that followed ``--``."""
-    return list(click.get_current_context().meta.get(_REST, ()))
+    return list(click.get_current_context().meta.get(_TRAILING_ARGS, ()))
 
 
 def command(name: str, **settings: Any) -> Callable[[Callable[..., int | None]], CtlCommand]:  # noqa: ANN401 - click's own signature

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from zetcd.api.sizes import LargestChildren, size_of
-from zetcd.health.top.advice import shell_word
+from zetcd.health.top.advice import shell_quote
 from zetcd.health.words import pluralize
 from zetcd.messages.browse import ChildSize
 from zetcd.messages.request_text import printable
@@ -78,11 +78,11 @@ def _cells(child: ChildSize, whole: int) -> tuple[str, ...]:
 def _next_step(child: ChildSize, separator: bytes, program: str) -> list[str]:
     words = [program, "du"]
     if separator != b"/":
-        words.append(f"--separator={shell_word(separator)}")
+        words.append(f"--separator={shell_quote(separator)}")
     if child.key.startswith(b"-"):
         words.append("--")
     return [
         "",
         "For a breakdown of the largest prefix, run:",
-        f"    {' '.join(words)} {shell_word(child.key)}",
+        f"    {' '.join(words)} {shell_quote(child.key)}",
     ]

@@ -14,7 +14,7 @@ from zetcd.commands.zetcdctl.exits import CtlError
 _DISTANCE_MAX: Final = 2
 #: Newer commands whose names start with the same letters as older commands. An abbreviation that matches both still
 #: resolves to the older command, so that existing scripts keep working.
-_LATER: Final = (
+_NEWER_COMMANDS: Final = (
     *(("zetcdctl", each) for each in ("status", "children", "history", "overview")),
     ("zetcdctl", "console"),
     ("member", "replace"),
@@ -46,7 +46,7 @@ class CtlGroup(click.Group):
             return typed
         found = [each for each in names if typed and each.startswith(typed)]
         if len(found) > 1:
-            found = [each for each in found if (self.name, each) not in _LATER]
+            found = [each for each in found if (self.name, each) not in _NEWER_COMMANDS]
         return found[0] if len(found) == 1 else None
 
     def resolve_command(

@@ -67,7 +67,7 @@ def render(what: Printable, origin: Origin, is_hex: bool) -> bytes:
         member = _member(what.response.member, is_hex)
         shape = {"header": members["header"], "member": member, "members": members["members"]}
     else:
-        shaper = _SHAPERS.get(type(what))
+        shaper = _CONVERTERS.get(type(what))
         if shaper is None:
             raise unsupported("json")
         shape = shaper(what, origin)
@@ -333,9 +333,9 @@ def _limits(response: LimitListResponse, origin: Origin) -> Fields:
     return _with_header(response.header, origin, limits=limits)
 
 
-_Shaper = Callable[[Printable, Origin], Json]
-_SHAPERS: Final = cast(
-    "dict[type, _Shaper]",
+_Converter = Callable[[Printable, Origin], Json]
+_CONVERTERS: Final = cast(
+    "dict[type, _Converter]",
     {
         AlarmResponse: _alarms,
         AuthChanged: lambda changed, origin: _with_header(changed.header, origin),

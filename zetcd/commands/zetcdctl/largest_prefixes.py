@@ -21,7 +21,7 @@ from zetcd.health.words import mebibytes
 from zetcd.messages.browse import ChildSize, SizesRequest, SizesResponse
 from zetcd.messages.request_text import printable
 
-_SHOWN: Final = 3
+_PREFIXES_MAX: Final = 3
 #: If a single prefix, such as ``/registry/``, accounts for at least this fraction of the data, its children are shown
 #: instead.
 _NEARLY_ALL: Final = 0.9
@@ -59,7 +59,7 @@ def _largest(client: Client, prefix: bytes, deadline: float) -> LargestChildren:
 
     If the result's ``request`` field is not None, the result is incomplete.
     """
-    largest = LargestChildren(SizesRequest(prefix, b"/", serializable=True), _SHOWN)
+    largest = LargestChildren(SizesRequest(prefix, b"/", serializable=True), _PREFIXES_MAX)
     while largest.request is not None and (left := deadline - time.monotonic()) > 0:
         largest.add(client.call(largest.request, SizesResponse, left))
     return largest

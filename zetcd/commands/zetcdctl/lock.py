@@ -14,7 +14,7 @@ import click
 
 from zetcd.client import Election, LeaseSession, Lock
 from zetcd.client.lock import observe
-from zetcd.commands.zetcdctl.cli import Cli, command, number, rest_of_line
+from zetcd.commands.zetcdctl.cli import Cli, command, number, trailing_args
 from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
 from zetcd.common.go_text import text_bytes
 from zetcd.messages.kv import RangeResponse, ResponseHeader
@@ -61,7 +61,7 @@ def lock(cli: Cli, arguments: tuple[str, ...], *, ttl: int) -> int:
     cli.check()
     if not arguments:
         raise bad_arguments("lock takes a lock name argument and an optional command to execute")
-    program = [*arguments[1:], *rest_of_line()]
+    program = [*arguments[1:], *trailing_args()]
     code = 0
     with LeaseSession(cli.client, ttl) as session:
         held = Lock(session, text_bytes(arguments[0]))

@@ -125,11 +125,11 @@ class _Replacement:
         self._has_begun = False
         #: Whether the old member has been removed. After that, any member with the same name is the replacement and
         #: must not be removed.
-        self._is_old_gone = False
+        self._is_old_removed = False
         self._has_added = False
         self._has_shown_settings = False
         #: The most recently chosen step, and the time at which it was first chosen.
-        self._found: tuple[Action | None, float] = (None, 0.0)
+        self._last_step: tuple[Action | None, float] = (None, 0.0)
         self._printed = ""
 
     @property
@@ -180,7 +180,7 @@ class _Replacement:
         if move.action is Action.REFUSE:
             raise self._refusal(move.text)
         if move.action is Action.REMOVE:
-            if self._is_old_gone:
+            if self._is_old_removed:
                 raise self._refusal(
                     f"the replacement for {name} was promoted but is not responding"
                 )
@@ -194,7 +194,7 @@ class _Replacement:
                     f"Nothing to do: {name} has already been replaced and is a voting member. {move.text}"
                 )
             return is_settled
-        self._is_old_gone = True
+        self._is_old_removed = True
         self._request = self._request._replace(even_if_running=False)
         return self._advance_new_member(client, move, listed)
 
@@ -204,9 +204,9 @@ class _Replacement:
         The delay is needed because a member's reported state can be wrong for a short time.
         """
         now = time.monotonic()
-        if action is not self._found[0]:
-            self._found = (action, now)
-        return now - self._found[1] >= _SETTLE_SECONDS
+        if action is not self._last_step[0]:
+            self._last_step = (action, now)
+        return now - self._last_step[1] >= _SETTLE_SECONDS
 
     def _advance_new_member(
         self, client: Client, move: ReplaceStep, listed: MemberListResponse
@@ -271,7 +271,7 @@ class _Replacement:
             code = Exit.ERROR if any(each.verdict for each in responses) else Exit.BAD_CONNECTION
             raise self._refusal(why_unusable(verdict), code)
         for each in responses:
-            if each.verdict is not None and self._stays(each.verdict):
+            if each.verdict is not None and self._is_remaining_voter(each.verdict):
                 return self._cli.client_of(each.endpoint)
         if verdict.voters == 1:
             raise self._refusal(
@@ -279,7 +279,7 @@ class _Replacement:
             )
         raise self._refusal("specify another voting member in --endpoints")
 
-    def _stays(self, verdict: Verdict) -> bool:
+    def _is_remaining_voter(self, verdict: Verdict) -> bool:
         own = next((each for each in verdict.members if each.id == verdict.seen_by), None)
         if own is None or not own.votes or verdict.writes not in (Writes.WORK, Writes.REFUSED):
             return False

@@ -15,7 +15,7 @@ from zetcd.common.process_list import show_command_line
 _SECRET_FLAGS: Final = frozenset(
     {"--user", "--password", "--auth-jwt-token", "--dest-user", "--dest-password"}
 )
-_SHOWN: Final = "zetcdctl (arguments hidden)"
+_PROCESS_TITLE: Final = "zetcdctl (arguments hidden)"
 _PR_SET_DUMPABLE: Final = 4
 
 
@@ -23,7 +23,7 @@ def hide_secrets(arguments: Sequence[str]) -> None:
     """Disable core dumps, and hide the process's command line if ``arguments`` might contain a secret."""
     if sys.platform == "linux":
         if any(map(_may_contain_secret, arguments)):
-            show_command_line(_SHOWN)
+            show_command_line(_PROCESS_TITLE)
         ctypes.CDLL(None).prctl(_PR_SET_DUMPABLE, ctypes.c_ulong(0))
 
 

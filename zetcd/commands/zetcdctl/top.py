@@ -21,7 +21,7 @@ from zetcd.commands.zetcdctl.du_text import size_text
 from zetcd.commands.zetcdctl.printer import unsupported
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health.top import ROWS_MAX, Row, Top, from_json
-from zetcd.health.top.advice import format_prefix, shell_word
+from zetcd.health.top.advice import format_prefix, shell_quote
 from zetcd.health.verdict import Step
 from zetcd.health.verdict.text import table
 from zetcd.messages.request_text import printable
@@ -88,11 +88,11 @@ def _query(cli: Cli) -> Top:
                 found = _fetch_top(client)
     if found is None:
         raise NotCapable("this command requires a member running zetcd 0.4.0 or later")
-    load_advice = None if found.load_advice is None else _typed(found.load_advice, cli)
-    return replace(found, advice=_typed(found.advice, cli), load_advice=load_advice)
+    load_advice = None if found.load_advice is None else _with_program_name(found.load_advice, cli)
+    return replace(found, advice=_with_program_name(found.advice, cli), load_advice=load_advice)
 
 
-def _typed(step: Step, cli: Cli) -> Step:
+def _with_program_name(step: Step, cli: Cli) -> Step:
     return replace(step, command=step.command.replace("zetcdctl", program_of(cli), 1))
 
 
@@ -114,7 +114,7 @@ def program_of(cli: Cli) -> str:
         if name in cli.given and value != environment(name.upper()):
             if name == "user" and not cli.flags.password:
                 value = value.partition(":")[0]
-            words.append(f"--{name}={shell_word(os.fsencode(value))}")
+            words.append(f"--{name}={shell_quote(os.fsencode(value))}")
     if cli.flags.insecure_skip_tls_verify:
         words.append("--insecure-skip-tls-verify")
     return " ".join(words)

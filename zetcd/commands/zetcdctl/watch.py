@@ -22,7 +22,7 @@ from zetcd.commands.zetcdctl.cli import (
     environment,
     number,
     raw_bytes,
-    rest_of_line,
+    trailing_args,
 )
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
 from zetcd.commands.zetcdctl.keys import key_range
@@ -32,7 +32,7 @@ from zetcd.messages.kv import EventType
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
 #: How long to block on a single watch before polling stdin and the other watches.
-_ITERATION_SECONDS: Final = 0.05
+_POLL_SECONDS: Final = 0.05
 _USAGE: Final = "watch command requires a key, either as an argument or in ETCDCTL_WATCH_KEY"
 
 
@@ -94,17 +94,17 @@ def watch(cli: Cli, **flags: Unpack[WatchFlags]) -> None:
     if flags["interactive"]:
         _interact(cli)
         return
-    program = rest_of_line()
+    program = trailing_args()
     # Like etcdctl, treat everything after -- as the program, even if no key was given.
     watching = ActiveWatch(cli.client.open_watch(watch_create_request(flags)), program)
     try:
         for response in watching.watch:
             _handle(cli, watching, response)
     except WatchCompacted as error:
-        raise _compacted(error) from error
+        raise _report_compacted(error) from error
 
 
-def _compacted(error: WatchCompacted) -> CtlError:
+def _report_compacted(error: WatchCompacted) -> CtlError:
     sys.stderr.write(
         f"watch was canceled (etcdserver: mvcc: required revision has been compacted;"
         f" compact revision {error.compact_revision})\n"
@@ -153,7 +153,7 @@ def _interact(cli: Cli) -> None:
         for line in _lines(cli, watchings):
             _execute_line(cli, line, watchings)
     except WatchCompacted as error:
-        raise _compacted(error) from error
+        raise _report_compacted(error) from error
 
 
 def _lines(cli: Cli, watchings: list[ActiveWatch]) -> Iterator[str]:
@@ -184,7 +184,7 @@ def _drain(cli: Cli, watchings: list[ActiveWatch]) -> None:
 def _serve(cli: Cli, watchings: list[ActiveWatch]) -> None:
     """Print the pending responses from all watches, blocking briefly on the first watch only."""
     for position, watching in enumerate(watchings):
-        response = watching.watch.next(0 if position else _ITERATION_SECONDS)
+        response = watching.watch.next(0 if position else _POLL_SECONDS)
         while response is not None:
             _handle(cli, watching, response)
             response = watching.watch.next(0)

@@ -19,9 +19,9 @@ from zetcd.commands.zetcdutl.files import UnreadableFile, open_snapshot, store_i
 from zetcd.commands.zetcdutl.new_member import (
     DEFAULT_TOKEN,
     bump_of,
-    how_to_start,
     member_of,
     member_options,
+    start_instructions,
 )
 from zetcd.common.go_text import duration_text, os_error_text, size_text
 from zetcd.common.keys.encryption import EXPORT_NOTE, keys_of_environment
@@ -327,7 +327,7 @@ def _restore(
         _print_note(note)
     sys.stdout.write(
         f"Restored {file} into {config.data_dir}: member {config.member_id():x} of cluster "
-        f"{config.cluster_id():x}, revision {state.current_revision}\n{how_to_start(config)}"
+        f"{config.cluster_id():x}, revision {state.current_revision}\n{start_instructions(config)}"
     )
 
 

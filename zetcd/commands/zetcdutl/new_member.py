@@ -96,7 +96,7 @@ def member_of(options: dict[str, object]) -> Config:
     )
 
 
-def how_to_start(config: Config, *, with_token: bool = False) -> str:
+def start_instructions(config: Config, *, with_token: bool = False) -> str:
     """Return instructions for starting the restored member with etcd flags or a zetcd configuration file."""
     settings = {"name": config.name, "data-dir": config.data_dir}
     if Path(config.wal_dir).parent != Path(config.data_dir):

@@ -27,7 +27,7 @@ class KeySelection(NamedTuple):
     log_key: int
     #: The sorted names of the members that do not have the preferred key. Only set if the members have no key in
     #: common.
-    lacking: tuple[str, ...] = ()
+    members_without_key: tuple[str, ...] = ()
     #: The reason for rejecting writes, or an empty string if writes are allowed.
     refusal: str = ""
 

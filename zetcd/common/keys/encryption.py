@@ -61,7 +61,7 @@ EXPORT_NOTE: Final = (
 OVERHEAD_BYTES: Final = 49
 
 _SETTING: Final = "encryption-key-file"
-_ASK: Final = (
+_KEY_FILE_ADVICE: Final = (
     f"set {_SETTING} (or the {KEY_FILE_VARIABLE} environment variable if you are using the zetcd etcd command or "
     "the command-line tools)"
 )
@@ -146,7 +146,7 @@ class EncryptionKeys:
         names = [key_name(each) for each in ids if each != CLEAR and each not in self._keys]
         if not names:
             return None
-        where = f"missing from {self._source}" if self._source else f"needed: {_ASK}"
+        where = f"missing from {self._source}" if self._source else f"needed: {_KEY_FILE_ADVICE}"
         return MissingEncryptionKey(f"key {', '.join(names)} is {where}")
 
     def is_current(self, content: bytes) -> bool:

@@ -576,7 +576,7 @@ class Applier:
             origin = _ORIGIN_DECODER.decode(change.origin)
             if origin.node_id == self._options.node_id:
                 changed = MemberChanged(change.request_id, self.members)
-                output.changes_due.append(PendingMemberChange(origin, changed))
+                output.pending_member_changes.append(PendingMemberChange(origin, changed))
 
     def _remove_member(self, transaction: WriteTransaction, node_id: NodeID) -> None:
         """Record that a member has been removed."""

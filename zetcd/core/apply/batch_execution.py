@@ -315,7 +315,7 @@ class BatchExecution:
         """Encode a response that may contain keys.
 
         Raises:
-            _ResponseGivenUp: some keys were omitted from the response because of the size limit.
+            _ResponseDiscarded: some keys were omitted from the response because of the size limit.
         """
         if self._writer.response_capacity.is_exceeded:
             raise _ResponseDiscarded

@@ -109,7 +109,7 @@ class LeaseQueries:
         self._backend = backend
         self._waiting: list[LeaderQuery] = []
         #: Number of queries at the front of ``_waiting`` that have already been checked once.
-        self._seen = 0
+        self._checked_count = 0
         self._deferred: list[_DeferredResponse] = []
         self._keys_bytes_max = keys_bytes_max
         #: Space remaining for keys in the current response, in bytes.
@@ -149,10 +149,10 @@ class LeaseQueries:
         for position, query in enumerate(waiting):
             kept = len(self._waiting)
             self._process(query, leader, now, checkpoints, backlog)
-            is_new_and_kept = position >= self._seen and len(self._waiting) > kept
+            is_new_and_kept = position >= self._checked_count and len(self._waiting) > kept
             if is_new_and_kept and backlog is not None and query.term == leader.term:
                 self._renew_only(query, now)
-        self._seen = len(self._waiting)
+        self._checked_count = len(self._waiting)
         unsettled, self._deferred = self._deferred, []
         for item in unsettled:
             self._send_deferred(item, leader, now)

@@ -54,7 +54,7 @@ class Limits:
         uses = [] if self.usage is None else self.usage.counters
         for use in uses:
             known.pop(use.holder, None)
-            tables.save_usage(use.holder, _stored(use))
+            tables.save_usage(use.holder, _to_stored_usage(use))
         for holder in known:
             tables.save_usage(holder, None)
 
@@ -82,7 +82,7 @@ class Limits:
         """Save any usage counts that have changed."""
         if self.usage is not None:
             for holder, use in self.usage.changed_counters.items():
-                tables.save_usage(holder, _stored(use))
+                tables.save_usage(holder, _to_stored_usage(use))
             self.usage.changed_counters.clear()
 
     def check_leases(self, owner: str, used: int) -> None:
@@ -100,7 +100,7 @@ class Limits:
     def stored_usage(self) -> dict[Holder, StoredUsage]:
         """Return the usage counts in their storage format."""
         uses = [] if self.usage is None else self.usage.counters
-        return {use.holder: _stored(use) for use in uses}
+        return {use.holder: _to_stored_usage(use) for use in uses}
 
 
 def _spans(tables: AuthTables, holder: Holder, by_roles: _SpansByRoles) -> list[Span]:
@@ -118,7 +118,7 @@ def _spans(tables: AuthTables, holder: Holder, by_roles: _SpansByRoles) -> list[
     return by_roles[roles]
 
 
-def _stored(use: UsageCounter) -> StoredUsage:
+def _to_stored_usage(use: UsageCounter) -> StoredUsage:
     # ``skips_compacted`` matters only while a prefix's keys are still being counted. It has no effect on how a user's
     # keys are counted.
     needs_rule = use.resume_key is not None and not use.holder[0]

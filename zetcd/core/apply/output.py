@@ -88,7 +88,7 @@ class ApplyOutput:
         #: Membership changes applied, in log order.
         self.conf_changes: list[ConfChange] = []
         #: Responses for applied membership changes that were requested on this node.
-        self.changes_due: list[PendingMemberChange] = []
+        self.pending_member_changes: list[PendingMemberChange] = []
         #: Whether the member table has changed (membership or attributes).
         self.has_new_members = False
         #: Whether the cluster's role record has changed.

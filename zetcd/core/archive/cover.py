@@ -81,7 +81,9 @@ def path_from(segments: Sequence[SegmentName], index: Index) -> tuple[SegmentNam
     path: list[SegmentName] = []
     at, digest = index, ""
     while True:
-        following = followers.get((at + 1, digest)) or _overlapping(segments, at, is_begin=not path)
+        following = followers.get((at + 1, digest)) or _overlapping_segment(
+            segments, at, is_begin=not path
+        )
         if following is None and path:
             # Switch to another member's chain if one of its segments ends at the same entry. That chain may have a
             # different running digest.
@@ -93,7 +95,7 @@ def path_from(segments: Sequence[SegmentName], index: Index) -> tuple[SegmentNam
         at, digest = following.last, following.after
 
 
-def _overlapping(
+def _overlapping_segment(
     segments: Sequence[SegmentName], at: Index, *, is_begin: bool
 ) -> SegmentName | None:
     """Return the longest segment that contains the entry after ``at``.

@@ -28,7 +28,7 @@ FOLDER: Final = "lines/"
 _CLAIM: Final = re.compile(rf"{FOLDER}(chosen|disputes)-([0-9a-f]{{16}})", re.ASCII)
 #: When probing for folders by name, give up after this many misses. There can be gaps, because an administrator may
 #: have removed the folders of earlier clones of the cluster.
-_FORKS_TRIED: Final = 4
+_FORK_MISSES_MAX: Final = 4
 
 
 class Lineage(NamedTuple):
@@ -92,7 +92,7 @@ def likely_suffixes(lines: Iterable[Lineage], history: str) -> list[str]:
         return [""]
     taken = {each.suffix for each in lines}
     forks = (each for each in _fork_suffixes(history) if each not in taken)
-    return ["", history[:SHORT_DIGITS], *islice(forks, _FORKS_TRIED)]
+    return ["", history[:SHORT_DIGITS], *islice(forks, _FORK_MISSES_MAX)]
 
 
 def chosen_name(rank: int) -> str:

@@ -41,7 +41,7 @@ class PendingTimestamps:
         self._index: Index = 0 if last is None else last.index
         self._wall_ms = 0 if last is None else last.wall_ms
         #: The last time the log was confirmed to be up to date, or 0 if that has not happened since startup.
-        self._seen_ms = 0
+        self._confirmed_ms = 0
         #: The last time the member was seen without a leader, or None if it has since caught up.
         self._leaderless_ms: int | None = None
         self._pending: list[Timestamp] = []
@@ -66,18 +66,18 @@ class PendingTimestamps:
             self._pending[-1] = replace(self._pending[-1], revision=applied.revision)
         if not has_leader:
             self._leaderless_ms = self._wall_ms
-            self._seen_ms = self._seen_ms or before_ms
+            self._confirmed_ms = self._confirmed_ms or before_ms
         elif self._has_caught_up(is_idle=is_idle):
-            self._leaderless_ms, self._seen_ms = None, self._wall_ms
+            self._leaderless_ms, self._confirmed_ms = None, self._wall_ms
 
     def _has_caught_up(self, *, is_idle: bool) -> bool:
         if self._leaderless_ms is None:
             return True
-        busy_ms = 0 if is_idle else min(self._leaderless_ms - self._seen_ms, _CATCH_UP_MS_MAX)
+        busy_ms = 0 if is_idle else min(self._leaderless_ms - self._confirmed_ms, _CATCH_UP_MS_MAX)
         return self._wall_ms - self._leaderless_ms >= _CATCH_UP_MS_MIN + busy_ms
 
     def _add(self, index: Index, revision: Revision) -> None:
-        self._pending.append(Timestamp(self._seen_ms, self._wall_ms, index, revision))
+        self._pending.append(Timestamp(self._confirmed_ms, self._wall_ms, index, revision))
         self._index = index
 
     def up_to(self, last: Index) -> tuple[Timestamp, ...]:

@@ -61,7 +61,7 @@ class PartialCheckpoint(NamedTuple):
 
 
 #: The initial state, before any data has been received.
-NOTHING = PartialCheckpoint(b"", 0)
+NO_PARTIAL = PartialCheckpoint(b"", 0)
 
 
 class ReceivedChunk(NamedTuple):
@@ -213,7 +213,7 @@ class Receiver:
         self._next_retry = now
 
     def _restart(self) -> None:
-        self.held = NOTHING
+        self.held = NO_PARTIAL
         self.length_total = 0
         self._received.clear()
         self._is_restarting = True

@@ -241,11 +241,11 @@ class Lessor:
         if lease is None:
             raise LeaseNotFound
         if lease.owner:
-            self._disown(lease.owner)
+            self._decrement_owned(lease.owner)
         self._expiry_queue.remove(lease_id)
         self._checkpoint_queue.remove(lease_id)
 
-    def _disown(self, owner: str) -> None:
+    def _decrement_owned(self, owner: str) -> None:
         self.owned[owner] -= 1
         if not self.owned[owner]:
             del self.owned[owner]

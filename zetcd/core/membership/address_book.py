@@ -32,7 +32,14 @@ _NON_MEMBER_SECONDS: Final = 30.0
 class _Host:
     """The lookup and connection state for a single host name."""
 
-    __slots__ = ("addresses", "lookup_at", "position", "requested_at", "timeout", "tried_since")
+    __slots__ = (
+        "addresses",
+        "disconnected_since",
+        "lookup_at",
+        "position",
+        "requested_at",
+        "timeout",
+    )
 
     def __init__(self) -> None:
         self.addresses: tuple[str, ...] = ()
@@ -41,7 +48,7 @@ class _Host:
         self.lookup_at = 0.0
         self.timeout = _CONNECT_TIMEOUT_SECONDS
         #: The time at which the current address was first found to be disconnected, or None while it is connected.
-        self.tried_since: float | None = None
+        self.disconnected_since: float | None = None
 
     @property
     def address(self) -> str:
@@ -99,7 +106,7 @@ class AddressBook:
         names = tuple(name for name, host in self._hosts.items() if now >= host.lookup_at)
         for name in names:
             host = self._hosts[name]
-            is_connected = host.address and host.tried_since is None
+            is_connected = host.address and host.disconnected_since is None
             host.requested_at = now
             host.lookup_at = now + (_REFRESH_SECONDS if is_connected else _LOOKUP_SECONDS)
         return names
@@ -120,7 +127,7 @@ class AddressBook:
         if host.address == before:
             return False
         # Restart the connection timeout for the new address.
-        host.tried_since = None
+        host.disconnected_since = None
         return True
 
     def observe(self, urls: Iterable[str], now: float, *, is_connected: bool) -> bool:
@@ -131,12 +138,12 @@ class AddressBook:
             if host is None:
                 continue
             if is_connected:
-                host.tried_since, host.timeout = None, _CONNECT_TIMEOUT_SECONDS
-            elif host.tried_since is None:
-                host.tried_since = now
+                host.disconnected_since, host.timeout = None, _CONNECT_TIMEOUT_SECONDS
+            elif host.disconnected_since is None:
+                host.disconnected_since = now
                 host.lookup_at = min(host.lookup_at, host.requested_at + _LOOKUP_SECONDS)
-            elif len(host.addresses) > 1 and now >= host.tried_since + host.timeout:
-                host.tried_since = now
+            elif len(host.addresses) > 1 and now >= host.disconnected_since + host.timeout:
+                host.disconnected_since = now
                 host.position = (host.position + 1) % len(host.addresses)
                 if host.position == 0:
                     host.timeout = min(2 * host.timeout, _CONNECT_TIMEOUT_SECONDS_MAX)

@@ -98,12 +98,12 @@ class PeerTable:
         before, self._members = self.urls_of(sender), None
         search = self._introduced.get(sender)
         if search is not None and search.introduction == introduction:
-            search.observe(is_connected=is_connected and not self._is_taken(before, sender))
+            search.observe(is_connected=is_connected and not self._has_url_conflict(before, sender))
         elif search is not None or len(self._introduced) < _INTRODUCED_MAX:
             self._introduced[sender] = _Search(introduction, self.logged_urls_of(sender))
         return self.urls_of(sender) != before
 
-    def _is_taken(self, urls: tuple[str, ...], node_id: NodeID) -> bool:
+    def _has_url_conflict(self, urls: tuple[str, ...], node_id: NodeID) -> bool:
         """Return whether another member claims one of ``urls``, so that a connection may lead to that member."""
         others = [e.introduction.peer_urls for key, e in self._introduced.items() if key != node_id]
         return any(url in claimed for claimed in (self._own_urls, *others) for url in urls)

@@ -35,9 +35,9 @@ def is_started(node_id: NodeID, members: Iterable[Member]) -> bool:
 class Publication:
     """Publishes one member's attributes to the member table."""
 
-    def __init__(self, wanted: Member, encryption_keys: tuple[int, ...] = ()) -> None:
-        """Prepare to publish the name, client URLs and encryption key ids of the member ``wanted``."""
-        self.wanted: Final = wanted
+    def __init__(self, desired: Member, encryption_keys: tuple[int, ...] = ()) -> None:
+        """Prepare to publish the name, client URLs and encryption key ids of the member ``desired``."""
+        self.desired: Final = desired
         self._encryption_keys = encryption_keys
         self._is_member = False
         self._has_others = False
@@ -64,20 +64,20 @@ class Publication:
         ``outdated`` lists the members that have not published the current `LOG_VERSION`. ``encryption_keys`` lists the
         key ids that this member has published.
         """
-        own = next((each for each in members if each.id == self.wanted.id), None)
+        own = next((each for each in members if each.id == self.desired.id), None)
         self._is_member = own is not None
-        self._has_others = any(each.id != self.wanted.id for each in members)
+        self._has_others = any(each.id != self.desired.id for each in members)
         self.is_done = (
             own is not None
-            and _attributes(own) == _attributes(self.wanted)
+            and _attributes(own) == _attributes(self.desired)
             and encryption_keys == self._encryption_keys
         )
-        self._peer_needs_version = self._peer_needs_version or self.wanted.id in outdated
-        self._needs_peer_version = any(each != self.wanted.id for each in outdated)
+        self._peer_needs_version = self._peer_needs_version or self.desired.id in outdated
+        self._needs_peer_version = any(each != self.desired.id for each in outdated)
 
     def published(self, request: PublishRequest) -> None:
         """Record that a member has published its attributes. Pass the new table to `members_changed` first."""
-        if request.member.id != self.wanted.id:
+        if request.member.id != self.desired.id:
             self._peer_needs_version = self._peer_needs_version or request.is_asking
         elif request.log_version == LOG_VERSION:
             self._peer_needs_version = False
@@ -100,7 +100,7 @@ class Publication:
     def request(self) -> PublishRequest:
         """Return the request to propose."""
         return PublishRequest(
-            self.wanted,
+            self.desired,
             log_version=LOG_VERSION,
             is_asking=self._must_request_versions(),
             encryption_keys=self._encryption_keys,

@@ -65,7 +65,7 @@ class HistoryReader:
         self._last = b""
         self._stop = pack_key(state.current_revision + 1, 0)
         #: The number of records before ``_counted_stop`` that have not been read yet.
-        self._unseen = 0
+        self._unread_count = 0
         self._count = 0
         #: The key up to which records were counted, or b"" until the first step has counted them.
         self._counted_stop = b""
@@ -73,7 +73,7 @@ class HistoryReader:
     @property
     def progress(self) -> tuple[int, int]:
         """The number of records that have been read, and their total number."""
-        return self._count - self._unseen, self._count
+        return self._count - self._unread_count, self._count
 
     def step(self, transaction: ReadTransaction, bytes_max: int) -> list[tuple[bytes, bytes]]:
         """Return the next batch of (key, record) pairs, about ``bytes_max`` bytes in total.
@@ -92,11 +92,11 @@ class HistoryReader:
             rev = rev.left_compressed()
         if not self._counted_stop:
             self._counted_stop = pack_key(now.current_revision + 1, 0)
-            self._unseen = self._count = rev.count()
+            self._unread_count = self._count = rev.count()
             entries = transaction.table(Table.INDEX).count()
-            if entries != self._unseen:
+            if entries != self._unread_count:
                 raise rev.damaged(
-                    f"the store has {self._unseen} records but {entries} index entries"
+                    f"the store has {self._unread_count} records but {entries} index entries"
                 )
         records: list[tuple[bytes, bytes]] = []
         size = 0
@@ -104,15 +104,15 @@ class HistoryReader:
             if item[0] <= self._last:
                 raise rev.damaged("the records are out of order")
             self._last = item[0]
-            self._unseen -= 1
+            self._unread_count -= 1
             if item[0] < self._stop:
                 records.append(item)
             size += len(item[1]) + _RECORD_COST_BYTES
             if size >= bytes_max:
                 break
         self.is_done = size < bytes_max
-        if self.is_done and self._unseen:
-            raise rev.damaged(f"the record count is off by {abs(self._unseen)}")
+        if self.is_done and self._unread_count:
+            raise rev.damaged(f"the record count is off by {abs(self._unread_count)}")
         _check_index(transaction, records)
         return records
 

@@ -180,7 +180,7 @@ class RangeCursor:
         #: The total size of the keys and values in ``encoded_kvs``.
         self.encoded_bytes = 0
         #: Keys that have been selected for the response, but whose values have not been read yet.
-        self._found: list[IndexHit] = []
+        self._selected: list[IndexHit] = []
         self._returned_count = 0
         self._last_key = b""
         self._is_counting = request.count_only
@@ -194,7 +194,7 @@ class RangeCursor:
     @property
     def has_next(self) -> bool:
         """Whether the cursor has already found another key to return."""
-        return bool(self._found) and not self._is_counting
+        return bool(self._selected) and not self._is_counting
 
     @property
     def live_count(self) -> int:
@@ -235,7 +235,7 @@ class RangeCursor:
         self._search(wanted + 1)
         kvs = self._take(wanted, bytes_max)
         is_full = limit > 0 and self._returned_count == limit
-        if self._found:
+        if self._selected:
             self._is_counting = self._has_more = is_full
         else:
             # If the range is neither filtered nor sorted, stop reading at the limit. The total count will show whether
@@ -253,22 +253,22 @@ class RangeCursor:
 
     def _search(self, wanted: int) -> None:
         """Search until ``wanted`` matching keys have been found or the step's work limit is reached."""
-        batch_keys = wanted - len(self._found)
-        while len(self._found) < wanted and not self._is_exhausted():
+        batch_keys = wanted - len(self._selected)
+        while len(self._selected) < wanted and not self._is_exhausted():
             if self._sorted is not None:
-                self._found += self._sorted.take(wanted - len(self._found))
+                self._selected += self._sorted.take(wanted - len(self._selected))
             elif self._needs_all:
-                self._found += filter_by_revision(self._request, self._scan.take(batch_keys))
+                self._selected += filter_by_revision(self._request, self._scan.take(batch_keys))
                 self._reading.work += batch_keys // 4
             else:
-                self._found += self._scan.take(batch_keys)
+                self._selected += self._scan.take(batch_keys)
             if self._reading.work >= _SEARCH_WORK_MAX:
                 return
             batch_keys = min(2 * batch_keys, _BATCH_KEYS_MAX)
 
     def _take(self, wanted: int, bytes_max: int) -> tuple[KeyValue, ...]:
         """Read the values of up to ``wanted`` pending keys, stopping at about ``bytes_max`` bytes."""
-        found, reading = self._found[:wanted], self._reading
+        found, reading = self._selected[:wanted], self._reading
         keys_only = self._request.keys_only
         kvs: list[KeyValue] = []
         if self._encoded is not None:
@@ -281,7 +281,7 @@ class RangeCursor:
             if keys_only:
                 kvs = [_without_value(kv) for kv in kvs]
         count = len(kvs) + len(self.encoded_kvs)
-        del self._found[:count]
+        del self._selected[:count]
         reading.work += count
         self._returned_count += count
         if count:

@@ -159,7 +159,7 @@ class View:
             return iter(())
         newest = self.index.scan(start, stop)
         found = _not_deleted(newest) if revision is None else self._live_at(newest, revision)
-        ordered = self._ordered(found)
+        ordered = self._sorted_full_keys(found)
         if has_plain_bounds(key, range_end):
             return ordered
         return _within(ordered, key, None if stop is None else range_end)
@@ -301,7 +301,7 @@ class View:
             if then is not None and not then[ENTRY_FLAGS] & TOMBSTONE:
                 yield place, then
 
-    def _ordered(self, found: Iterator[IndexHit]) -> Iterator[IndexHit]:
+    def _sorted_full_keys(self, found: Iterator[IndexHit]) -> Iterator[IndexHit]:
         """Convert index keys to full keys, and sort each group of long keys that share a prefix."""
         group: list[IndexHit] = []
         for item in found:

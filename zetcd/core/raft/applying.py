@@ -85,7 +85,7 @@ def take_storage_apply(r: Raft) -> tuple[StorageApply | None, SnapshotMetadata |
     for entry in entries:
         if entry.type == EntryType.CONF_CHANGE:
             membership.apply_change(r, entry)
-            r.persistence.commit_wanted = entry.index
+            r.persistence.commit_to_persist = entry.index
     if r.applying.wanted_snapshot:
         return None, snapshot
     bytes_count = entries_bytes(entries)

@@ -339,7 +339,7 @@ def tick_leader_period(r: Raft) -> None:
     """
     replication.resend_snapshot_offers(r)
     refill.offer(r)
-    log_hold.review_holds(r)
+    log_hold.release_unneeded_holds(r)
     old_logs.record_acknowledged(r)
     if r.options.check_quorum and not _is_quorum_active(r):
         # Step down, because a "no leader" error is more useful to clients than a leader that cannot commit (thesis

@@ -321,12 +321,12 @@ class RaftLog:
         assert self.uncommitted_bytes == self._tail_bytes_after(self.committed)
         runs = self._runs
         runs.check()
-        assert bool(runs.firsts) == (self.last_index > self.snapshot_index)
-        if runs.firsts:
-            assert runs.firsts[0] == self.first_index, (
+        assert bool(runs.first_indexes) == (self.last_index > self.snapshot_index)
+        if runs.first_indexes:
+            assert runs.first_indexes[0] == self.first_index, (
                 "the first run of same-term entries must start at the log's first index"
             )
-            assert runs.firsts[-1] <= self.last_index
+            assert runs.first_indexes[-1] <= self.last_index
             assert runs.terms[0] >= self.snapshot_term
             assert runs.terms[-1] == self.last_term
         for entry in self.tail.slice(self.tail.first_index, self.tail.next_index):

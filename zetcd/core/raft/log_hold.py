@@ -30,10 +30,10 @@ def release_index(r: Raft) -> Index:
     return min([r.snapshot.index, *held])
 
 
-def review_holds(r: Raft) -> None:
+def release_unneeded_holds(r: Raft) -> None:
     """Stop retaining log entries for peers that no longer need them.
 
     Call this once per election timeout, before the quorum check.
     """
     for progress in r.progress.values():
-        progress.review_hold(r.log.committed)
+        progress.maybe_release_hold(r.log.committed)

@@ -58,7 +58,7 @@ class Persistence:
     """
 
     __slots__ = (
-        "commit_wanted",
+        "commit_to_persist",
         "confirmed_count",
         "idle_ticks",
         "responses",
@@ -87,7 +87,7 @@ class Persistence:
         #: `LogIdentity` record.
         self.state_at_count = 0
         #: A commit index at least this high must be persisted, even if there is nothing else to write.
-        self.commit_wanted: Index = 0
+        self.commit_to_persist: Index = 0
         #: How long the disk has been idle while the stored commit index was out of date.
         self.idle_ticks: Ticks = 0
         #: Number of response-only messages sent to the wal actor since its last confirmation. The wal actor does not
@@ -103,7 +103,7 @@ class Persistence:
     def has_new_state(self, r: Raft) -> bool:
         """Return whether a new term, vote, `LogIdentity` record or commit index needs to be written."""
         handed = self.submitted_state
-        return self._has_new_term(r) or handed.commit < self.commit_wanted
+        return self._has_new_term(r) or handed.commit < self.commit_to_persist
 
     def _has_new_term(self, r: Raft) -> bool:
         handed = self.submitted_state
@@ -136,7 +136,7 @@ def tick(r: Raft) -> None:
     if is_idle and disk.submitted_state.commit < r.log.committed and not r.is_sole_voter:
         disk.idle_ticks += 1
         if disk.idle_ticks >= IDLE_TIMEOUTS * r.options.election_ticks:
-            disk.commit_wanted = r.log.committed
+            disk.commit_to_persist = r.log.committed
 
 
 def send_when_durable(r: Raft, message: PeerMessage) -> None:

@@ -75,12 +75,12 @@ def record_response(r: Raft, progress: Progress, priority: int) -> None:
     if not of_peer(r, progress):
         progress.steady_since = now
     progress.priority = priority
-    if progress.match_index >= progress.goal_index:
+    if progress.match_index >= progress.target_index:
         if progress.match_index == r.log.last_index:
             progress.caught_up_at = now
-        elif progress.goal_index:
-            progress.caught_up_at = progress.goal_at
-        progress.goal_index, progress.goal_at = r.log.last_index, now
+        elif progress.target_index:
+            progress.caught_up_at = progress.target_at
+        progress.target_index, progress.target_at = r.log.last_index, now
 
 
 def of_peer(r: Raft, progress: Progress) -> int:

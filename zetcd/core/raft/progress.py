@@ -55,10 +55,8 @@ class Progress:
         "awaited_index",
         "caught_up_at",
         "echoed_probe",
-        "goal_at",
-        "goal_index",
-        "held_goal",
         "held_index",
+        "hold_target_index",
         "inflights",
         "is_commit_update_due",
         "is_fit",
@@ -79,6 +77,8 @@ class Progress:
         "silent_periods",
         "state",
         "steady_since",
+        "target_at",
+        "target_index",
         "wanted_snapshot",
         "wants_commit_updates",
     )
@@ -116,9 +116,9 @@ class Progress:
         #: None if the peer has not caught up yet.
         self.caught_up_at: Ticks | None = None
         #: The index that the peer must reach for ``caught_up_at`` to advance.
-        self.goal_index: Index = 0
-        #: The tick at which ``goal_index`` was the leader's last index.
-        self.goal_at: Ticks = 0
+        self.target_index: Index = 0
+        #: The tick at which ``target_index`` was the leader's last index.
+        self.target_at: Ticks = 0
         #: The tick since which the peer has been continuously up to date and fit to lead.
         self.steady_since: Ticks = 0
         self.is_learner = is_learner
@@ -148,7 +148,7 @@ class Progress:
         self.held_index: Index = 0
         #: The peer is considered caught up if it reaches this index by the end of the current election timeout. The
         #: value is 0 if it has not been set yet.
-        self.held_goal: Index = 0
+        self.hold_target_index: Index = 0
         #: Number of consecutive election timeouts without a response from the peer while entries are being retained for
         #: it.
         self.silent_periods = 0
@@ -235,10 +235,10 @@ class Progress:
         """Record that the peer was offered ``snapshot``, and retain the log entries after it."""
         self.offered_snapshot = snapshot
         self.held_index = max(self.held_index, snapshot.index)
-        self.held_goal = 0
+        self.hold_target_index = 0
         self.silent_periods = 0
 
-    def review_hold(self, committed: Index) -> None:
+    def maybe_release_hold(self, committed: Index) -> None:
         """Stop retaining entries if the peer has caught up or has been unresponsive for too long.
 
         This method is called once per election timeout. A peer is considered caught up if, by the end of that period,
@@ -249,10 +249,10 @@ class Progress:
         if not self.held_index:
             return
         self.silent_periods = 0 if self.recent_active else self.silent_periods + 1
-        is_caught_up = 0 < self.held_goal <= self.match_index
+        is_caught_up = 0 < self.hold_target_index <= self.match_index
         if is_caught_up or self.silent_periods >= SILENT_PERIODS_MAX:
             self.held_index = 0
-        self.held_goal = committed if self.state is ProgressState.REPLICATE else 0
+        self.hold_target_index = committed if self.state is ProgressState.REPLICATE else 0
 
     def check(self) -> None:
         """Assert the invariants."""

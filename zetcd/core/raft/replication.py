@@ -42,17 +42,17 @@ _PROBE_BYTES_MAX: Final = 4 * 1024
 
 def has_appends_to_send(r: Raft) -> bool:
     """Return whether `send_appends` has any work to do."""
-    return any(_wants_append(r, progress) for progress in r.progress.values())
+    return any(_should_send_append(r, progress) for progress in r.progress.values())
 
 
 def send_appends(r: Raft) -> None:
     """Send each peer the entries that it is missing, subject to flow control."""
     for peer, progress in r.progress.items():
-        while _wants_append(r, progress):
+        while _should_send_append(r, progress):
             _send_append(r, peer, progress)
 
 
-def _wants_append(r: Raft, progress: Progress) -> bool:
+def _should_send_append(r: Raft, progress: Progress) -> bool:
     """Return whether an `Append` should be sent to the peer now."""
     if progress.log_read_low:
         return False

@@ -25,19 +25,19 @@ class TermRuns:
 
     This class does not track where the log ends, so callers must not look up indexes outside the log.
 
-    Invariants: ``firsts`` and ``terms`` have the same length, and both are strictly increasing.
+    Invariants: ``first_indexes`` and ``terms`` have the same length, and both are strictly increasing.
     """
 
-    __slots__ = ("firsts", "terms")
+    __slots__ = ("first_indexes", "terms")
 
     def __init__(self, runs: Sequence[TermRun] = ()) -> None:
         """Initialize from ``runs``, which must be in ascending order."""
-        self.firsts: list[Index] = [run.first_index for run in runs]
+        self.first_indexes: list[Index] = [run.first_index for run in runs]
         self.terms: list[Term] = [run.term for run in runs]
 
     def term_at(self, index: Index) -> Term:
         """Return the term at ``index``. The index must not precede the first run."""
-        firsts = self.firsts
+        firsts = self.first_indexes
         if index >= firsts[-1]:
             return self.terms[-1]
         place = bisect_right(firsts, index) - 1
@@ -49,30 +49,30 @@ class TermRuns:
         terms = self.terms
         if terms and terms[-1] == term:
             return
-        assert not terms or (terms[-1] < term and self.firsts[-1] < index), (
+        assert not terms or (terms[-1] < term and self.first_indexes[-1] < index), (
             "terms must not decrease"
         )
-        self.firsts.append(index)
+        self.first_indexes.append(index)
         terms.append(term)
 
     def truncate_from(self, index: Index) -> None:
         """Discard the terms for ``index`` and all later indexes."""
-        firsts = self.firsts
+        firsts = self.first_indexes
         while firsts and firsts[-1] >= index:
             firsts.pop()
             self.terms.pop()
 
     def drop_before(self, index: Index) -> None:
         """Discard the terms before ``index``, which must be in a known run or just past the end of the log."""
-        place = bisect_right(self.firsts, index) - 1
+        place = bisect_right(self.first_indexes, index) - 1
         if place < 0:
             return
-        del self.firsts[:place]
+        del self.first_indexes[:place]
         del self.terms[:place]
-        self.firsts[0] = index
+        self.first_indexes[0] = index
 
     def clear(self) -> None:
-        self.firsts.clear()
+        self.first_indexes.clear()
         self.terms.clear()
 
     def last_at_most(self, index: Index, term: Term) -> Index:
@@ -81,16 +81,16 @@ class TermRuns:
         Returns:
             The matching index, or the index just before the first run if there is no match.
         """
-        place = bisect_right(self.firsts, index) - 1
+        place = bisect_right(self.first_indexes, index) - 1
         while place >= 0 and self.terms[place] > term:
-            index = self.firsts[place] - 1
+            index = self.first_indexes[place] - 1
             place -= 1
         return index
 
     def check(self) -> None:
         """Assert the invariants."""
-        assert len(self.firsts) == len(self.terms)
-        assert self.firsts == sorted(set(self.firsts)), (
+        assert len(self.first_indexes) == len(self.terms)
+        assert self.first_indexes == sorted(set(self.first_indexes)), (
             "the runs of same-term entries must have strictly increasing start indexes"
         )
         assert self.terms == sorted(set(self.terms)), "terms must be strictly increasing"

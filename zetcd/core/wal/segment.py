@@ -64,9 +64,9 @@ class SegmentHeader(NamedTuple):
     @property
     def seed(self) -> int:
         """The seed for all batch header checksums in this segment."""
-        return int(google_crc32c.value(self._packed(self.format_version)))
+        return int(google_crc32c.value(self._pack_fields(self.format_version)))
 
-    def _packed(self, version: int) -> bytes:
+    def _pack_fields(self, version: int) -> bytes:
         return _FIELDS.pack(
             MAGIC,
             version,
@@ -83,9 +83,9 @@ class SegmentHeader(NamedTuple):
         )
 
     def encode(self) -> bytes:
-        packed, behind = self._packed(self.format_version), b""
+        packed, behind = self._pack_fields(self.format_version), b""
         if self.is_upgraded:
-            packed, behind = self._packed(CLUSTER_FORMAT_VERSION), bytes([self.format_version])
+            packed, behind = self._pack_fields(CLUSTER_FORMAT_VERSION), bytes([self.format_version])
         crc = _CRC.pack(google_crc32c.value(packed + behind))
         return (packed + crc + behind).ljust(SEGMENT_HEADER_BYTES, b"\0")
 

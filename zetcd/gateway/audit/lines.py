@@ -94,10 +94,10 @@ def text_of(content: bytes) -> str:
     text = content.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace")
     if text.isprintable():
         return text
-    return "".join([each if each.isprintable() else _escaped(each) for each in text])
+    return "".join([each if each.isprintable() else _escape(each) for each in text])
 
 
-def _escaped(character: str) -> str:
+def _escape(character: str) -> str:
     return "".join([f"\\x{byte:02x}" for byte in character.encode()])
 
 

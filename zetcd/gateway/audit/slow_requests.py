@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, get_args
 
 from zetcd.core.mvcc.validation import is_read_only
 from zetcd.gateway.pending import Pending
-from zetcd.messages.auth import AuthChange, AuthQuestion
+from zetcd.messages.auth import AuthChange, AuthQuery
 from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, TxnResponse
@@ -34,7 +34,7 @@ _METHODS: Final = {
     },
     **{
         kind.__name__: f"/etcdserverpb.Auth/{kind.__name__.removesuffix('Request')}"
-        for kind in get_args(AuthChange | AuthQuestion)
+        for kind in get_args(AuthChange | AuthQuery)
     },
 }
 

@@ -1,6 +1,6 @@
 """Identifies and authorizes the caller of each request when authentication is enabled.
 
-    request ──► `Authorizer` ──► it may proceed  → the way that its kind takes (`Service`)
+    request ──► `Authorizer` ──► it may proceed  → the way that its kind takes (`RequestPipeline`)
                         └─► it is refused   → everything that is committed now gets applied first: this
                                               member may be behind. Then `Authorizer` authorizes it again
                                               (`ReadinessGate`)
@@ -149,9 +149,9 @@ class AuthInterceptor:
         Authentication may have been enabled just before the request was applied.
         """
         pending.is_proposed = False
-        self._gate.run(self._submit_again, pending)
+        self._gate.run(self._resubmit, pending)
 
-    def _submit_again(self, pending: Pending) -> None:
+    def _resubmit(self, pending: Pending) -> None:
         self.authorizer.reload()
         # A new user's password is cleared from the request after hashing, so resubmitting the request would hash an
         # empty password.

@@ -28,7 +28,7 @@ from zetcd.messages.limits import LimitUse, StoredUsage
 AuthQuery = AuthStatusRequest | UserGetRequest | UserListRequest | RoleGetRequest | RoleListRequest
 
 #: etcd reports full access for the ``root`` role, regardless of the permissions granted to it.
-_EVERYTHING: Final = Permission(PermissionType.READWRITE, b"", b"\0")
+_FULL_ACCESS: Final = Permission(PermissionType.READWRITE, b"", b"\0")
 
 
 def build_response(
@@ -52,7 +52,7 @@ def build_response(
     role = records.role(query.role)
     if role is None:
         raise RoleNotFound
-    permissions = (_EVERYTHING,) if role.name == ROOT else role.permissions
+    permissions = (_FULL_ACCESS,) if role.name == ROOT else role.permissions
     return RoleGetResponse(header, permissions)
 
 

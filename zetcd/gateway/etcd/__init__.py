@@ -3,8 +3,8 @@ r"""Implements the etcd v3 API by translating between etcd calls and the gateway
 How it works
     This package has two inputs: calls from the gRPC transport (`zetcd.gateway.transport.grpc`) and messages from the
     node's other actors. The inputs and all intermediate values are plain data. Each call is parsed with protobuf,
-    converted to the request type that the native protocol uses, and passed to the gateway's `Service`, which handles
-    batching, validation and reads for both protocols:
+    converted to the request type that the native protocol uses, and passed to the gateway's `RequestPipeline`, which
+    handles batching, validation and reads for both protocols:
 
         bytes ─► Call ─► pb.PutRequest ─► PutRequest ─► Service ─► Propose  ─► raft … apply
         bytes ◄─ answer ◄─ pb.PutResponse ◄─ PutResponse ◄─ replies ◄─ ApplyResults ◄─┘

@@ -50,7 +50,7 @@ _Reading = Generator[RangeRequest, ZetcdError | None, str]
 # --- livez and readyz checks; each returns a failure reason, or "" on success -----------------------
 
 
-def _obstacle(member: ProbeTarget, need: Requirement) -> _Reading:
+def _check_requirement(member: ProbeTarget, need: Requirement) -> _Reading:
     yield from ()
     obstacle = member.serving_state.obstacle(need)
     return "" if obstacle is None else member.serving_state.explain(obstacle)
@@ -58,7 +58,7 @@ def _obstacle(member: ProbeTarget, need: Requirement) -> _Reading:
 
 def _read(member: ProbeTarget, need: Requirement) -> _Reading:
     """Check that a key can be read. Fail immediately if the member is currently unable to serve requests."""
-    if reason := (yield from _obstacle(member, need)):
+    if reason := (yield from _check_requirement(member, need)):
         return reason
     if need is Requirement.STATUS and not member.serving_state.has_store:
         # Loading a checkpoint can take minutes. The supervisor stops the member if the load makes no progress.
@@ -92,7 +92,7 @@ _CHECKS: Final[Mapping[str, Mapping[str, _Check]]] = {
         "data_corruption": _is_uncorrupted,
         "serializable_read": lambda member: _read(member, Requirement.LOCAL),
         "linearizable_read": lambda member: _read(member, Requirement.QUORUM_NOW),
-        "non_learner": lambda member: _obstacle(member, Requirement.VOTE),
+        "non_learner": lambda member: _check_requirement(member, Requirement.VOTE),
         _STANDBY: _is_primary,
     },
 }

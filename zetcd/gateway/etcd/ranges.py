@@ -40,7 +40,7 @@ from zetcd.gateway.etcd.outbox import Job, Outbox
 from zetcd.gateway.etcd.replies import Recipient
 from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import status_of
-from zetcd.gateway.pending import Credentials, Pending, TakesEncodedRanges
+from zetcd.gateway.pending import Credentials, EncodedRangeRecipient, Pending
 from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http import HTTP_TOKENS
@@ -82,7 +82,7 @@ class _CollectedParts:
     chunks: list[bytes] | None = field(default_factory=list)
 
 
-class RangeResponder(TakesEncodedRanges):
+class RangeResponder(EncodedRangeRecipient):
     """Sends the responses to unary Range calls."""
 
     def __init__(
@@ -177,7 +177,7 @@ class RangeResponder(TakesEncodedRanges):
         self._take_collected(token)
 
 
-class SecondPassResponder(TakesEncodedRanges):
+class SecondPassResponder(EncodedRangeRecipient):
     """The second pass over a large range. Sends the keys after the length prefix has gone out."""
 
     def __init__(self, outbox: Outbox, left: int) -> None:
@@ -266,7 +266,7 @@ class BufferedRangeResponder:
             self._transport.finish(pending.request_id, status_of(error))
 
 
-class RangeStreamResponder(TakesEncodedRanges):
+class RangeStreamResponder(EncodedRangeRecipient):
     """Sends a RangeStream response in parts. Only the final part includes the header, ``more`` and ``count``."""
 
     def __init__(self, outbox: Outbox, responses: ResponseEncoder, traffic: TrafficSampler) -> None:

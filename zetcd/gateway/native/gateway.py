@@ -85,7 +85,7 @@ RECONNECT_AFTER_STOP_MS: Final = 500
 #: How long a member that is shutting down must be idle before it sends GOAWAY. Clients older than 0.4.0 do not support
 #: `first_unread_id`. If a write is in transit at the same time as the GOAWAY, those clients cannot determine the
 #: write's outcome.
-_QUIET_SECONDS: Final = 0.05
+_SHUTDOWN_IDLE_SECONDS: Final = 0.05
 #: How long a redirected session remains open so that its status calls can complete.
 _DRAIN_SECONDS: Final = 0.25
 #: Client names are truncated to this length.
@@ -402,7 +402,9 @@ class NativeGateway(ProtocolGateway):
         self._blocked.pop(routing_id, None)
         self._draining_sessions.pop(routing_id, None)
 
-    def _dismiss(self, session: Session, reason: str, reconnect_after_ms: int = 0) -> None:
+    def _close_with_goaway(
+        self, session: Session, reason: str, reconnect_after_ms: int = 0
+    ) -> None:
         """Close a session from the server side by sending GOAWAY."""
         self._drop(session.routing_id)
         self.dismissed_count += 1
@@ -411,7 +413,7 @@ class NativeGateway(ProtocolGateway):
 
     def _interrupt_session(self, session: Session, reason: str) -> None:
         """Close a session whose watches cannot continue. The client will resume them, possibly on another member."""
-        self._dismiss(session, reason, RECONNECT_AFTER_STOP_MS)
+        self._close_with_goaway(session, reason, RECONNECT_AFTER_STOP_MS)
 
     def send_failed(self, routing_id: bytes, frame: bytes, now: float, *, is_gone: bool) -> None:
         """Handle a frame that could not be sent because its client has disconnected or is not reading."""
@@ -424,7 +426,7 @@ class NativeGateway(ProtocolGateway):
             self._blocked[routing_id] = now + _OUTBOX_RETRY_SECONDS
             if not session.enqueue(frame):
                 self._refusals["flood"] += 1
-                self._dismiss(session, "the client is not reading its responses")
+                self._close_with_goaway(session, "the client is not reading its responses")
         elif frame[2] == _GOAWAY and len(self._pending_goaways) < _GOAWAYS_MAX:
             _, until = self._pending_goaways.get(routing_id, (b"", now + _GOAWAY_SECONDS))
             self._pending_goaways[routing_id] = (frame, until)
@@ -444,7 +446,7 @@ class NativeGateway(ProtocolGateway):
         """Close the sessions of all clients that use one of these public keys."""
         for session in list(self._sessions.values()):
             if session.owner is not None and session.owner.public in keys:
-                self._dismiss(session, "the client's key was revoked")
+                self._close_with_goaway(session, "the client's key was revoked")
 
     # --- node events ------------------------------------------------------------------------------
 
@@ -462,7 +464,7 @@ class NativeGateway(ProtocolGateway):
     def _disable_fencing(self) -> None:
         """Close the sessions that use fencing. The next WELCOME tells their clients that fencing is unavailable."""
         for session in [each for each in self._sessions.values() if each.fence_secret]:
-            self._dismiss(
+            self._close_with_goaway(
                 session, "a member is running a version that does not support write fencing"
             )
 
@@ -481,14 +483,14 @@ class NativeGateway(ProtocolGateway):
         """Whether all requests have completed and any connected clients have been idle for a short time."""
         if self._replies.pending_count or self._replies.unsent_bytes():
             return False
-        return not self._sessions or self._replies.now >= self._busy_at + _QUIET_SECONDS
+        return not self._sessions or self._replies.now >= self._busy_at + _SHUTDOWN_IDLE_SECONDS
 
     def close_clients(self) -> None:
         """Close all sessions because the member is stopping."""
         for session in list(self._sessions.values()):
             if self.service.is_draining:
                 self._watch.send_positions(session, self._replies.frames)
-            self._dismiss(session, "the member is stopping", RECONNECT_AFTER_STOP_MS)
+            self._close_with_goaway(session, "the member is stopping", RECONNECT_AFTER_STOP_MS)
 
     def _step_aside(self, now: float) -> None:
         self._replies.now = now
@@ -577,7 +579,7 @@ class NativeGateway(ProtocolGateway):
                 overflowed[routing_id] = self._sessions[routing_id]
         for session in overflowed.values():
             self._refusals["flood"] += 1
-            self._dismiss(session, "the client is not reading its responses")
+            self._close_with_goaway(session, "the client is not reading its responses")
         return merged
 
     def _check_liveness(self, now: float) -> None:
@@ -599,7 +601,9 @@ class NativeGateway(ProtocolGateway):
                 session.pinged_at = now
                 self._replies.send(session, pack_frame(_PING, 0))
         for session in dead:
-            self._dismiss(session, f"nothing was received from the client for {dead_after:g} s")
+            self._close_with_goaway(
+                session, f"nothing was received from the client for {dead_after:g} s"
+            )
         farewells, self._pending_goaways = self._pending_goaways, {}
         for routing_id, (frame, until) in farewells.items():
             if now < until:

@@ -34,7 +34,7 @@ FRAME_BYTES_MAX: Final = 2 * WAITING_BYTES_MAX
 _FRAME_OVERHEAD_BYTES: Final = 48
 
 #: A callback that closes a session and sends the reason to the client.
-Dismiss = Callable[[Session, str], None]
+CloseSession = Callable[[Session, str], None]
 
 
 class _Client(WatchSession):
@@ -67,19 +67,21 @@ class _Client(WatchSession):
 
     def interrupt(self) -> None:
         """Close the session because the watch actor restarted partway through a revision."""
-        self._owner.dismiss(self.session, "the watch actor restarted in the middle of a revision")
+        self._owner.close_session(
+            self.session, "the watch actor restarted in the middle of a revision"
+        )
 
     def fail(self, error: ZetcdError) -> None:
         """Close the session, giving ``error`` as the reason."""
-        self._owner.dismiss(self.session, str(error))
+        self._owner.close_session(self.session, str(error))
 
 
 class WatchFrames:
     """Manages the watch streams for all of a native gateway's sessions."""
 
-    def __init__(self, watches: Watches, dismiss: Dismiss) -> None:
+    def __init__(self, watches: Watches, close_session: CloseSession) -> None:
         self._watches = watches
-        self.dismiss = dismiss
+        self.close_session = close_session
         #: Clients that have used a watch stream, keyed by session id.
         self._clients: dict[int, _Client] = {}
         #: Clients that have frames waiting to be sent.

@@ -15,7 +15,7 @@ from zetcd.gateway.reads.walk import STEP_WORK, IndexScan
 from zetcd.messages.browse import FoundKey, SearchRequest, SearchResponse
 
 #: Number of bytes that each match adds to the page size, in addition to its key.
-_FOUND_BYTES: Final = 48
+_MATCH_OVERHEAD_BYTES: Final = 48
 
 
 def search_keys(
@@ -50,7 +50,7 @@ class _Search:
         work = len(entries) // SCANNED_KEYS_PER_WORK + len(matches)
         for at in matches:
             if (found := self._visible_state(*entries[at])) is not None:
-                if not self._page.add(len(found.key) + _FOUND_BYTES):
+                if not self._page.add(len(found.key) + _MATCH_OVERHEAD_BYTES):
                     return at, work
                 self.found.append(found)
         return len(entries), work

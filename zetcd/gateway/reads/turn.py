@@ -48,9 +48,9 @@ class RevisionTimes:
     def __init__(self) -> None:
         self._revisions = array("q")
         #: When each sampled revision was first seen, or 0 if unknown.
-        self._firsts = array("q")
+        self._first_seen = array("q")
         #: The last time each sampled revision was seen to be current, or 0 if unknown.
-        self._lasts = array("q")
+        self._last_seen = array("q")
         self._settled_at = 0
 
     def record(self, revision: Revision, second: int, *, has_leader: bool) -> None:
@@ -60,30 +60,30 @@ class RevisionTimes:
             self._settled_at = second + _SETTLE_SECONDS
         if not revisions or revision > revisions[-1]:
             if len(revisions) >= _SAMPLES_MAX:
-                for samples in (revisions, self._firsts, self._lasts):
+                for samples in (revisions, self._first_seen, self._last_seen):
                     del samples[1 : _SAMPLES_MAX // 2 : 2]
-            self._lasts.append(self._lasts[-1] if revisions else 0)
+            self._last_seen.append(self._last_seen[-1] if revisions else 0)
             # ``second`` was rounded down, so add one to get an upper bound.
-            self._firsts.append(second + 1)
+            self._first_seen.append(second + 1)
             revisions.append(revision)
         if revision == revisions[-1] and second >= self._settled_at:
-            self._lasts[-1] = second
+            self._last_seen[-1] = second
 
     def between(self, revision: Revision) -> tuple[int, int]:
         """Return the earliest and latest times at which a revision could have been applied. An unknown bound is 0."""
         place = bisect_left(self._revisions, revision)
-        earliest = self._lasts[place - 1] if place else 0
-        return earliest, self._firsts[place] if place < len(self._firsts) else 0
+        earliest = self._last_seen[place - 1] if place else 0
+        return earliest, self._first_seen[place] if place < len(self._first_seen) else 0
 
     def at(self, second: int) -> RevisionBounds | None:
         """Return bounds for the store's revision at the start of the given second, or None if there are no samples."""
         revisions = self._revisions
         if not revisions:
             return None
-        low, high = bisect_right(self._firsts, second), bisect_left(self._lasts, second)
+        low, high = bisect_right(self._first_seen, second), bisect_left(self._last_seen, second)
         revision = revisions[low - 1] if low else 0
         revision_max = max(revision, revisions[high]) if high < len(revisions) else 0
-        return RevisionBounds(revision, revision_max, self._firsts[0])
+        return RevisionBounds(revision, revision_max, self._first_seen[0])
 
 
 class Slice(NamedTuple):

@@ -62,7 +62,7 @@ class IndexScan:
         spans = _index_spans(prefix, readable)
         self._spans = deque(each for each in spans if each[1] is None or self._position < each[1])
         self._visited = b""
-        self._wanted = _BATCH_ENTRIES
+        self._batch_size = _BATCH_ENTRIES
         self._work = 0
         #: Where the next page starts, or empty if this is the last page.
         self.next = b""
@@ -75,7 +75,7 @@ class IndexScan:
                 yield Slice(_STEP_COST)
                 step_end = self._work + STEP_WORK
             self._work += _SEEK_WORK
-            if entries := self._following(has_history=has_history):
+            if entries := self._next_batch(has_history=has_history):
                 self._advance(entries, visit)
             else:
                 self._spans.popleft()
@@ -90,13 +90,13 @@ class IndexScan:
                 total += self._context.view.count_some(first, high, None, _ESTIMATED_KEYS)[0]
         return total
 
-    def _following(self, *, has_history: bool) -> list[IndexHit]:
+    def _next_batch(self, *, has_history: bool) -> list[IndexHit]:
         index = self._context.view.index
         low, high = self._spans[0]
         if not has_history:
-            return index.first_items(max(low, self._position + b"\0"), high, self._wanted)
+            return index.first_items(max(low, self._position + b"\0"), high, self._batch_size)
         return index.pairs_from(
-            max((low, b""), (self._position, self._entry + b"\0")), high, self._wanted
+            max((low, b""), (self._position, self._entry + b"\0")), high, self._batch_size
         )
 
     def _advance(self, entries: list[IndexHit], visit: Visitor) -> None:
@@ -117,7 +117,7 @@ class IndexScan:
             self._work += work
             self._visited = b"".join(entries[taken - 1])
         self._position, self._entry = entries[taken - 1]
-        self._wanted = min(_BATCH_ENTRIES, 2 * taken)
+        self._batch_size = min(_BATCH_ENTRIES, 2 * taken)
 
     def _readable(self, entries: list[IndexHit]) -> list[IndexHit]:
         """Return the entries that precede the first long key.

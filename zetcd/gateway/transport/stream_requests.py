@@ -172,7 +172,7 @@ class StreamSocket(asyncio.Transport):
             event = self._machine.next_event()
             if type(event) is h11.Response:
                 self._streams.transport.respond(
-                    self._token, event.status_code, _kept(event.headers)
+                    self._token, event.status_code, _end_to_end_headers(event.headers)
                 )
             elif type(event) is h11.Data:
                 self._pending.append(bytes(event.data))
@@ -269,5 +269,5 @@ class StreamSocket(asyncio.Transport):
         return self._is_closed
 
 
-def _kept(headers: Sequence[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
+def _end_to_end_headers(headers: Sequence[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
     return [(name, value) for name, value in headers if name not in _CONNECTION_HEADERS]

@@ -124,7 +124,7 @@ class StreamPosition:
         if revision > self.revision:  # noqa: PLR1730 - `max` costs more, for every event
             self.revision = revision
         if body.created:
-            return self._created(body)
+            return self._on_created(body)
         if body.canceled:
             ended = self.watchers.pop(body.watch_id, None)
             if ended is not None and ended.is_canceling:
@@ -175,7 +175,7 @@ class StreamPosition:
             ids = [WHOLE_STREAM]
         return [WatchResponse(header, self.sequence + at, each) for at, each in enumerate(ids, 1)]
 
-    def _created(self, body: WatchBody) -> Watcher | None:
+    def _on_created(self, body: WatchBody) -> Watcher | None:
         unanswered = self.outstanding
         if not unanswered:
             return None

@@ -44,7 +44,7 @@ def refusal_of(member: MemberHealth, roster: Roster) -> str:
     return next((each.detail for each in failures if each.cause == Cause.QUOTA), "")
 
 
-def without_free_space(roster: Roster) -> list[MemberHealth]:
+def members_without_space(roster: Roster) -> list[MemberHealth]:
     """Return the members that are not known to have enough free space, excluding any that have never started."""
     return [
         each
@@ -81,7 +81,7 @@ class AutoDisarm:
         if now - self._last_on_at >= WAIT_SECONDS_MAX:
             self._wait_seconds = WAIT_SECONDS_MIN
         self._last_on_at = now
-        if not roster.has_quorum or without_free_space(roster):
+        if not roster.has_quorum or members_without_space(roster):
             self._has_space_since = _NEVER
             return ()
         self._has_space_since = min(self._has_space_since, now)

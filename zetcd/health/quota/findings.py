@@ -11,10 +11,10 @@ from typing import Final
 
 from zetcd.health.quota.disarm import (
     DISARM_PERCENT,
+    members_without_space,
     nospace_alarms,
     percent_used,
     refusal_of,
-    without_free_space,
 )
 from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
 from zetcd.health.verdict.roster import Roster
@@ -28,7 +28,7 @@ from zetcd.messages.top import StorePressure
 SPACE_CODES: Final = ("alarm-nospace", "space-low")
 #: Compaction is suggested only if it would free at least this percentage of the quota. Disarming the alarm is suggested
 #: only if at least the same percentage is free.
-_WORTH_PERCENT: Final = 5
+_RECLAIMABLE_PERCENT_MIN: Final = 5
 
 _TOP: Final = Step("See which clients are writing the most, and how to limit them:", "zetcdctl top")
 _DU: Final = Step("See which prefixes use the most space:", "zetcdctl du")
@@ -55,7 +55,7 @@ def space_findings(roster: Roster) -> Iterator[Finding]:
         )
         member = first or max(low, key=percent_used)
         space = _space_of(member, roster)
-        text = _joined(_usage(member, space), _growth(space))
+        text = _join_sentences(_usage(member, space), _growth(space))
         ids = tuple(each.id for each in low)
         yield Finding("space-low", Severity.WARNING, text, _prevention(member, space), ids)
 
@@ -76,7 +76,7 @@ def _space_of(member: MemberHealth, roster: Roster) -> StoreSpace:
 # --- descriptions -----------------------------------------------------------------------------------
 
 
-def _joined(*sentences: str) -> str:
+def _join_sentences(*sentences: str) -> str:
     return " ".join(filter(None, sentences))
 
 
@@ -126,7 +126,9 @@ def _compaction_frees_space(member: MemberHealth, space: StoreSpace) -> bool:
 
 
 def _is_worth_compacting(member: MemberHealth, space: StoreSpace) -> bool:
-    return _history_bytes(member, space) * 100 >= _WORTH_PERCENT * (member.quota_bytes or 0)
+    return _history_bytes(member, space) * 100 >= _RECLAIMABLE_PERCENT_MIN * (
+        member.quota_bytes or 0
+    )
 
 
 def _retention(space: StoreSpace) -> Step:
@@ -149,7 +151,7 @@ def _alarm(roster: Roster) -> Finding:
     space = _space_of(member, roster)
     refusing = next((each for each in roster.members if refusal_of(each, roster)), None)
     if percent_used(member) >= DISARM_PERCENT:
-        text = _joined("The NOSPACE alarm is active.", _usage(member, space))
+        text = _join_sentences("The NOSPACE alarm is active.", _usage(member, space))
         steps = _recovery(member, space, roster)
     elif refusing is not None:
         reason = printable(refusal_of(refusing, roster))
@@ -166,15 +168,15 @@ def _alarm(roster: Roster) -> Finding:
     return Finding("alarm-nospace", Severity.CRITICAL, text, steps if is_possible else ())
 
 
-def _disarms_itself(roster: Roster) -> bool:
+def _has_auto_disarm(roster: Roster) -> bool:
     return any(each.condition.space.disarms for each in roster.reports.values())
 
 
 def _disarm_step(roster: Roster) -> tuple[Step, ...]:
     """Return the step for clearing the alarm once space has been freed."""
-    if not _disarms_itself(roster):
+    if not _has_auto_disarm(roster):
         return (Step("Disarm the alarm:", _DISARM),)
-    if unknown := without_free_space(roster):
+    if unknown := members_without_space(roster):
         text = f"The alarm will remain active until the store size of {join_names(unknown)} is known. To disarm it now:"
         return (Step(text, _DISARM),)
     return (
@@ -198,9 +200,9 @@ def _recovery(member: MemberHealth, space: StoreSpace, roster: Roster) -> tuple[
         steps.append(Step(f"Live keys take up most of the store. {_DELETE.text}"))
         if _is_worth_compacting(member, space):
             steps.append(_compaction("To free a little space, discard"))
-    if percent_used(member) <= 100 - 2 * _WORTH_PERCENT:
+    if percent_used(member) <= 100 - 2 * _RECLAIMABLE_PERCENT_MIN:
         steps.append(Step("To let writes use the remaining space, disarm the alarm:", _DISARM))
-    if _disarms_itself(roster) and all(each.answers for each in without_free_space(roster)):
+    if _has_auto_disarm(roster) and all(each.answers for each in members_without_space(roster)):
         steps.append(
             Step(
                 f"The alarm will clear automatically once every member is below {DISARM_PERCENT} % of its quota."

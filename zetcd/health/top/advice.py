@@ -307,8 +307,8 @@ def _command(limit: Limit) -> str:
     flags = " ".join(f"--{_FLAGS[name]} {_flag_value(name, n)}" for name, n in numbers.items() if n)
     kind, name = ("user", limit.user.encode()) if limit.user else ("prefix", limit.prefix)
     if name.startswith(b"-"):
-        return f"zetcdctl limit set {flags} -- {kind} {shell_word(name)}"
-    return f"zetcdctl limit set {kind} {shell_word(name)} {flags}"
+        return f"zetcdctl limit set {flags} -- {kind} {shell_quote(name)}"
+    return f"zetcdctl limit set {kind} {shell_quote(name)} {flags}"
 
 
 def _flag_value(name: str, number: int) -> str:
@@ -316,10 +316,10 @@ def _flag_value(name: str, number: int) -> str:
     return f"{number // 1024}KiB" if is_size and not number % 1024 else str(number)
 
 
-def shell_word(name: bytes) -> str:
+def shell_quote(name: bytes) -> str:
     r"""Quote bytes for a POSIX shell, using only printable ASCII.
 
-    >>> print(shell_word(b"/a b/"), shell_word(b"a\xff"))
+    >>> print(shell_quote(b"/a b/"), shell_quote(b"a\xff"))
     '/a b/' "$(printf 'a\377')"
     """
     text = name.decode("latin-1")

@@ -39,9 +39,9 @@ def assess(view: ClusterView, now: float) -> Verdict:
     compared = max(each.condition.compared_time for each in (view.own, *roster.reports.values()))
     standby = standby_of(roster)
     if writes is not Writes.WORK:
-        summary = _failing(roster, writes)
+        summary = _failing_summary(roster, writes)
     elif standby is None:
-        summary = _working(roster, status, tolerated)
+        summary = _working_summary(roster, status, tolerated)
     else:
         writes, summary = Writes.REFUSED, _serving_state_by(roster, status, tolerated, standby)
     return Verdict(
@@ -155,7 +155,7 @@ def _writes(roster: Roster) -> Writes:
     return Writes.REFUSED if is_refused else Writes.WORK
 
 
-def _working(roster: Roster, status: Status, tolerated: int) -> str:
+def _working_summary(roster: Roster, status: Status, tolerated: int) -> str:
     voters = len(roster.voters)
     counting = sum(each.counts for each in roster.voters)
     if counting < voters:
@@ -189,7 +189,7 @@ def _serving_state_by(roster: Roster, status: Status, tolerated: int, standby: S
     )
 
 
-def _refused(roster: Roster) -> str:
+def _refused_summary(roster: Roster) -> str:
     name = printable(roster.own.name)
     if roster.alarms:
         alarms = " and ".join(sorted({each.alarm.name for each in roster.alarms}))
@@ -199,10 +199,10 @@ def _refused(roster: Roster) -> str:
     return f"Writes through {name} are failing: {reason_of(failures_of(roster, roster.own)[0])}."
 
 
-def _failing(roster: Roster, writes: Writes) -> str:
+def _failing_summary(roster: Roster, writes: Writes) -> str:
     name, voters = printable(roster.own.name), len(roster.voters)
     if writes is Writes.REFUSED:
-        return _refused(roster)
+        return _refused_summary(roster)
     if has_no_store(roster):
         return f"Writes through {name} are stopped. It cannot reach any member that has an intact store."
     answering = sum(each.answers for each in roster.voters)

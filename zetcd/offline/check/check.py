@@ -272,7 +272,7 @@ class _Check:
             for number, table in enumerate(tables):
                 self.options.progress("compared tables", number, len(tables))
                 parts.append(
-                    _compared(table, found, expected, stop)
+                    _try_compare_table(table, found, expected, stop)
                     if table is not Table.COUNT
                     else _counts_part(found, self.findings)
                 )
@@ -281,7 +281,7 @@ class _Check:
         self.parts.extend(parts)
 
 
-def _compared(
+def _try_compare_table(
     table: Table, found: ReadTransaction, expected: ReadTransaction, stop: bytes | None
 ) -> CheckedPart:
     try:

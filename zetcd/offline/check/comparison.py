@@ -141,12 +141,12 @@ def _format_bytes(content: bytes) -> str:
     return text if len(text) <= _SHOWN_MAX else f"{text[:_SHOWN_MAX]}… ({len(content)} bytes)"
 
 
-def _sized(content: bytes) -> str:
+def _format_size_and_crc(content: bytes) -> str:
     return f"{len(content)} bytes (CRC {google_crc32c.value(bytes(content)):08x})"
 
 
 def _plain(_key: bytes, value: bytes) -> str:
-    return _sized(value)
+    return _format_size_and_crc(value)
 
 
 def _revision_name(key: bytes) -> str:
@@ -161,7 +161,7 @@ def _record(key: bytes, value: bytes) -> str:
     lease = f" lease {kv.lease:x}" if kv.lease else ""
     return (
         f"put of {_format_bytes(kv.key)} (version {kv.version}, created at revision {kv.create_revision}){lease} value "
-        f"{_sized(kv.value)}"
+        f"{_format_size_and_crc(kv.value)}"
     )
 
 
@@ -185,7 +185,7 @@ def _lease(_key: bytes, value: bytes) -> str:
     return f"TTL {granted} s, checkpointed remaining TTL {remaining} s{end}"
 
 
-def _attached(_key: bytes, value: bytes) -> str:
+def _format_attached_key(_key: bytes, value: bytes) -> str:
     return f"key {_format_bytes(value)}"
 
 
@@ -205,7 +205,7 @@ _Forms = tuple[Callable[[bytes], str], Callable[[bytes, bytes], str]]
 _FORMS: Final[dict[Table, _Forms]] = {
     Table.REV: (_revision_name, _record),
     Table.INDEX: (_key_name, _entry),
-    Table.LEASE_KEYS: (_number_name("lease"), _attached),
+    Table.LEASE_KEYS: (_number_name("lease"), _format_attached_key),
     Table.LEASE: (_number_name("lease"), _lease),
     Table.MEMBER: (_number_name("member"), lambda _, value: _format_bytes(value)),
     Table.AUTH: (record_name, record_text),

@@ -78,7 +78,7 @@ def plan_replay(
         applied = state.consistent_index
         below = [each for each in usable if each.index <= applied]
         if below:
-            return _comparing_plan(index, below[0 if prefers_oldest else -1], state)
+            return _comparison_plan(index, below[0 if prefers_oldest else -1], state)
         reason = (
             f"the store is at index {applied}, which is before the earliest point from which the log can be "
             "replayed"
@@ -96,7 +96,7 @@ def _can_replay_from(base: Base, index: LogIndex) -> bool:
     return base.index > index.hard_state.commit or index.term_of(base.index) in (None, base.term)
 
 
-def _comparing_plan(index: LogIndex, base: Base, state: StoreState) -> ReplayPlan:
+def _comparison_plan(index: LogIndex, base: Base, state: StoreState) -> ReplayPlan:
     applied, commit = state.consistent_index, index.hard_state.commit
     term = base.term if applied == base.index else index.term_of(applied)
     if term == state.applied_term or applied == 0:

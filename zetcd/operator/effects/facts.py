@@ -105,7 +105,7 @@ def pod_of(source: Json) -> Pod:
         template=annotation(source, "template"),
         version=annotation(source, "version"),
         restore=annotation(source, "restore"),
-        archived=_archived(ended),
+        archived=_parse_archive_check(ended),
         founds=bool(annotation(source, "founds")),
         is_voter=metadata["labels"].get(ROLE_LABEL) == "voter",
         is_to_replace=annotation(source, "replace") == "true",
@@ -117,14 +117,14 @@ def pod_of(source: Json) -> Pod:
         since=seconds_of(ready.get("lastTransitionTime") or metadata["creationTimestamp"]),
         is_terminating="deletionTimestamp" in metadata,
         is_finished=has_ended or status.get("phase") in ("Succeeded", "Failed"),
-        obstacle=_shown(_obstacle(conditions.get("PodScheduled", {}), containers)),
+        obstacle=_shorten(_waiting_reason(conditions.get("PodScheduled", {}), containers)),
         restarts=main.get("restartCount", 0),
         exit_code=ended.get("exitCode"),
-        error=_error_of(ended) or _shown(status.get("message", "")),
+        error=_error_of(ended) or _shorten(status.get("message", "")),
     )
 
 
-def _archived(ended: Json) -> dict[str, str] | None:
+def _parse_archive_check(ended: Json) -> dict[str, str] | None:
     """Parse the termination message of the pod that checked the archive."""
     with suppress(msgspec.DecodeError):
         if ended.get("exitCode") == 0:
@@ -137,7 +137,7 @@ def _last_termination(container: Json) -> Json:
     return next(filter(None, states), {})
 
 
-def _obstacle(scheduled: Json, containers: list[Json]) -> str:
+def _waiting_reason(scheduled: Json, containers: list[Json]) -> str:
     if scheduled.get("status") == "False":
         # Keep only the first sentence of the scheduler's message. The rest is about preemption and devices.
         return str(scheduled.get("message", "")).partition(". ")[0]
@@ -168,7 +168,7 @@ def _error_of(ended: Json) -> str:
             # The kubelet may truncate the log in the middle of a JSON line.
             plain += [] if line.endswith("}") else [line]
     found = _join_lines(plain) or _cause_of(errors)
-    return _shown("it exceeded its memory limit" if ended.get("reason") == "OOMKilled" else found)
+    return _shorten("it exceeded its memory limit" if ended.get("reason") == "OOMKilled" else found)
 
 
 def _join_lines(lines: list[str]) -> str:
@@ -185,7 +185,7 @@ def _cause_of(entries: list[Json]) -> str:
     return str(entries[-1].get("event", "")) if entries else ""
 
 
-def _shown(text: str) -> str:
+def _shorten(text: str) -> str:
     line = printable(" ".join(text.split()))
     return (
         line if len(line) <= _TEXT_MAX else f"{line[: _TEXT_MAX // 2]} … {line[-_TEXT_MAX // 2 :]}"

@@ -35,10 +35,10 @@ class Lease:
         self._identity = f"{socket.gethostname()}_{secrets.token_hex(4)}"
         self._held_until = 0.0
         #: The most recently read or written resourceVersion, and the time at which it was first observed.
-        self._seen = ("", 0.0)
+        self._observed_version = ("", 0.0)
         #: How long the Lease remains valid after its last update if another operator holds it, or 0 if no other
         #: operator does.
-        self._taken_seconds = 0
+        self._foreign_lease_seconds = 0
         #: The number of times this operator has acquired the Lease. The operator never acts on state that it observed
         #: during an earlier term.
         self._terms = 0
@@ -72,7 +72,7 @@ class Lease:
         # changed.
         exists = bool(self.term) or await self._read()
         began, now = time.monotonic(), datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
-        if began - self._seen[1] < self._taken_seconds:
+        if began - self._observed_version[1] < self._foreign_lease_seconds:
             return
         call = SLOW_CALL_SECONDS if self._may_have_slow_calls() else CALL_SECONDS
         duration = _CALLS_PER_DURATION * call
@@ -90,7 +90,10 @@ class Lease:
             written = await self._kube.create(
                 "Lease", self._namespace, {"metadata": {"name": _NAME}, "spec": spec}
             )
-        self._seen, self._taken_seconds = (written["metadata"]["resourceVersion"], began), 0
+        self._observed_version, self._foreign_lease_seconds = (
+            (written["metadata"]["resourceVersion"], began),
+            0,
+        )
         self._terms += not self.term
         self._held_until, self._kube.covered_seconds = began + duration / 2, call
 
@@ -104,18 +107,18 @@ class Lease:
         A deleted Lease is still treated as held until it would have expired.
         """
         found = await self._kube.get("Lease", self._namespace, _NAME)
-        if found is not None and found["metadata"]["resourceVersion"] != self._seen[0]:
-            self._seen = (found["metadata"]["resourceVersion"], time.monotonic())
+        if found is not None and found["metadata"]["resourceVersion"] != self._observed_version[0]:
+            self._observed_version = (found["metadata"]["resourceVersion"], time.monotonic())
             is_taken = found["spec"].get("holderIdentity") not in (None, "", self._identity)
             is_long = (
                 found["spec"].get("leaseDurationSeconds", 0) > _CALLS_PER_DURATION * CALL_SECONDS
             )
             call = SLOW_CALL_SECONDS if is_long else CALL_SECONDS
-            self._taken_seconds = _CALLS_PER_DURATION * call if is_taken else 0
+            self._foreign_lease_seconds = _CALLS_PER_DURATION * call if is_taken else 0
         return found is not None
 
     async def _write(self, spec: Json) -> Json:
-        patch = {"metadata": {"resourceVersion": self._seen[0]}, "spec": spec}
+        patch = {"metadata": {"resourceVersion": self._observed_version[0]}, "spec": spec}
         return await self._kube.patch("Lease", self._namespace, _NAME, patch)
 
     async def release(self) -> None:

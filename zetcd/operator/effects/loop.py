@@ -26,7 +26,7 @@ from zetcd.operator.effects.members import connect_members
 from zetcd.operator.effects.observe import CACHED_KINDS, Observer, names_of, spec_of, with_reports
 from zetcd.operator.manifests import Owner
 from zetcd.operator.names import CLUSTER_LABEL
-from zetcd.operator.report import bare_status, with_failure
+from zetcd.operator.report import status_without_cluster, with_failure
 from zetcd.operator.spec import Json
 from zetcd.operator.world import SpecRefusal, Timeouts
 from zetcd.telemetry.log import configure_process
@@ -166,7 +166,9 @@ class Reconciler:
                     "SpecUnknown",
                     f"{error}; install the zetcd-crds version that matches the operator",
                 )
-                await write_status(self._kube, resource, bare_status(State.STUCK, "", refusal))
+                await write_status(
+                    self._kube, resource, status_without_cluster(State.STUCK, "", refusal)
+                )
                 return operator.waits.resync
             owner = Owner(
                 names_of(resource, spec), resource["metadata"]["uid"], operator.repository

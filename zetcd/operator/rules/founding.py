@@ -13,7 +13,7 @@ from zetcd.operator.spec import Backup, Point, Restore
 from zetcd.operator.world import Claim, Pod
 
 
-def earlier_claims(cluster: Cluster) -> list[Claim]:
+def leftover_claims(cluster: Cluster) -> list[Claim]:
     """Return the claims left behind by an earlier resource with the same name.
 
     The list is empty once the current resource has bootstrapped its own cluster.
@@ -25,7 +25,7 @@ def earlier_claims(cluster: Cluster) -> list[Claim]:
 
 def earlier_volumes(cluster: Cluster) -> Step | None:
     """Ask the user what to do with leftover volumes that might not contain the latest data."""
-    earlier, name = earlier_claims(cluster), cluster.world.name
+    earlier, name = leftover_claims(cluster), cluster.world.name
     if not earlier or cluster.restore is not None:
         return None
     text, usable = f"found volumes from an earlier cluster named {name}.", usable_volumes(cluster)

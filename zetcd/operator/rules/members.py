@@ -226,7 +226,7 @@ def shrink(cluster: Cluster) -> Step | None:
 # --- updates --------------------------------------------------------------------------------------
 
 
-def _outdated(cluster: Cluster) -> list[Replica]:
+def _outdated_replicas(cluster: Cluster) -> list[Replica]:
     digest = cluster.template.digest
     return [each for each in cluster.replicas if each.pod and each.pod.template != digest]
 
@@ -239,7 +239,7 @@ def _assign_template(cluster: Cluster, replica: Replica) -> list[Action]:
 
 def update_broken(cluster: Cluster) -> Step | None:
     """Apply the new template to a member that is failing with the old one. This does not require a quorum."""
-    outdated = _outdated(cluster)
+    outdated = _outdated_replicas(cluster)
     updated = [each for each in cluster.replicas if each not in outdated and each.claim]
     # The new template is not known to work yet, so continue the rollout only if the pods that already use it are
     # running.
@@ -268,7 +268,7 @@ def _await_others(cluster: Cluster, chosen: Replica | None) -> Step | None:
     for each in cluster.replicas:
         # The member may be denying the operator access because of the new template, so do not roll the template out to
         # the other members.
-        if each.response.is_denied and each not in _outdated(cluster):
+        if each.response.is_denied and each not in _outdated_replicas(cluster):
             return denied(cluster)
         is_next = each is chosen and each.pod is not None and not each.pod.is_terminating
         if not is_next and not cluster.is_steady(each):
@@ -282,7 +282,7 @@ def _await_others(cluster: Cluster, chosen: Replica | None) -> Step | None:
 
 def update(cluster: Cluster) -> Step | None:
     """Restart one member with the new template. The leader is restarted last."""
-    record, outdated = cluster.record, _outdated(cluster)
+    record, outdated = cluster.record, _outdated_replicas(cluster)
     if not outdated and record.applied == cluster.template:
         return None
     chosen = min(outdated, key=lambda e: (e.is_healthy, e.name == cluster.leader), default=None)

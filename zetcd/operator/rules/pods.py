@@ -8,7 +8,7 @@ from zetcd.operator.actions import CreatePod, DeletePod, State, Step, step
 from zetcd.operator.cluster import Cluster
 from zetcd.operator.rules.advice import diagnose_member, unreachable_advice
 from zetcd.operator.rules.diagnosis import damage_of, is_start_overdue
-from zetcd.operator.rules.founding import earlier_claims
+from zetcd.operator.rules.founding import leftover_claims
 from zetcd.operator.world import Pod
 
 
@@ -18,7 +18,7 @@ def stop_strays(cluster: Cluster) -> Step | None:
     members = [each for each in cluster.world.pods if not (each.restore or each.is_terminating)]
     copies = {each.name for each in cluster.world.claims if cluster.is_copy(each)}
     # The members of an earlier resource may keep serving until the user decides what to do with their volumes.
-    undecided = {each.incarnation for each in earlier_claims(cluster)}
+    undecided = {each.incarnation for each in leftover_claims(cluster)}
     in_use |= {each.claim for each in members if each.incarnation in undecided}
     strays = [
         each
@@ -58,7 +58,7 @@ def await_former_pods(cluster: Cluster) -> Step | None:
 
     This prevents clients from writing to two different cluster histories.
     """
-    if earlier_claims(cluster):
+    if leftover_claims(cluster):
         return None
     incarnation = cluster.record.incarnation
     former = [e for e in cluster.world.pods if e.incarnation != incarnation and not e.restore]
@@ -69,10 +69,10 @@ def stop_all(cluster: Cluster, state: State, pods: Iterable[Pod]) -> Step | None
     """Return a step that deletes the pods or waits for them to terminate, or None if there are no pods."""
     pods = list(pods)
     if living := [each for each in pods if not each.is_terminating]:
-        return step(state, f"stop {_listed(living)}", *map(DeletePod, living))
+        return step(state, f"stop {_format_names(living)}", *map(DeletePod, living))
     if advice := unreachable_advice(cluster, pods):
         return step(State.STUCK, advice)
-    return step(state, f"waiting for {_listed(pods)} to terminate") if pods else None
+    return step(state, f"waiting for {_format_names(pods)} to terminate") if pods else None
 
 
 def seed(cluster: Cluster) -> Step | None:
@@ -147,5 +147,5 @@ def start_pods(cluster: Cluster) -> Step | None:
     return step(cluster.activity or State.DEGRADED, f"start {names}", *starts)
 
 
-def _listed(pods: Iterable[Pod]) -> str:
+def _format_names(pods: Iterable[Pod]) -> str:
     return ", ".join(each.name for each in pods)

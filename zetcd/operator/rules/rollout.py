@@ -11,20 +11,22 @@ from zetcd.operator.names import METRICS_PORT, key_of
 from zetcd.operator.rules.versions import (
     cluster_formats,
     formats_of,
-    repairs_itself,
     running_version,
+    supports_repair,
 )
 from zetcd.operator.spec import release_of
 
 _SHARED_DAMAGE: Final = '"On Kubernetes" in `zetcd manual earlier-releases`'
 
 
-def _upgraded(cluster: Cluster) -> list[Replica]:
-    return [each for each in cluster.voters if repairs_itself(running_version(each))]
+def _upgraded_voters(cluster: Cluster) -> list[Replica]:
+    return [each for each in cluster.voters if supports_repair(running_version(each))]
 
 
 def _intact(cluster: Cluster) -> list[Replica]:
-    return [each for each in _upgraded(cluster) if each.is_healthy and each.response.is_scrubbed]
+    return [
+        each for each in _upgraded_voters(cluster) if each.is_healthy and each.response.is_scrubbed
+    ]
 
 
 def before_restart(cluster: Cluster, replica: Replica) -> Step | None:
@@ -41,8 +43,8 @@ def before_restart(cluster: Cluster, replica: Replica) -> Step | None:
         return notice(State.STUCK, f"{text}. {advice}")
     # If the members run a release that does not scrub, they may all have the same undetected damage. If they all
     # detected the damage at once, none of them could serve clients.
-    begins_to_scrub = repairs_itself(wanted) and not repairs_itself(running_version(replica))
-    upgraded = _upgraded(cluster)
+    begins_to_scrub = supports_repair(wanted) and not supports_repair(running_version(replica))
+    upgraded = _upgraded_voters(cluster)
     if begins_to_scrub and upgraded and not _intact(cluster):
         return _await_scrub(cluster, upgraded[0])
     return None
@@ -65,7 +67,7 @@ def during_repair(cluster: Cluster) -> Step | None:
     damaged = [each for each in cluster.replicas if cluster.is_repairing(each)]
     if not damaged:
         return None
-    first, upgraded = damaged[0], _upgraded(cluster)
+    first, upgraded = damaged[0], _upgraded_voters(cluster)
     is_lasting = cluster.is_stable_for(first.pod, cluster.waits.patience)
     has_old_leader = any(e.name == cluster.leader and e not in upgraded for e in cluster.voters)
     if has_old_leader and first in upgraded:
@@ -96,7 +98,7 @@ def _no_source_advice(cluster: Cluster, damaged: list[Replica]) -> str:
         return f"{text}, and the other members may have the same damage. Follow the steps under {_SHARED_DAMAGE}"
     if not all(each.is_healthy for each in followers):
         return f"{text}. Bring all other members back online first"
-    if not repairs_itself(cluster.template.version):
+    if not supports_repair(cluster.template.version):
         return f"{text}. Set spec.version back to {running_version(damaged[0])}"
     turn = f"annotate pvc {followers[0].claim.name} {key_of('template')}={cluster.template.digest} --overwrite"
     commands = map(cluster.names.kubectl, (turn, f"delete pod {followers[0].name}"))

@@ -25,7 +25,7 @@ def formats_of(version: str) -> int:
     )
 
 
-def repairs_itself(version: str) -> bool:
+def supports_repair(version: str) -> bool:
     """Return whether a release can scrub its data and repair damaged members with snapshots from the leader."""
     return formats_of(version) >= LOG_VERSION_CLUSTER
 

@@ -102,13 +102,13 @@ def write_marks(cluster: Cluster) -> Step | None:
     """Annotate each claim with the information needed to reuse it if the resource is recreated."""
     marks = []
     for claim in cluster.world.claims:
-        wanted = {} if claim.is_lost or cluster.is_copy(claim) else _wanted(cluster, claim)
+        wanted = {} if claim.is_lost or cluster.is_copy(claim) else _desired_marks(cluster, claim)
         if changes := {key: value for key, value in wanted.items() if getattr(claim, key) != value}:
             marks.append(MarkClaim(claim, changes))
     return step(State.UPDATING, "", *marks) if marks else None
 
 
-def _wanted(cluster: Cluster, claim: Claim) -> dict[str, str | float]:
+def _desired_marks(cluster: Cluster, claim: Claim) -> dict[str, str | float]:
     record, uid, order = cluster.record, cluster.world.uid, cluster.restore
     is_current = claim.incarnation == record.incarnation
     wanted: dict[str, str | float] = {}

@@ -53,7 +53,7 @@ def read_summary(wal_dir: Path) -> ArchiveSummary | None:
         return None
 
 
-def wanted_checkpoint(wal_dir: Path) -> Index:
+def requested_checkpoint(wal_dir: Path) -> Index:
     """Return the minimum checkpoint index that the archiver has requested, or 0 if there is no request."""
     summary = read_summary(wal_dir)
     return 0 if summary is None else summary.checkpoint_wanted
@@ -116,7 +116,7 @@ class ArchiveHold:
             self.close()
             raise
 
-    def is_in_place(self) -> bool:
+    def is_same_file(self) -> bool:
         """Return whether the path still refers to the open file. This detects a replaced data directory."""
         try:
             return os.path.samestat(self._path.stat(), os.fstat(self._descriptor))

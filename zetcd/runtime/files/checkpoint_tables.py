@@ -92,7 +92,7 @@ class NewStore(Backend, Protocol):
 
 
 #: A function that creates a store file at the given path. The new store encrypts its values with the current key.
-StoreMaker = Callable[[str, EncryptionKeys | None], NewStore]
+StoreFactory = Callable[[str, EncryptionKeys | None], NewStore]
 
 
 def describe_store(transaction: ReadTransaction) -> TablesDescription:
@@ -168,7 +168,7 @@ def write_store(
     path: str,
     *,
     keys: EncryptionKeys | None,
-    make_store: StoreMaker,
+    make_store: StoreFactory,
 ) -> None:
     """Create a store file at ``path`` from a checkpoint's ``tables``, without syncing it.
 

@@ -40,7 +40,7 @@ from zetcd.errors import CorruptCheckpoint, DiskFailed
 from zetcd.runtime.files.checkpoint_tables import (
     CheckpointSource,
     ContentCopy,
-    StoreMaker,
+    StoreFactory,
     TablesCopy,
     TablesDescription,
     has_content_format,
@@ -48,7 +48,7 @@ from zetcd.runtime.files.checkpoint_tables import (
 )
 from zetcd.runtime.files.disk_errors import no_space_error
 from zetcd.runtime.files.durable import File, FileSystem, ReadableFile, ReadFailed
-from zetcd.runtime.lmdb.checkpoint import store_maker
+from zetcd.runtime.lmdb.checkpoint import store_factory
 from zetcd.telemetry.progress import Progress, no_progress
 
 #: The default number of bytes to read, hash or copy per step. A step of this size takes half a millisecond. The data
@@ -376,7 +376,7 @@ class CheckpointFiles:
         name: CheckpointName,
         store_directory: str,
         keys: EncryptionKeys | None = None,
-        make_store: StoreMaker | None = None,
+        make_store: StoreFactory | None = None,
     ) -> CheckpointInfo:
         """Restore a checkpoint to an empty store directory, verifying the checkpoint as it is read.
 
@@ -397,7 +397,7 @@ class CheckpointFiles:
                     self.filesystem,
                     partial,
                     keys=keys,
-                    make_store=make_store or store_maker(),
+                    make_store=make_store or store_factory(),
                 )
             except ReadFailed:
                 self.filesystem.unlink(partial)

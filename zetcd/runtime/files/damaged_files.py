@@ -33,10 +33,10 @@ DAMAGED_NAME: Final = "damaged"
 #: The name, before the time, of the directories into which `zetcd recover` moves data. They are never removed.
 BEFORE_RECOVERY_NAME: Final = "before-recovery"
 #: How long damaged files are retained after a repair.
-_KEPT_SECONDS: Final = 7 * 86_400
+_RETENTION_SECONDS: Final = 7 * 86_400
 #: Damaged files are retained from this many recent repairs of each component. Older files can still be useful because
 #: the replacement data may have the same damage.
-_KEPT_REPAIRS: Final = 3
+_RETAINED_REPAIRS: Final = 3
 
 
 def set_aside(files: FileSystem, directory: str, names: Sequence[str], target: str) -> None:
@@ -68,21 +68,21 @@ def set_log_aside(files: FileSystem, directory: str, target: str) -> None:
     set_aside(files, directory, [*prepared, *reversed(segment_names(files, directory))], target)
 
 
-def has_later_format(files: FileSystem, directory: str) -> bool:
+def has_newer_format(files: FileSystem, directory: str) -> bool:
     """Return whether a newer release has written to the log in ``directory``. This does not count as damage."""
-    return _later_header(files, directory) is not None
+    return _newer_header(files, directory) is not None
 
 
-def refuse_later_format(files: FileSystem, directory: str) -> None:
+def refuse_newer_format(files: FileSystem, directory: str) -> None:
     """Raise `WalCorruption` if a newer release has written to the log.
 
     The error message identifies the segment and its format.
     """
-    if (found := _later_header(files, directory)) is not None:
+    if (found := _newer_header(files, directory)) is not None:
         decode_segment_header(*found)
 
 
-def _later_header(files: FileSystem, directory: str) -> tuple[bytes, str] | None:
+def _newer_header(files: FileSystem, directory: str) -> tuple[bytes, str] | None:
     with suppress(FileNotFoundError):
         for name in segment_names(files, directory):
             path = f"{directory}/{name}"
@@ -102,10 +102,10 @@ def prune_damaged(parent: Path, now: float) -> list[Path]:
     """
     kept = sorted(each for each in (parent / DAMAGED_NAME).glob("*-*") if each.is_dir())
     parts = groupby(kept, lambda each: each.name.partition("-")[0])
-    newest = [each for _, repairs in parts for each in list(repairs)[-_KEPT_REPAIRS:]]
+    newest = [each for _, repairs in parts for each in list(repairs)[-_RETAINED_REPAIRS:]]
     removed = []
     for each in kept:
-        is_old = each.stat().st_mtime < now - _KEPT_SECONDS
+        is_old = each.stat().st_mtime < now - _RETENTION_SECONDS
         if each not in newest or is_old or not has_space_for_copy(each):
             shutil.rmtree(each)
             removed.append(each)

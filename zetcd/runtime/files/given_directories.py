@@ -23,7 +23,7 @@ _GROUP_OTHER_BITS: Final = 0o077
 #: The files and subdirectories that a member creates in its directories.
 _OWN_NAMES: Final = ("incarnation", "lock", "wal", "db", "member")
 #: Additional file names that are ignored when checking whether another program uses the directory.
-_HARMLESS_NAMES: Final = ("history", "run", "fixtures", "authorities.json", "lost+found")
+_IGNORED_NAMES: Final = ("history", "run", "fixtures", "authorities.json", "lost+found")
 
 
 def prepare_directory(path: Path, key: str) -> None:
@@ -114,5 +114,5 @@ def _restrict_permissions(path: Path, key: str) -> None:
 
 def _is_member_directory(path: Path) -> bool:
     """Return whether a directory is empty or contains only a member's files."""
-    known = (*_OWN_NAMES, *_HARMLESS_NAMES)
+    known = (*_OWN_NAMES, *_IGNORED_NAMES)
     return all(each.name in known or each.suffix == ".wal" for each in path.iterdir())

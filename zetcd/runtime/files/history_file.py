@@ -19,10 +19,10 @@ from zetcd.messages.raft import History, HistoryState
 from zetcd.runtime.files.durable import FileSystem, ReadFailed
 
 HISTORY_NAME: Final = "history"
-HISTORY_DRAFT_NAME: Final = "history.tmp"
+HISTORY_TEMP_NAME: Final = "history.tmp"
 _COPY_NAME: Final = "history.copy"
 _NAMES: Final = (HISTORY_NAME, _COPY_NAME)
-_DRAFT_NAMES: Final = (HISTORY_DRAFT_NAME, f"{_COPY_NAME}.tmp")
+_TEMP_NAMES: Final = (HISTORY_TEMP_NAME, f"{_COPY_NAME}.tmp")
 _MAGIC: Final = b"zetcdHI1"
 _CRC_BYTES: Final = 4
 _BYTES_MAX: Final = 1 << 16
@@ -88,10 +88,10 @@ def write_history_state(
 ) -> None:
     """Replace the history file and its copy. Each replacement is atomic."""
     for name in filesystem.list_names(directory):
-        if name in _DRAFT_NAMES:
+        if name in _TEMP_NAMES:
             filesystem.unlink(f"{directory}/{name}")
     content = _frame(encode((log_id, state)))
-    drafts = [f"{directory}/{name}" for name in _DRAFT_NAMES]
+    drafts = [f"{directory}/{name}" for name in _TEMP_NAMES]
     with (
         closing(filesystem.open(drafts[0], is_new=True)) as file,
         closing(filesystem.open(drafts[1], is_new=True)) as copy,

@@ -46,7 +46,7 @@ class HistoryWriter:
             self._pending.result()
             self._pending = None
 
-    def renew(self, log_id: int, state: HistoryState) -> None:
+    def rewrite_if_damaged(self, log_id: int, state: HistoryState) -> None:
         """Rewrite the file if it is damaged, unless `check` has yet to see a background write succeed."""
         if self._pending is None and state != HistoryState():
             with suppress(OSError):

@@ -10,7 +10,7 @@ import re
 from typing import Final
 
 from zetcd.core.checkpoint.checkpoint_format import INCOMING_PREFIX, PARTIAL_SUFFIX, CheckpointName
-from zetcd.core.checkpoint.receiving import NOTHING, PartialCheckpoint, ReceivedChunk
+from zetcd.core.checkpoint.receiving import NO_PARTIAL, PartialCheckpoint, ReceivedChunk
 from zetcd.errors import CorruptCheckpoint
 from zetcd.runtime.files.checkpoints import CheckpointFiles, Verification, read_info
 from zetcd.runtime.files.durable import File
@@ -63,7 +63,7 @@ class IncomingCheckpoint:
     @property
     def held(self) -> PartialCheckpoint:
         """The part of the file that has been received so far."""
-        return PartialCheckpoint(self._digest, self._length) if self._length else NOTHING
+        return PartialCheckpoint(self._digest, self._length) if self._length else NO_PARTIAL
 
     def append(self, received: ReceivedChunk) -> None:
         """Append a chunk to the file.

@@ -595,7 +595,7 @@ class LogStorage:
             lost = headers[0]
             self._synced.close()
             self._cut_now()
-        self._history_writer.renew(self.log_identity.id, self.history)
+        self._history_writer.rewrite_if_damaged(self.log_identity.id, self.history)
         return lost
 
     def seal(self, number: int) -> Index | None:
@@ -649,7 +649,7 @@ class LogStorage:
         if end is None:
             self._begin_log()
             return
-        self._continue(end)
+        self._reopen_last_segment(end)
         self._record_synced()
         if self._synced is not None and not has_equal_copies(self._filesystem, self._directory):
             # The member must start even if the disk is too full for this write.
@@ -688,7 +688,7 @@ class LogStorage:
         if PREPARED_NAME in names:
             self._filesystem.unlink(f"{self._directory}/{PREPARED_NAME}")
 
-    def _continue(self, end: SegmentEnd) -> None:
+    def _reopen_last_segment(self, end: SegmentEnd) -> None:
         """Open the last segment for writing, truncate a torn batch, and finish an interrupted segment switch."""
         name = end.header.name
         if end.trailer is not None:

@@ -57,13 +57,13 @@ class LogTailer:
 
     def _first(self, names: Sequence[str], low: Index) -> tuple[File, SegmentHeader]:
         for name in reversed(names):
-            file, header = self._opened(name)
+            file, header = self._open_segment(name)
             if header.first_index <= low or name == names[0]:
                 return file, header
             file.close()
         raise DataDirMismatch(f"no write-ahead log was found in {self._directory}")
 
-    def _opened(self, name: str) -> tuple[File, SegmentHeader]:
+    def _open_segment(self, name: str) -> tuple[File, SegmentHeader]:
         file = open_segment(self._filesystem, self._directory, name)
         try:
             return file, decode_segment_header(read_padded(file, SEGMENT_HEADER_BYTES, 0), name)
@@ -103,7 +103,7 @@ class LogTailer:
                 return False
             self._add_batch(segment, scan.batch)
         with suppress(FileNotFoundError):
-            file, header = self._opened(self._next_name)
+            file, header = self._open_segment(self._next_name)
             self._file.close()
             self._file, self._segment, self._next_name = file, self._add(header), ""
             return True
@@ -124,7 +124,7 @@ class LogTailer:
         """Return whether the current segment was removed or replaced before it was fully read."""
         header = self._segment.header
         try:
-            file, found = self._opened(segment_name(header.number, header.first_index))
+            file, found = self._open_segment(segment_name(header.number, header.first_index))
         except FileNotFoundError:
             return not self._next_name
         file.close()

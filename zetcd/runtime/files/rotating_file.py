@@ -64,10 +64,10 @@ class RotatingFile:
 
     def close_if_rotated(self) -> None:
         """Close the file if it has been renamed or removed."""
-        if self._file >= 0 and not self._is_in_place():
+        if self._file >= 0 and not self._is_same_file():
             self.close()
 
-    def _is_in_place(self) -> bool:
+    def _is_same_file(self) -> bool:
         try:
             return os.path.samestat(os.fstat(self._file), Path(self._path).stat())
         except OSError:

@@ -9,7 +9,7 @@ from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.compat.page_copy import LmdbCopy
 from zetcd.config.tree import MAP_BYTES_MIN
 from zetcd.core.mvcc.backend import BackendSize
-from zetcd.runtime.files.checkpoint_tables import StoreMaker, TablesDescription, describe_store
+from zetcd.runtime.files.checkpoint_tables import StoreFactory, TablesDescription, describe_store
 from zetcd.runtime.lmdb.backend import LmdbBackend, LmdbReadTransaction
 
 
@@ -50,7 +50,7 @@ def describe_tables(path: str, *, map_bytes: int) -> TablesDescription:
         return describe_store(transaction)
 
 
-def store_maker(map_bytes: int = MAP_BYTES_MIN) -> StoreMaker:
+def store_factory(map_bytes: int = MAP_BYTES_MIN) -> StoreFactory:
     """Return a factory that creates private, checksummed stores with a maximum size of ``map_bytes``."""
 
     def make(path: str, keys: EncryptionKeys | None) -> LmdbBackend:

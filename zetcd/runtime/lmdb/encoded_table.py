@@ -110,14 +110,14 @@ class EncodedTable:
     def get(self, key: bytes) -> bytes | None:
         stored = self._rows.get(key)
         if stored is not None:
-            return self._value(key, self._verified(key, stored))
+            return self._value(key, self._verify(key, stored))
         if self._has_checksums:
             self._verify_rows(self._rows.neighbours(key))
         return None
 
     def find(self, key: bytes) -> bytes | None:
         stored = self._rows.find(key)
-        return None if stored is None else self._value(key, self._verified(key, stored))
+        return None if stored is None else self._value(key, self._verify(key, stored))
 
     def count_keys(self, keys_max: int) -> int:
         own = self._internal_rows_count()
@@ -125,7 +125,7 @@ class EncodedTable:
 
     def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
         found = self._rows.get_many(keys)
-        return [self._value(key, self._verified(key, found[at])) for at, key in enumerate(keys)]
+        return [self._value(key, self._verify(key, found[at])) for at, key in enumerate(keys)]
 
     def scan(self, start: bytes, stop: bytes | None) -> Iterator[tuple[bytes, bytes]]:
         for key, content in self._contents(start, stop):
@@ -205,7 +205,7 @@ class EncodedTable:
         for key, stored in self._rows.scan(start, None):
             if self._is_part(key):
                 continue
-            content = self._verified(key, stored)
+            content = self._verify(key, stored)
             if stop is not None and key >= stop:
                 return
             if self._is_listed(key):
@@ -226,9 +226,9 @@ class EncodedTable:
             if self._is_part(key):
                 key = key[:-1]
                 stored = self._rows.get(key) or b""
-            self._verified(key, stored)
+            self._verify(key, stored)
 
-    def _verified(self, key: bytes, stored: bytes) -> bytes:
+    def _verify(self, key: bytes, stored: bytes) -> bytes:
         if not self._has_checksums:
             return stored
         if not is_intact(self._number, key, stored):
@@ -236,9 +236,9 @@ class EncodedTable:
         return stored[:-CHECKSUM_BYTES]
 
     def _value(self, key: bytes, content: bytes) -> bytes:
-        return content if self._keys is None else self._decrypted(self._keys, key, content)
+        return content if self._keys is None else self._decrypt(self._keys, key, content)
 
-    def _decrypted(self, keys: EncryptionKeys, key: bytes, content: bytes) -> bytes:
+    def _decrypt(self, keys: EncryptionKeys, key: bytes, content: bytes) -> bytes:
         try:
             decrypted = keys.decrypt(content, bytes([self._number]) + key)
         except DamagedCiphertext as error:
@@ -260,16 +260,16 @@ class EncodedTable:
     def _writable(self) -> LmdbWriteTable:
         return cast(LmdbWriteTable, self._rows)
 
-    def _stored(self, key: bytes, content: bytes) -> bytes:
+    def _encode_value(self, key: bytes, content: bytes) -> bytes:
         if self._keys is not None:
             content = self._keys.encrypt(content, bytes([self._number]) + key)
         return with_checksum(self._number, key, content) if self._has_checksums else content
 
     def _put(self, key: bytes, value: bytes) -> None:
-        self._writable.put(key, self._stored(key, value))
+        self._writable.put(key, self._encode_value(key, value))
 
     def _append(self, key: bytes, value: bytes) -> None:
-        self._writable.append(key, self._stored(key, value))
+        self._writable.append(key, self._encode_value(key, value))
 
     def _delete(self, key: bytes) -> bool:
         return self._writable.delete(key)
@@ -331,7 +331,7 @@ class _History(EncodedTable):
     def _is_part(self, key: bytes) -> bool:
         return len(key) == _RECORD_KEY_BYTES + 1 and 0 < key[-1] <= PARTS_MAX
 
-    def _verified(self, key: bytes, stored: bytes) -> bytes:
+    def _verify(self, key: bytes, stored: bytes) -> bytes:
         if is_intact(self._number, key, stored):
             return stored[:-CHECKSUM_BYTES]
         parts = [stored]
@@ -340,11 +340,11 @@ class _History(EncodedTable):
             if part is None:
                 break
             parts.append(part)
-        return super()._verified(key, b"".join(parts))
+        return super()._verify(key, b"".join(parts))
 
     def _value(self, key: bytes, content: bytes) -> bytes:
         if self._keys is not None:
-            content = self._decrypted(self._keys, key, content)
+            content = self._decrypt(self._keys, key, content)
         record = decompress_record(content)
         if record is None:
             raise self._damage_of(key, "cannot be decompressed")
@@ -356,13 +356,13 @@ class _History(EncodedTable):
 
     def _append(self, key: bytes, value: bytes) -> None:
         if len(value) <= _SMALL_BYTES_MAX:
-            self._writable.append(key, self._stored(key, value))
+            self._writable.append(key, self._encode_value(key, value))
         else:
             self._write(self._writable.append, key, value)
 
     def _write(self, write: Callable[[bytes, bytes], None], key: bytes, value: bytes) -> None:
         is_large = len(value) > _SMALL_BYTES_MAX
-        stored = self._stored(key, compress_record(value) if is_large else value)
+        stored = self._encode_value(key, compress_record(value) if is_large else value)
         if len(stored) <= SHARED_BYTES_MAX or len(key) != _RECORD_KEY_BYTES:
             write(key, stored)
             return
@@ -387,7 +387,7 @@ class _CompressedHistory(_History):
     """A view of the REV table that skips decompression, for readers that ignore or merely copy the values."""
 
     def _value(self, key: bytes, content: bytes) -> bytes:
-        return content if self._keys is None else self._decrypted(self._keys, key, content)
+        return content if self._keys is None else self._decrypt(self._keys, key, content)
 
 
 class _Meta(EncodedTable):
@@ -399,10 +399,10 @@ class _Meta(EncodedTable):
     def _is_listed(self, key: bytes) -> bool:
         return key >= _INTERNAL_STOP
 
-    def _verified(self, key: bytes, stored: bytes) -> bytes:
+    def _verify(self, key: bytes, stored: bytes) -> bytes:
         if key not in _LEGACY_READABLE_KEYS:
-            return super()._verified(key, stored)
-        if self._rows.get(_INTERNAL + key) != self._stored(_INTERNAL + key, stored):
+            return super()._verify(key, stored)
+        if self._rows.get(_INTERNAL + key) != self._encode_value(_INTERNAL + key, stored):
             raise self._damage_of(key, "does not match its checksummed copy")
         return stored
 

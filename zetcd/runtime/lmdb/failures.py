@@ -21,7 +21,7 @@ from zetcd.runtime.files.disk_errors import describe_error
 
 #: LMDB errors that do not indicate a damaged file. MDB_BAD_TXN is excluded, because LMDB returns it after finding a
 #: damaged page while opening a cursor.
-_HARMLESS: Final = (
+_NON_DAMAGE_ERRORS: Final = (
     lmdb.MapFullError,
     lmdb.MapResizedError,
     lmdb.ReadersFullError,
@@ -52,7 +52,7 @@ def damage(reason: str) -> lmdb.Error:
 
 def is_damage(error: lmdb.Error) -> bool:
     """Return whether an LMDB error indicates a damaged file."""
-    return error.code < 0 and not isinstance(error, _HARMLESS)
+    return error.code < 0 and not isinstance(error, _NON_DAMAGE_ERRORS)
 
 
 def disk_failure(error: lmdb.Error, file: Path) -> DiskFailed | None:

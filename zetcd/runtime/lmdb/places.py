@@ -34,7 +34,7 @@ from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
 from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.files.synced_end import SYNCED_NAME
 from zetcd.runtime.lmdb import trust as lmdb_trust
-from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME, DRAFT_NAME, load_file, save_file
+from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME, TEMP_NAME, load_file, save_file
 
 TABLES_NAME: Final = "data.mdb"
 _LOCK_NAME: Final = "lock.mdb"
@@ -198,7 +198,7 @@ class StoreDirectories(NamedTuple):
 
     def clear_disk(self) -> None:
         """Remove the store's leftover files from the disk."""
-        for name in (TABLES_NAME, f"{TABLES_NAME}.partial", DRAFT_NAME, CHECKSUM_NAME, _LOCK_NAME):
+        for name in (TABLES_NAME, f"{TABLES_NAME}.partial", TEMP_NAME, CHECKSUM_NAME, _LOCK_NAME):
             with suppress(OSError):
                 (self.disk / name).unlink()
 

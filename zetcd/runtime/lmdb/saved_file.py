@@ -21,7 +21,7 @@ from zetcd.runtime.files.durable import OSFile, OSFileSystem
 from zetcd.runtime.lmdb.failures import damage
 
 CHECKSUM_NAME: Final = "checksum"
-DRAFT_NAME: Final = "data.mdb.saving"
+TEMP_NAME: Final = "data.mdb.saving"
 _CHUNK_BYTES: Final = 256 * 1024
 #: The number of bytes to copy between syncs. Regular syncs are needed because dirty pages count against the memory
 #: limit.
@@ -47,7 +47,7 @@ def save_file(source: Path, target: Path) -> None:
     Raises:
         OSError: a disk error occurred. The copy has been removed.
     """
-    copy = target.with_name(DRAFT_NAME)
+    copy = target.with_name(TEMP_NAME)
     try:
         with _create(copy) as tables, _create(target.with_name(CHECKSUM_NAME)) as checksum:
             checksum.write(msgspec.json.encode(_checksum_of(copy, _copy(source, tables))))

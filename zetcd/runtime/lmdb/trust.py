@@ -43,9 +43,9 @@ _CLEAN: Final = "clean"
 _RESTORE: Final = "restore"
 _MEMORY: Final = "memory"
 #: The temporary file name that the apply actor uses when writing the marker.
-_DRAFT: Final = f"{_MARKER}.new"
+_TEMP_NAME: Final = f"{_MARKER}.new"
 #: The temporary file name that a process uses when writing the marker after detecting damage.
-_DISTRUST_DRAFT: Final = f"{_MARKER}.distrust"
+_DISTRUST_TEMP_NAME: Final = f"{_MARKER}.distrust"
 _BOOT_ID_FILE: Final = "/proc/sys/kernel/random/boot_id"
 #: A random id that is generated each time the member starts. The actors inherit it from the supervisor.
 _START_ID: Final = f"start-{os.urandom(16).hex()}"
@@ -184,7 +184,7 @@ def distrust(directory: Path, files: FileSystem = _OS_FILES) -> None:
     Any minimum checkpoint index that is already recorded is preserved.
     """
     text = f"{_RESTORE} {required_index(directory, files)}"
-    _write(directory, text, files, _DISTRUST_DRAFT)
+    _write(directory, text, files, _DISTRUST_TEMP_NAME)
 
 
 def is_distrusted(directory: Path, files: FileSystem = _OS_FILES) -> bool:
@@ -227,7 +227,7 @@ def marking_copy(source: Path, directory: Path) -> Iterator[None]:
     is_clean = is_usable(source, trust_token(source)) and not is_distrusted(directory)
     index = max(required_index(source), required_index(directory))
     text = _CLEAN if is_clean else f"{_RESTORE} {index}"
-    with _replacing(directory, text, _OS_FILES, _DRAFT) as marker:
+    with _replace_marker(directory, text, _OS_FILES, _TEMP_NAME) as marker:
         # Start the writeback now, so that the marker shares a journal commit with the copy.
         marker.drop_cache()
         yield
@@ -289,13 +289,13 @@ def _read(directory: Path, files: FileSystem) -> str | None:
         file.close()
 
 
-def _write(directory: Path, text: str, files: FileSystem, name: str = _DRAFT) -> None:
-    with _replacing(directory, text, files, name):
+def _write(directory: Path, text: str, files: FileSystem, name: str = _TEMP_NAME) -> None:
+    with _replace_marker(directory, text, files, name):
         pass
 
 
 @contextmanager
-def _replacing(directory: Path, text: str, files: FileSystem, name: str) -> Iterator[File]:
+def _replace_marker(directory: Path, text: str, files: FileSystem, name: str) -> Iterator[File]:
     """Write a new marker and yield it. If the ``with`` block succeeds, durably replace the old marker."""
     if name in files.list_names(str(directory)):
         # Remove the temporary file left behind by an interrupted process.

@@ -35,7 +35,7 @@ SHARED_BYTES_MIN: Final = (4096 - _PAGE_HEADER_BYTES) // 2 - 28
 _PART_BYTES: Final = (_PAGE_BYTES - _PAGE_HEADER_BYTES) // 4 - 28
 #: A value is not split if it uses more than this many bytes of its last page, because splitting would save too little
 #: space.
-_REST_BYTES_MAX: Final = 3 * _PART_BYTES
+_LAST_PAGE_BYTES_MAX: Final = 3 * _PART_BYTES
 
 
 def with_checksum(table: int, key: bytes, content: bytes) -> bytes:
@@ -55,7 +55,7 @@ def parts_of(table: int, key: bytes, stored: bytes) -> list[bytes]:
     Readers look for continuation parts if the first part does not have a valid checksum on its own.
     """
     rest = (len(stored) + _PAGE_HEADER_BYTES) % _PAGE_BYTES
-    if not 0 < rest <= _REST_BYTES_MAX:
+    if not 0 < rest <= _LAST_PAGE_BYTES_MAX:
         return [stored]
     first = max(len(stored) - rest, _PART_BYTES)
     parts = [stored[:first]]

@@ -43,7 +43,7 @@ _CONTROL_DECODER: Final = UnionDecoder(PeerControl)
 _INTRODUCED_MAX: Final = 16
 #: How often a bootstrapping member repeats its query. The interval is short because the member waits only briefly for
 #: responses.
-_FOUNDER_INTERVAL_SECONDS: Final = 0.05
+_BOOTSTRAP_INTERVAL_SECONDS: Final = 0.05
 #: The timeout is multiplied by this factor while a connection to a member is open. That member may need to resolve this
 #: node's host name before it can respond.
 _CONNECTED_FACTOR: Final = 9
@@ -204,7 +204,7 @@ class _MemberQueries:
         """Query the cluster for ``seconds``, extending the wait if a reachable member has not responded yet."""
         until = time.monotonic() + seconds
         while True:
-            self._query_all(_FOUNDER_INTERVAL_SECONDS)
+            self._query_all(_BOOTSTRAP_INTERVAL_SECONDS)
             responses = [each for each in self._responses.values() if is_own(each)]
             if responses:
                 try:
@@ -218,7 +218,9 @@ class _MemberQueries:
         """Return the extra time that a bootstrapping member waits when the cluster seems to be running already."""
         if self._introduced - self._responses.keys():
             return self._routes.times.exchange
-        return self._routes.times.contact if has_answers or self._is_response_pending() else 0.0
+        return (
+            self._routes.times.first_connect if has_answers or self._is_response_pending() else 0.0
+        )
 
     def _is_response_pending(self) -> bool:
         """Return whether any connected node has sent neither a response nor a query of its own."""
@@ -309,7 +311,7 @@ class _MemberQueries:
         except CannotJoin:
             # The URLs may still be equivalent, if one uses a host name where the other uses an IP address.
             unknown = self._look_up_names()
-            if elapsed >= (_LOOKUP_SECONDS if unknown else self._routes.times.contact):
+            if elapsed >= (_LOOKUP_SECONDS if unknown else self._routes.times.first_connect):
                 raise
             return None
 

@@ -133,7 +133,7 @@ class PeerRoutes:
                 "cannot connect to a peer", peer_url=url, error=str(error)
             )
 
-    def connect_anywhere(self, socket: zmq.Socket[bytes], url: str, channel: Channel) -> str:
+    def connect_reusable(self, socket: zmq.Socket[bytes], url: str, channel: Channel) -> str:
         """Connect a socket that is reused for different members, and return the endpoint.
 
         Raises:

@@ -179,7 +179,7 @@ class ZmqSnapshotFetcher:
     def connect(self, url: str) -> None:
         self._disconnect()
         try:
-            self._endpoint = self._routes.connect_anywhere(self._socket, url, Channel.SNAPSHOT)
+            self._endpoint = self._routes.connect_reusable(self._socket, url, Channel.SNAPSHOT)
         except ValueError as error:
             # Logging is enough here. The receiver will get no data and will report the failure itself after a few
             # retries.

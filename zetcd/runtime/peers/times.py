@@ -39,7 +39,7 @@ class PeerTimeouts:
         return 2 * self.unit
 
     @property
-    def contact(self) -> float:
+    def first_connect(self) -> float:
         """The time allowed for connecting to a newly started peer, including back-off and handshakes."""
         return 1 + 2 * self.unit
 

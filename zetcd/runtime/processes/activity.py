@@ -41,7 +41,7 @@ class Activity(NamedTuple):
         """Whether the thread has exited or has been stopped by a signal."""
         return self.state in (b"T", b"Z", b"X")
 
-    def has_worked_since(self, before: Activity) -> bool:
+    def was_active_since(self, before: Activity) -> bool:
         """Return whether the thread has used CPU time or paged in data since an earlier sample."""
         return self.cpu_seconds > before.cpu_seconds or self.page_faults > before.page_faults
 

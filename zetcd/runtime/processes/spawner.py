@@ -74,7 +74,7 @@ class SpawnerEvent(NamedTuple):
     value: int
 
 
-class SpawnerGone(Exception):
+class SpawnerDied(Exception):
     """Raised when the spawner has died. All of the processes that it forked die with it."""
 
 
@@ -131,7 +131,7 @@ class Spawner:
         """Return the events received since the last call, in order.
 
         Raises:
-            SpawnerGone: the spawner has died and all of its events have already been returned.
+            SpawnerDied: the spawner has died and all of its events have already been returned.
         """
         events: list[SpawnerEvent] = []
         while True:
@@ -140,12 +140,12 @@ class Spawner:
             except BlockingIOError:
                 return events
             except OSError as error:
-                raise SpawnerGone(str(error)) from error
+                raise SpawnerDied(str(error)) from error
             if not packet:
                 # Return the pending events first. The next call will report that the spawner has died.
                 if events:
                     return events
-                raise SpawnerGone("the spawner's socket was closed")
+                raise SpawnerDied("the spawner's socket was closed")
             kind, key, value = _EVENT.unpack(packet)
             events.append(SpawnerEvent(EventKind(kind), key, value))
 
@@ -164,7 +164,7 @@ class Spawner:
             self._link.send(_REQUEST.pack(kind, key) + body)
         except OSError as error:
             # If the socket is full of unread requests, the spawner is stuck, so treat it as dead.
-            raise SpawnerGone(str(error)) from error
+            raise SpawnerDied(str(error)) from error
 
 
 def _in_child(function: Callable[[], int]) -> NoReturn:

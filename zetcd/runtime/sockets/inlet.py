@@ -50,7 +50,7 @@ class Waiter:
         """Register the sources to poll. Any source that is not an `Inlet` must be read by its owner."""
         self._inlets = [each for each in sources if isinstance(each, Inlet)]
         self._sockets = [each.inbox for each in self._inlets]
-        self._others = [each.inbox for each in sources if not isinstance(each, Inlet)]
+        self._other_inboxes = [each.inbox for each in sources if not isinstance(each, Inlet)]
 
     def wait(self, seconds: float, limit: int) -> None:
         """Wait up to ``seconds`` for input.
@@ -65,6 +65,6 @@ class Waiter:
             are_empty = are_empty and not inlet.has_more
         # Round up, because waking a fraction of a millisecond early would make the loop spin until the timer is due.
         milliseconds = max(0, int(seconds * 1000 + 0.999))
-        read = wait(self._sockets, self._others, limit, milliseconds, are_empty)
+        read = wait(self._sockets, self._other_inboxes, limit, milliseconds, are_empty)
         for position, inlet in enumerate(self._inlets):
             inlet._read = read[position]

@@ -79,7 +79,7 @@ class ZmqPipes:
         socket.setsockopt(zmq.LINGER, 0)
         return socket
 
-    def _connected(self, path: str) -> zmq.Socket[bytes]:
+    def _connect_socket(self, path: str) -> zmq.Socket[bytes]:
         socket = self._socket(zmq.PUSH)
         socket.setsockopt(zmq.RECONNECT_IVL, 10)
         socket.setsockopt(zmq.RECONNECT_IVL_MAX, 100)
@@ -88,14 +88,14 @@ class ZmqPipes:
 
     def connect(self, path: str, /) -> int:
         """Open a pipe and return its number."""
-        self._sockets.append(self._connected(path))
+        self._sockets.append(self._connect_socket(path))
         self._paths.append(path)
         return len(self._paths) - 1
 
     def reconnect(self, pipe: int, /) -> None:
         """Replace a pipe's socket."""
         self._sockets[pipe].close(0)
-        self._sockets[pipe] = self._connected(self._paths[pipe])
+        self._sockets[pipe] = self._connect_socket(self._paths[pipe])
 
     def send(self, pipe: int, head: bytes, body: bytes, /) -> bool:
         """Send one frame. Return False if the pipe is full."""

@@ -44,7 +44,7 @@ _FUNCTIONS: Final = {
     "X509_STORE_set_check_issued": (None, (c_void_p, _CheckIssued)),
 }
 #: Whether this interpreter is known to store the SSL_CTX pointer as the first field of `ssl.SSLContext`.
-_KNOWS_LAYOUT: Final = sys.implementation.name == "cpython" and sys.version_info < (3, 15)
+_IS_LAYOUT_KNOWN: Final = sys.implementation.name == "cpython" and sys.version_info < (3, 15)
 
 
 @cache
@@ -103,7 +103,7 @@ def choose_issuers_by_signature(context: ssl.SSLContext) -> None:
     By default, OpenSSL tries only one of them unless their key identifiers differ.
     """
     library = _library()
-    if library is not None and _KNOWS_LAYOUT:
+    if library is not None and _IS_LAYOUT_KNOWN:
         handle = c_void_p.from_address(id(context) + object.__basicsize__)
         library.X509_STORE_set_check_issued(library.SSL_CTX_get_cert_store(handle), _CHECK_ISSUED)
 

@@ -55,7 +55,7 @@ class PeerHosts:
         end.write(self._line)
         return (await end.read_line(_LINE_BYTES_MAX)).decode().split()[:_OWN_HOSTS_MAX]
 
-    def remember(self, hosts: list[str], address: str) -> None:
+    def record_address(self, hosts: list[str], address: str) -> None:
         """Record that the member with these host names has connected from ``address``."""
         for host in hosts:
             self.forget(host)

@@ -286,7 +286,7 @@ class PeerRelay:
         """
         try:
             async with asyncio.timeout(self._times.stall):
-                self._hosts.remember(await self._hosts.exchange(end), address)
+                self._hosts.record_address(await self._hosts.exchange(end), address)
         except (OSError, ValueError):
             end.transport.abort()
             raise

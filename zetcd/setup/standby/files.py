@@ -32,7 +32,7 @@ _HEAD: Final = """\
 # The file is rewritten when the member takes over etcd's port. Your values are preserved, but comments are not."""
 
 
-def earlier_layout(host: Host) -> Layout | None:
+def saved_layout(host: Host) -> Layout | None:
     """Return the layout saved by a previous run, if any.
 
     Raise `SetupError` if the machine was set up by some other means.

@@ -41,7 +41,7 @@ def manual_start_instructions(host: Host, *, is_running: bool) -> str:
     return f"{start}\nThen continue with:\n  $ {host.command('standby', 'prepare')}"
 
 
-def prepare_others(host: Host, names: Iterable[str], offset_flags: tuple[str, ...]) -> str:
+def prepare_instructions(host: Host, names: Iterable[str], offset_flags: tuple[str, ...]) -> str:
     """Return instructions for preparing the machines that do not have a standby member yet."""
     words = ("zetcd", "standby", "prepare", *offset_flags)
     command = shlex.join(words if host.is_system else (*words, "--dir", "DIRECTORY"))

@@ -50,7 +50,7 @@ class Preparation:
 
     def __init__(self, host: Host, options: PrepareOptions, find: FindEtcd) -> None:
         self._host, self._options, self._find = host, options, find
-        earlier = files.earlier_layout(host)
+        earlier = files.saved_layout(host)
         if earlier and options.port_offset not in (0, earlier.port_offset):
             text = (
                 f"--port-offset {options.port_offset} does not match the offset that this machine was prepared "
@@ -221,7 +221,7 @@ class Preparation:
             raise SetupError(f"this machine is not ready for a cutover:{problems}", ExitCode.CONFIG)
         if missing := self._unprepared(status):
             flags = () if offset == layout.PORT_OFFSET else ("--port-offset", str(offset))
-            print_line(next_steps.prepare_others(host, missing, flags))
+            print_line(next_steps.prepare_instructions(host, missing, flags))
         if self._pass_to:
             print_line(next_steps.cut_over(host, self._etcd))
         else:

@@ -53,7 +53,7 @@ def encrypt(store: DefragmentableStore, encryption: StoreEncryption) -> list[str
     while encryption.wake_at() < float("inf"):
         encryption.advance()
         shown.append(str(encryption.progress().percent))
-    if encryption.wants_new_file:
+    if encryption.needs_new_file:
         encryption.defragmentation_began()
         store.begin_defragmentation()
         while (failure := store.defragment_step()) is None:
@@ -113,7 +113,7 @@ def test_a_file_that_could_not_be_replaced_still_needs_the_old_key(tmp_path: Pat
     with opened(tmp_path / "db", keys) as store:
         encryption = StoreEncryption(store, keys, lambda: 0.0)
         encryption.select_keys({}, is_caught_up=True)
-        while not encryption.wants_new_file:
+        while not encryption.needs_new_file:
             encryption.advance()
         encryption.defragmentation_began()
         encryption.defragmentation_ended("no space left on device")

@@ -154,7 +154,7 @@ def test_a_checkpoint_yields_to_a_slow_log(bench, pause, log_growth, wanted, yie
     bench.turns(1)
     began = bench.clock.seconds
     bench.checkpointer.log_size(LogSize(0, 0, 1000 + log_growth, pause_seconds=pause))
-    bench.checkpointer.wanted_by_peer = wanted
+    bench.checkpointer.peer_needed_index = wanted
     bench.turns(9)
     assert bench.indexes() == [20]
     assert int((bench.clock.seconds - began) / 0.5) == (4 if yields else 0)

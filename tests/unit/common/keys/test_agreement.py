@@ -34,7 +34,7 @@ def test_the_keys_of_store_and_log(others, store_key, is_caught_up, is_required,
 
 def test_a_refusal_names_the_members_without_the_key():
     agreed = select_keys(KEYS, {"b": (NEW,), "c": ()}, NEW, is_caught_up=True, is_required=True)
-    assert agreed.lacking == ("c",)
+    assert agreed.members_without_key == ("c",)
     assert "the key has not been installed on c yet" in agreed.refusal
 
 

@@ -200,11 +200,11 @@ def test_whoever_asked_here_for_a_change_is_answered(machine: Machine) -> None:
     ]
     first, second = (machine.apply(machine.change(each)) for each in changes)
     assert [member.id for member in machine.applier.members] == [1]
-    (due,) = first.changes_due
+    (due,) = first.pending_member_changes
     assert due.origin == here
     assert due.changed.request_id == 8
     assert [member.id for member in due.changed.members] == [1, 3]
-    assert second.changes_due == []
+    assert second.pending_member_changes == []
 
 
 def test_a_change_of_nobody_is_reported_and_changes_nothing(machine: Machine) -> None:

@@ -208,7 +208,7 @@ def test_who_may_do_what(permissions: Permissions, number: int) -> None:
 
 
 def test_every_request_has_a_rule_and_is_tried_above() -> None:
-    unions = (UnaryRequest, WatchRequest, Proposal, auth.AuthChange, auth.AuthQuestion)
+    unions = (UnaryRequest, WatchRequest, Proposal, auth.AuthChange, auth.AuthQuery)
     kinds = {kind for union in unions for kind in get_args(union)}
     kinds |= {standby.ClusterRoleRequest, standby.GrantedTTLsRequest, standby.UsersRequest}
     assert kinds - INTERNAL == set(RULES)

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from zetcd.core.checkpoint.receiving import (
-    NOTHING,
+    NO_PARTIAL,
     PartialCheckpoint,
     Receiver,
     ReceiverReady,
@@ -33,7 +33,7 @@ def chunk(offset: int, length: int = 10, digest: bytes = DIGEST) -> SnapshotChun
     return SnapshotChunk(100, 4, offset, len(CONTENT), digest, CONTENT[offset : offset + length])
 
 
-def receiver(held: PartialCheckpoint = NOTHING) -> Receiver:
+def receiver(held: PartialCheckpoint = NO_PARTIAL) -> Receiver:
     return Receiver(OPTIONS, OFFER, held, 50.0)
 
 
@@ -205,7 +205,7 @@ def test_a_sender_with_smaller_chunks_is_asked_for_those() -> None:
 def test_chunks_grow_although_a_member_is_overloaded(pause: float, chunks_per_turn: int) -> None:
     """A slow receiver gets a whole burst in one turn, whereas a slow sender's burst spans many turns."""
     options = replace(OPTIONS, chunk_bytes=1 << 20, requests_inflight_max=8)
-    fetch, now = Receiver(options, OFFER, NOTHING, 0.0), 0.0
+    fetch, now = Receiver(options, OFFER, NO_PARTIAL, 0.0), 0.0
     asked = list(fetch.ready(now).requests)
     for _ in range(10):
         burst, asked = asked, []
@@ -226,7 +226,7 @@ def test_chunks_follow_the_line(megabits: float, total: float) -> None:
     Throughput is limited only by the link's bandwidth or the maximum window size.
     """
     options = replace(OPTIONS, chunk_bytes=1 << 20, requests_inflight_max=8)
-    fetch, rate = Receiver(options, OFFER, NOTHING, 0.0), megabits * 125_000
+    fetch, rate = Receiver(options, OFFER, NO_PARTIAL, 0.0), megabits * 125_000
     now = last_arrival = 0.0
     flying: list[tuple[float, SnapshotRequest]] = []
     while not (ready := fetch.ready(now)).complete:

@@ -22,7 +22,7 @@ def test_append_extends_or_begins_a_run() -> None:
     runs = runs_of()
     runs.append(17, 6)
     runs.append(18, 9)
-    assert runs.firsts == [11, 14, 16, 18]
+    assert runs.first_indexes == [11, 14, 16, 18]
     with pytest.raises(AssertionError, match="decrease"):
         runs.append(19, 8)
     runs.check()
@@ -32,20 +32,20 @@ def test_truncate_from() -> None:
     """Runs that start at or after the index are removed, but a run that starts earlier is kept."""
     runs = runs_of()
     runs.truncate_from(15)
-    assert runs.firsts == [11, 14]
+    assert runs.first_indexes == [11, 14]
     runs.truncate_from(14)
-    assert runs.firsts == [11]
+    assert runs.first_indexes == [11]
 
 
 def test_drop_before() -> None:
     """The first run starts at the first index of the log."""
     runs = runs_of()
     runs.drop_before(12)
-    assert runs.firsts == [12, 14, 16]
+    assert runs.first_indexes == [12, 14, 16]
     runs.drop_before(16)
-    assert runs.firsts == [16]
+    assert runs.first_indexes == [16]
     runs.drop_before(3)
-    assert runs.firsts == [16]
+    assert runs.first_indexes == [16]
     runs.check()
 
 

@@ -217,7 +217,7 @@ def test_without_a_kind_of_tokens_nobody_logs_in() -> None:
 def test_what_is_remembered_is_bounded_and_what_is_used_stays(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(identity_module, "_KNOWN_MAX", 4)
+    monkeypatch.setattr(identity_module, "_CACHED_TOKENS_MAX", 4)
     stage = Stage()
     used = stage.log_in()
     for _ in range(6):

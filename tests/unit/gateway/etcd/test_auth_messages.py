@@ -29,7 +29,7 @@ def test_every_method_of_the_service_is_read() -> None:
     served = [path.removeprefix(prefix) for path in etcd_methods() if path.startswith(prefix)]
     assert sorted(served) == sorted(AUTH_REQUESTS)
     kinds = {type(read(b"")) for read in AUTH_REQUESTS.values()}
-    assert kinds == {*get_args(auth.AuthChange), *get_args(auth.AuthQuestion)}
+    assert kinds == {*get_args(auth.AuthChange), *get_args(auth.AuthQuery)}
 
 
 REQUESTS: list[tuple[str, ProtoMessage, Message]] = [

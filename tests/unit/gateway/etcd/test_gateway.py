@@ -108,7 +108,7 @@ def history(count, value):
 
 @pytest.mark.parametrize("whole_bytes_max", [0, 1 << 24], ids=["streamed", "collected"])
 def test_history_becomes_json_in_turns_and_only_for_clients_that_read(whole_bytes_max, monkeypatch):
-    monkeypatch.setattr(writing, "_WHOLE_BYTES_MAX", whole_bytes_max)
+    monkeypatch.setattr(writing, "_UNSPLIT_BYTES_MAX", whole_bytes_max)
     stage = EtcdStage()
     reader, *others = (
         stage.post("/v3/watch", '{"create_request":{"key":"aw=="}}') for _ in range(20)

@@ -74,7 +74,7 @@ def test_a_transaction_has_the_same_response_over_grpc_and_json(request_, monkey
     assert stage.finish() > 10
     assert stage.messages(peer, stream, pb.TxnResponse) == [expected]
     assert stage.gateway.facts()["stalled"] == 0
-    monkeypatch.setattr(writing, "_WHOLE_BYTES_MAX", 0)
+    monkeypatch.setattr(writing, "_UNSPLIT_BYTES_MAX", 0)
     assert filled().ask("/v3/kv/txn", to_json(request_)) == to_json(expected)
 
 

@@ -9,7 +9,7 @@ import pytest
 from tests.wording import mentions
 from zetcd.commands.zetcdctl.top import top_text
 from zetcd.health.top import top_of
-from zetcd.health.top.advice import shell_word
+from zetcd.health.top.advice import shell_quote
 from zetcd.health.top.flows import merge_flows
 from zetcd.health.top.write_history import WriteHistory
 from zetcd.messages.limits import Limit
@@ -114,7 +114,7 @@ def test_a_limit_holds_at_each_gateway_so_the_busiest_decides():
 
 def test_a_shell_passes_every_name_as_it_is():
     names = [b"it's", b"$(x) `y` \\ *", b"%s\xff1\x1b", "-é/".encode(), b"a\nb"]
-    line = f"printf '%s\\0' {' '.join(map(shell_word, names))}"
+    line = f"printf '%s\\0' {' '.join(map(shell_quote, names))}"
     assert line.isprintable()
     printed = subprocess.run(["sh", "-c", line], capture_output=True, check=True).stdout
     assert printed.split(b"\0")[:-1] == names

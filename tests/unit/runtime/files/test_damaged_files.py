@@ -17,7 +17,7 @@ from tests.doubles.files import MemoryFileSystem
 from zetcd.errors import DiskFailed, WalCorruption
 from zetcd.messages.raft import EntryType, HardState, History, HistoryState, LogEntry, LogIdentity
 from zetcd.messages.storage import StorageAppend
-from zetcd.runtime.files.damaged_files import has_later_format, prune_damaged, set_log_aside
+from zetcd.runtime.files.damaged_files import has_newer_format, prune_damaged, set_log_aside
 from zetcd.runtime.files.log_scan import segment_names
 from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
 
@@ -111,9 +111,9 @@ def test_a_later_format_is_told_from_a_flipped_bit_in_the_version() -> None:
     disk, _ = written()
     file = disk.open(last_segment(disk))
     file.pwrite(b"\x06", 11)
-    assert not has_later_format(disk, "/wal")
+    assert not has_newer_format(disk, "/wal")
     file.pwrite(b"another checksum", 72)
-    assert has_later_format(disk, "/wal")
+    assert has_newer_format(disk, "/wal")
 
 
 def test_the_newest_files_of_each_part_are_kept_for_a_week(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from zetcd.core.checkpoint.checkpoint_format import (
     encode_description,
     encode_trailer,
 )
-from zetcd.core.checkpoint.receiving import NOTHING, PartialCheckpoint, ReceivedChunk
+from zetcd.core.checkpoint.receiving import NO_PARTIAL, PartialCheckpoint, ReceivedChunk
 from zetcd.errors import CorruptCheckpoint
 from zetcd.messages.raft import ConfState, SnapshotMetadata
 from zetcd.runtime.files.checkpoints import CheckpointFiles
@@ -57,7 +57,7 @@ def named(disk: MemoryFileSystem) -> CheckpointInfo:
 def test_it_becomes_a_checkpoint_when_all_is_there_and_durable() -> None:
     disk = MemoryFileSystem()
     incoming = IncomingCheckpoint(files_on(disk), NAME)
-    assert incoming.held == NOTHING
+    assert incoming.held == NO_PARTIAL
     receive(incoming, 0, len(whole()[0]))
     verified(incoming)
     incoming.finish()
@@ -78,7 +78,7 @@ def test_the_next_process_goes_on_where_it_was_left() -> None:
 def test_what_belongs_to_another_snapshot_is_removed() -> None:
     disk = MemoryFileSystem()
     receive(IncomingCheckpoint(files_on(disk), NAME), 0, 3000)
-    assert IncomingCheckpoint(files_on(disk), CheckpointName(11, 1)).held == NOTHING
+    assert IncomingCheckpoint(files_on(disk), CheckpointName(11, 1)).held == NO_PARTIAL
     assert disk.list_names("/snap") == []
 
 
@@ -116,7 +116,7 @@ def test_after_a_restart_nothing_is_held() -> None:
     incoming = IncomingCheckpoint(files_on(disk), NAME)
     receive(incoming, 0, 3000)
     incoming.restart()
-    assert incoming.held == NOTHING
+    assert incoming.held == NO_PARTIAL
     assert disk.list_names("/snap") == []
     receive(incoming, 0, len(whole()[0]))
     verified(incoming)

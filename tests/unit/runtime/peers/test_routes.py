@@ -90,7 +90,7 @@ def test_a_member_with_tls_is_never_spoken_to_in_clear(
     url = f"https://127.0.0.1:{port_of(listener)}"
     PeerRoutes().connect(push, (url,))
     with pytest.raises(ValueError, match="peer-transport-security is not configured"):
-        PeerRoutes().connect_anywhere(push, url, Channel.SNAPSHOT)
+        PeerRoutes().connect_reusable(push, url, Channel.SNAPSHOT)
     # Make one real connection. If it is the only one accepted, the earlier attempts did not connect.
     PeerRoutes().connect(push, (f"tcp://127.0.0.1:{port_of(listener)}",))
     listener.accept()[0].close()
@@ -107,7 +107,7 @@ def test_a_socket_for_anybody_goes_through_the_tunnel_for_all(
         ("https://127.0.0.1:5", Channel.SNAPSHOT),
         ("tcp://127.0.0.1:6", Channel.CLEAR),
     ):
-        endpoint = routes.connect_anywhere(push, url, Channel.SNAPSHOT)
+        endpoint = routes.connect_reusable(push, url, Channel.SNAPSHOT)
         found = destination_of(*asked_for(listener), KEY)
         push.disconnect(endpoint)
         assert found == Destination(channel, "127.0.0.1", int(url[-1]))
@@ -119,7 +119,7 @@ def test_a_host_that_is_too_long_is_not_connected_to(
     routes = PeerRoutes(tunnel_to(listener))
     routes.connect(push, (f"https://{'a' * 250}:2380",))
     with pytest.raises(ValueError, match="too long"):
-        routes.connect_anywhere(push, f"https://{'a' * 250}:2380", Channel.SNAPSHOT)
+        routes.connect_reusable(push, f"https://{'a' * 250}:2380", Channel.SNAPSHOT)
 
 
 def test_an_unknown_channel_is_refused() -> None:

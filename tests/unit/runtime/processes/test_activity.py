@@ -15,10 +15,10 @@ def test_a_process_is_seen_to_sleep_compute_stop_and_vanish():
         try:
             wait_until(lambda: activity_of(process.pid).state == b"S", "it sleeps")
             asleep = activity_of(process.pid)
-            assert not asleep.has_worked_since(asleep)
+            assert not asleep.was_active_since(asleep)
             process.stdin.write(b"\n")
             process.stdin.flush()
-            wait_until(lambda: activity_of(process.pid).has_worked_since(asleep), "it has worked")
+            wait_until(lambda: activity_of(process.pid).was_active_since(asleep), "it has worked")
             wait_until(lambda: activity_of(process.pid).is_runnable, "it runs")
             os.kill(process.pid, signal.SIGSTOP)
             wait_until(lambda: activity_of(process.pid).is_stopped, "it is stopped")

@@ -14,7 +14,7 @@ import psutil
 import pytest
 
 from tests.waiting import wait_until
-from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerEvent, SpawnerGone
+from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerDied, SpawnerEvent
 
 PATIENCE_SECONDS = 20.0
 
@@ -120,7 +120,7 @@ def test_the_death_of_the_spawner_ends_its_processes_and_is_noticed(spawner: Spa
     os.kill(spawner.pid, signal.SIGKILL)
     wait_until(lambda: is_gone(forked.value), "the process is gone")
     select.select([spawner], [], [], PATIENCE_SECONDS)
-    with pytest.raises(SpawnerGone):
+    with pytest.raises(SpawnerDied):
         spawner.events()
 
 

@@ -332,7 +332,7 @@ def test_an_address_is_used_only_if_the_member_there_names_the_host(named, host,
     security = here.config.peer_transport_security
     context = client_side(here.config, security, (PROTOCOL,))
     hosts = PeerHosts(here.config)
-    hosts.remember([host], "127.0.0.1")
+    hosts.record_address([host], "127.0.0.1")
 
     async def connect():
         # The name still resolves to an address on which nothing is listening.

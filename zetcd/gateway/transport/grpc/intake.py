@@ -100,7 +100,7 @@ def request_window(connection: Connection, stream: Stream) -> None:
         return
     elif stream.id in connection.grants:
         # Padding has used up the stream's window.
-        _open_for_rest(connection, stream)
+        _open_message_window(connection, stream)
     else:
         connection.wanting[stream.id] = stream
         connection.shared.awaiting_grant[connection.number] = connection
@@ -131,7 +131,7 @@ def _grant(connection: Connection, now: float) -> None:
         connection.granted_at = now
     size = connection.grants[stream.id] = _size_of(stream)
     _count(connection, size)
-    _open_for_rest(connection, stream)
+    _open_message_window(connection, stream)
     shared.dirty[connection.number] = connection
 
 
@@ -141,7 +141,7 @@ def _size_of(stream: Stream) -> int:
     return PREFIX_BYTES + length
 
 
-def _open_for_rest(connection: Connection, stream: Stream) -> None:
+def _open_message_window(connection: Connection, stream: Stream) -> None:
     assert stream.assembly is not None
     window = _size_of(stream) - len(stream.assembly) + FRAME_PAYLOAD_BYTES_MAX
     connection.put(pack_window_update(stream.id, window - stream.receive_window))

@@ -188,7 +188,7 @@ def send_final_goaway(connection: Connection) -> None:
 
 def drop_unprocessed(connection: Connection, stream: Stream) -> None:
     """During graceful shutdown, drop a call that has had no effect. The final GOAWAY reports it as unprocessed."""
-    stream.head.method.metrics.end(Code.UNAVAILABLE, stream.began_at)
+    stream.head.method.metrics.end(Code.UNAVAILABLE, stream.started_at)
     forget(connection, stream)
     if connection.is_last_call_over:
         reset(connection, stream.id, ErrorCode.REFUSED_STREAM)

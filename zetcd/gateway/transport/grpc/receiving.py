@@ -260,7 +260,7 @@ def _receive_block(connection: Connection, flags: int, stream_id: int, block: by
         return
     shared = connection.shared
     stream = _open(connection, stream_id, head)
-    stream.began_at = head.method.metrics.begin()
+    stream.started_at = head.method.metrics.begin()
     if timeout is not None:
         stream.deadline = connection.now + timeout
         stream.deadline_slot = shared.deadlines.add(

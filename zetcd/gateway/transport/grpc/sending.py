@@ -96,7 +96,7 @@ def respond_unary(connection: Connection, stream: Stream, message: bytes) -> Non
     connection.has_responded = True
     metrics = stream.head.method.metrics
     metrics.messages_sent += 1
-    metrics.end(Code.OK, stream.began_at)
+    metrics.end(Code.OK, stream.started_at)
     forget(connection, stream)
 
 
@@ -105,7 +105,7 @@ def finish(connection: Connection, stream: Stream, status: GrpcStatus) -> None:
     assert not stream.part_left or status.code is not Code.OK, (
         "a call must not finish successfully in the middle of a message"
     )
-    stream.head.method.metrics.end(status.code, stream.began_at)
+    stream.head.method.metrics.end(status.code, stream.started_at)
     if not stream.has_headers:
         # If a call has no response message, gRPC sends the headers and trailers in a single block.
         stream.trailers = RESPONSE_HEADERS + trailers_of(status)
@@ -160,7 +160,7 @@ def _send_end(connection: Connection, stream: Stream) -> None:
     if not stream.is_remote_closed:
         # Tell the client to stop sending. Data that is already in transit is ignored (RFC 9113 §8.1).
         connection.put(pack_rst_stream(stream.id, ErrorCode.NO_ERROR))
-        _remember_reset(connection, stream.id)
+        _record_reset(connection, stream.id)
     forget(connection, stream)
 
 
@@ -408,10 +408,10 @@ def count_assembling(connection: Connection, change: int) -> None:
 def reset(connection: Connection, stream_id: int, code: ErrorCode) -> None:
     """Reset a stream, regardless of any data in transit."""
     connection.put(pack_rst_stream(stream_id, code))
-    _remember_reset(connection, stream_id)
+    _record_reset(connection, stream_id)
 
 
-def _remember_reset(connection: Connection, stream_id: int) -> None:
+def _record_reset(connection: Connection, stream_id: int) -> None:
     ids = connection.reset_ids
     ids[stream_id] = None
     if len(ids) > _RESET_IDS_MAX:
@@ -423,7 +423,7 @@ def announce_end(connection: Connection, stream: Stream, ending: CloseReason, co
     if stream.has_trailers or stream.head is NON_GRPC:
         # The application has either finished the call already or never received it.
         return
-    stream.head.method.metrics.end(code, stream.began_at)
+    stream.head.method.metrics.end(code, stream.started_at)
     if stream.is_announced:
         connection.shared.events.append(Closed(stream.token, ending))
         connection.shared.cancelled[stream.token] = None

@@ -22,7 +22,6 @@ class Stream:
 
     __slots__ = (
         "assembly",
-        "began_at",
         "content_left",
         "deadline",
         "deadline_slot",
@@ -45,6 +44,7 @@ class Stream:
         "send_window",
         "sent_bytes",
         "sent_of_first",
+        "started_at",
         "token",
         "trailers",
         "wants_writable",
@@ -58,7 +58,7 @@ class Stream:
         self.token = token
         self.head = head
         #: The start time of the call, as returned by the method's metrics.
-        self.began_at = 0.0
+        self.started_at = 0.0
         #: The number of DATA bytes that the server may still send. This can become negative if the client reduces its
         #: window size.
         self.send_window = send_window

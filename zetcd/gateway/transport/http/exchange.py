@@ -120,7 +120,7 @@ class Exchange:
     #: The JSON gateway method being called, or None if the request is not a gateway call.
     binding: Binding | None = None
     #: The start time of the call, as returned by the method's metrics.
-    began_at: float = 0.0
+    started_at: float = 0.0
     #: The number of body bytes received so far, including discarded ones.
     body_bytes: int = 0
     #: The body received so far, if the request is a single message.
@@ -138,7 +138,7 @@ class Exchange:
     #: Whether the application has received the request and is still handling it.
     is_open: bool = False
     #: Whether the response headers have been sent. After that, errors can no longer be reported in the headers.
-    has_begun: bool = False
+    has_sent_headers: bool = False
     #: The number of bytes of the current message that have yet to be passed to `send_part`.
     part_left: int = 0
     #: Translates the current message into JSON.
@@ -151,7 +151,7 @@ class Exchange:
     deadline: float | None = None
     #: Whether the call's single request message has arrived. Used when the request is sent over a message stream such
     #: as a WebSocket.
-    is_asked: bool = False
+    has_request_message: bool = False
     #: Whether this is a WebSocket request. After the upgrade, messages are exchanged in frames.
     is_web_socket: bool = False
     #: Whether this is a HEAD request, whose response has no body.

@@ -75,7 +75,7 @@ GATEWAY_PREFIX: Final = "/v3/"
 _GATEWAY_NAME: Final = GATEWAY_PREFIX.removesuffix("/")
 _BETA_PREFIX: Final = "/v3beta/"
 #: Maximum number of bytes to read and discard from a request body that is not needed.
-_UNWANTED_BYTES_MAX: Final = 64 * 1024
+_DISCARD_BYTES_MAX: Final = 64 * 1024
 #: Bodies larger than this are parsed in a background job that is interleaved with other work.
 _SMALL_BODY_BYTES: Final = 32 * 1024
 #: As in grpc-gateway, headers with this prefix become the call's metadata.
@@ -157,7 +157,7 @@ def _close_malformed(connection: HttpConnection, status: int, reason: str) -> No
     exchange = connection.exchange
     if exchange is not None and exchange.is_open:
         _close_call(connection, exchange, CloseReason.REFUSED)
-    if exchange is not None and exchange.has_begun:
+    if exchange is not None and exchange.has_sent_headers:
         abort(connection, exchange)
         return
     if exchange is None:
@@ -178,7 +178,7 @@ def _close_call(connection: HttpConnection, exchange: Exchange, ending: CloseRea
         shared.events.append(Closed(exchange.token, ending))
         if exchange.binding is not None:
             code = Code.DEADLINE_EXCEEDED if ending is CloseReason.DEADLINE else Code.CANCELED
-            exchange.binding.method.metrics.end(code, exchange.began_at)
+            exchange.binding.method.metrics.end(code, exchange.started_at)
 
 
 def on_disconnect(connection: HttpConnection) -> None:
@@ -339,7 +339,7 @@ def _take_body(connection: HttpConnection, data: bytes) -> None:
     if exchange.splitter is not None:
         _take_messages(connection, exchange, exchange.splitter, data)
     elif exchange.refusal is not None or exchange.binding is None:
-        if exchange.body_bytes > _UNWANTED_BYTES_MAX:
+        if exchange.body_bytes > _DISCARD_BYTES_MAX:
             too_large = text_error(413, "request body too large\n")
             respond(connection, exchange, exchange.refusal or too_large)
     elif max(exchange.body_bytes, _length(exchange)) > shared.options.body_bytes_max:
@@ -363,7 +363,7 @@ def _take_messages(
         finally:
             shared.body_bytes += exchange.buffered_bytes - kept_bytes
         for text in texts:
-            if not exchange.is_asked:
+            if not exchange.has_request_message:
                 _take_message(connection, exchange, text)
             if not exchange.is_open:
                 return
@@ -382,7 +382,7 @@ def _take_message(connection: HttpConnection, exchange: Exchange, text: bytes) -
         raise BadJson(f"message is larger than {shared.options.message_bytes_max} bytes")
     binding.method.metrics.messages_received += 1
     if not binding.method.client_streams:
-        exchange.is_asked = True
+        exchange.has_request_message = True
         shared.events.append(Call(exchange.token, head_of(exchange), message, exchange.deadline))
     elif not exchange.is_held:
         shared.events.append(StreamMessage(exchange.token, message))
@@ -435,7 +435,7 @@ def _end(connection: HttpConnection) -> None:
     elif exchange.binding is not None:
         _call(connection, exchange)
     else:
-        _record_open(connection, exchange)
+        _mark_delivered(connection, exchange)
         event = HttpRequest(exchange.token, exchange.request, connection.listener_kind)
         shared.events.append(event)
 
@@ -473,7 +473,7 @@ def _read_call(connection: HttpConnection, exchange: Exchange) -> Job:
         return
     shared.body_bytes -= len(exchange.body)
     exchange.body.clear()
-    deadline = _record_open(connection, exchange)
+    deadline = _mark_delivered(connection, exchange)
     binding.method.metrics.messages_received += 1
     call = Call(exchange.token, head_of(exchange), message, deadline)
     shared.events.append(call)
@@ -484,19 +484,19 @@ def _open(connection: HttpConnection, exchange: Exchange) -> None:
     shared, binding = connection.shared, exchange.binding
     assert binding is not None
     exchange.splitter = JsonSplitter(shared.options.body_bytes_max)
-    exchange.deadline = _record_open(connection, exchange)
+    exchange.deadline = _mark_delivered(connection, exchange)
     if binding.method.client_streams:
         shared.events.append(Opened(exchange.token, head_of(exchange), exchange.deadline))
 
 
-def _record_open(connection: HttpConnection, exchange: Exchange) -> float | None:
+def _mark_delivered(connection: HttpConnection, exchange: Exchange) -> float | None:
     """Mark a request as delivered to the application, and return its deadline."""
     shared = connection.shared
     exchange.is_open = True
     shared.open[exchange.token] = connection
     if exchange.binding is None:
         return None
-    exchange.began_at = exchange.binding.method.metrics.begin()
+    exchange.started_at = exchange.binding.method.metrics.begin()
     seconds = parse_timeout(exchange.request.header("grpc-timeout").encode("latin-1"))
     if seconds is None:
         return None
@@ -513,7 +513,7 @@ def _switch(connection: HttpConnection, exchange: Exchange) -> None:
     machine = connection.machine
     connection.write(machine.send(switch(exchange.request)))
     connection.frames = FrameReader()
-    exchange.has_begun, exchange.has_ended = True, False
+    exchange.has_sent_headers, exchange.has_ended = True, False
     _open(connection, exchange)
     _take_frames(connection, connection.frames, machine.trailing_data[0])
 

@@ -158,7 +158,7 @@ class HttpTransport:
 
     def refuse(self, token: int, status: GrpcStatus) -> None:
         """Reject a call that the client should retry at another member."""
-        found = self._unfinished(token)
+        found = self._find_unfinished(token)
         if found is not None and found[1].request.header("user-agent").startswith("Patroni"):
             # Patroni 4.0.5 and earlier leave a member after a transport error, but not after an HTTP error.
             found[0].close()
@@ -201,7 +201,7 @@ class HttpTransport:
 
     def respond_unary(self, token: int, message: bytes) -> None:
         """Send a single response message and status OK. This does nothing if the call has ended."""
-        found = self._unfinished(token)
+        found = self._find_unfinished(token)
         if found is None:
             return
         if self._is_quick(found[0], message):
@@ -213,7 +213,7 @@ class HttpTransport:
 
     def finish(self, token: int, status: GrpcStatus = OK) -> None:
         """Finish a call once its queued output has been sent. This does nothing if the call has already ended."""
-        found = self._unfinished(token)
+        found = self._find_unfinished(token)
         if found is None:
             return
         if found[0].backlog:
@@ -225,7 +225,7 @@ class HttpTransport:
 
     def send(self, token: int, message: bytes) -> SendResult:
         """Send one message of a streaming response."""
-        found = self._unfinished(token)
+        found = self._find_unfinished(token)
         if found is None:
             return SendResult.GONE
         if self._is_full(*found):
@@ -238,7 +238,7 @@ class HttpTransport:
 
     def begin_message(self, token: int, length: int) -> SendResult:
         """Start a unary response of ``length`` bytes. Use `send_part` to supply the contents."""
-        found = self._unfinished(token)
+        found = self._find_unfinished(token)
         if found is None:
             return SendResult.GONE
         begin_parts(*found, length)
@@ -246,7 +246,7 @@ class HttpTransport:
 
     def send_part(self, token: int, part: bytes) -> SendResult:
         """Send the next part of the current message."""
-        found = self._unfinished(token)
+        found = self._find_unfinished(token)
         if found is None:
             return SendResult.GONE
         if self._is_full(*found):
@@ -400,7 +400,7 @@ class HttpTransport:
             return None
         return connection, connection.exchange
 
-    def _unfinished(self, token: int) -> tuple[HttpConnection, Exchange] | None:
+    def _find_unfinished(self, token: int) -> tuple[HttpConnection, Exchange] | None:
         found = self._find(token)
         return None if found is None or found[1].is_finished else found
 

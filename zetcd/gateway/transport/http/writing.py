@@ -25,7 +25,7 @@ NO_SNIFF: Final = (("X-Content-Type-Options", "nosniff"),)
 _HTML: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&#34;", "'": "&#39;"})
 #: Messages up to this size are translated in full and then sent as a single body, chunk or frame, because some clients
 #: assume that each chunk of a watch stream contains exactly one response.
-_WHOLE_BYTES_MAX: Final = 16 * 1024 * 1024
+_UNSPLIT_BYTES_MAX: Final = 16 * 1024 * 1024
 #: Maximum total size of the messages that are being translated in memory.
 _COLLECTING_BYTES_MAX: Final = 32 * 1024 * 1024
 #: Messages up to this size are exempt from `_COLLECTING_BYTES_MAX`.
@@ -78,7 +78,7 @@ def call_error(status: GrpcStatus, http: int = 0) -> HttpResponse:
 def begin_response(connection: HttpConnection, exchange: Exchange, answer: HttpResponse) -> None:
     """Send the response headers, which also determine how the body is framed."""
     assert connection.frames is None, "cannot send HTTP headers after a WebSocket upgrade"
-    exchange.has_begun = True
+    exchange.has_sent_headers = True
     kind = (("Content-Type", answer.content_type),) if answer.content_type else ()
     headers = [*kind, *exchange.cors, *answer.headers]
     if not exchange.has_ended or exchange.is_last or connection.shared.is_draining:
@@ -167,7 +167,7 @@ def drop_body(connection: HttpConnection, exchange: Exchange) -> None:
 def count_end(exchange: Exchange, code: Code) -> None:
     """Record the completion of a call in the metrics."""
     if exchange.binding is not None:
-        exchange.binding.method.metrics.end(code, exchange.began_at)
+        exchange.binding.method.metrics.end(code, exchange.started_at)
 
 
 def respond_to_call(connection: HttpConnection, exchange: Exchange, message: bytes) -> None:
@@ -203,7 +203,7 @@ def _respond_with(connection: HttpConnection, exchange: Exchange, text: bytes) -
 
 def _begin_line(connection: HttpConnection, exchange: Exchange) -> None:
     assert exchange.binding is not None
-    if not exchange.has_begun:
+    if not exchange.has_sent_headers:
         begin_response(connection, exchange, HttpResponse(200, JSON, b""))
     exchange.binding.method.metrics.messages_sent += 1
 
@@ -222,9 +222,9 @@ def finish_call(connection: HttpConnection, exchange: Exchange, status: GrpcStat
     assert binding is not None
     count_end(exchange, status.code)
     is_good = status.code is Code.OK
-    if exchange.part_left or (exchange.has_begun and not binding.method.server_streams):
+    if exchange.part_left or (exchange.has_sent_headers and not binding.method.server_streams):
         _finish_parts(connection, exchange, is_good=is_good)
-    elif exchange.has_begun:
+    elif exchange.has_sent_headers:
         if not is_good:
             _write_line(connection, stream_error(status))
         end_response(connection, exchange)
@@ -247,7 +247,7 @@ def respond_in_steps(connection: HttpConnection, exchange: Exchange, message: by
     assert exchange.binding is not None
     if exchange.binding.method.server_streams:
         yield from line_in_steps(connection, exchange, message)
-    elif len(message) > _WHOLE_BYTES_MAX:
+    elif len(message) > _UNSPLIT_BYTES_MAX:
         begin_parts(connection, exchange, len(message))
         yield from part_in_steps(connection, exchange, message)
     else:
@@ -262,7 +262,7 @@ def line_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes
     """Incrementally translate and send one message of a streaming response."""
     assert exchange.binding is not None
     opening = b'{"result":{'
-    if len(message) <= _WHOLE_BYTES_MAX:
+    if len(message) <= _UNSPLIT_BYTES_MAX:
         chunks = [opening]
         yield from _collect(connection, exchange, message, chunks)
         _begin_line(connection, exchange)
