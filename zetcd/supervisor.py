@@ -394,7 +394,7 @@ class Supervisor:
         if self._processes.all():
             return
         self._log.warning(
-            "the directory in memory was removed; restarting all actors", directory=directory
+            "the in-memory directory was removed; restarting all actors", directory=directory
         )
         make_private_directory(Path(directory), "apply.store-location")
         self._poller.unregister(self._mailbox.inbox)

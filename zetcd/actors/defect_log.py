@@ -21,7 +21,7 @@ def logged_defects() -> Defects:
 
 def _report(what: str, error: Exception) -> None:
     structlog.get_logger().error(
-        "an unexpected error ended one connection or call; repetitions are only counted",
+        "closed a connection or call after an unexpected error; repeats are only counted",
         during=what,
         error=f"{type(error).__name__}: {str(error)[:_TEXT_CHARACTERS_MAX]!r}",
         traceback="".join(format_tb(error.__traceback__)),

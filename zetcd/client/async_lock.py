@@ -125,7 +125,7 @@ class AsyncLeaseSession:
             except ZetcdError:
                 pause = RENEW_RETRY_SECONDS
         self._clock.mark_lost()
-        logger().warning("lease %x is lost, and with it its locks", self.lease_id)
+        logger().warning("lost lease %x and its locks", self.lease_id)
         self.lost.set()
         if self._on_lost is not None and inspect.isawaitable(result := self._on_lost()):
             # Use another task, because closing the session cancels this one.

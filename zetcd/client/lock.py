@@ -151,7 +151,7 @@ class LeaseSession:
 
     def _mark_lost(self) -> None:
         self._clock.mark_lost()
-        logger().warning("lease %x is lost, and with it its locks", self.lease_id)
+        logger().warning("lost lease %x and its locks", self.lease_id)
         self.lost.set()
         if self._on_lost is not None:
             self._on_lost()

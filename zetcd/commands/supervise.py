@@ -175,7 +175,7 @@ def run_node(
         ending = NodeExit(exit_code_of(error), None)
         log.error("cannot start", error=str(error), exit_code=int(ending.code))
     except SpawnerDied as error:
-        log.error("the spawner died, and all actors with it", error=str(error))
+        log.error("the spawner died; all actors were terminated", error=str(error))
     except OSError as error:
         ending = NodeExit(ExitCode.DISK, None)
         log.error("stopped by the operating system", error=str(error), exit_code=int(ending.code))
@@ -214,7 +214,7 @@ def _log_start(config: Config, warnings: Sequence[Problem]) -> None:
         )
     for each in (*config_warnings(config), *warnings):
         log.warning(
-            "a setting may be a mistake",
+            "possible misconfiguration",
             setting=each.key,
             value=each.value,
             reason=each.why,

@@ -74,7 +74,7 @@ class CounterpartProbe:
             found, reason = Counterpart(obstacle=obstacle.value), str(error)
             self._pause(_SLOW_SECONDS if error.is_denial else 0.0)
         if reason and found != self.last_result:
-            self._log.warning("cannot ask the other cluster for its role", reason=reason)
+            self._log.warning("cannot query the other cluster's role", reason=reason)
         self.last_result = found
 
     def _pause(self, seconds: float) -> None:

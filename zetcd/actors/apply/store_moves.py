@@ -196,6 +196,6 @@ class StoreMoves:
         self._counts_as_eviction, self._probe = False, None
         self._next_measure, self.shortages = 0.0, ()
         if was_in_memory and not self.is_in_memory:
-            self._log.warning("the store has moved to the disk: a slow disk now delays calls")
+            self._log.warning("moved the store to disk; disk latency now affects requests")
         elif self.is_in_memory and not was_in_memory:
             self._log.info("the store has moved into memory")

@@ -271,7 +271,7 @@ class SnapshotTransfer:
             if not incoming.verify(self._verifying):
                 return
         except CorruptCheckpoint as error:
-            self._log.error("a snapshot arrived damaged", error=str(error))
+            self._log.error("received a damaged snapshot", error=str(error))
             self._verifying = b""
             receiver.on_digest_mismatch(now)
             return

@@ -77,7 +77,7 @@ def socket_directory(wanted: Path, spare: Path | None) -> Path:
             raise
         make_private_directory(spare, "runtime-dir")
         structlog.get_logger().warning(
-            "the sockets between this member's processes are in another directory",
+            "using a fallback directory for internal sockets",
             directory=str(spare),
             reason=error.detail,
         )
