@@ -20,7 +20,7 @@ OPERATOR: Final = (
         "two changes at once",
         "A member is stopped or removed whatever the state of the others.",
         "cluster.py",
-        "return self._counting(replica.name, self.waits.settle) >= needed",
+        "return self._stable_voters_count(replica.name, self.waits.settle) >= needed",
         "return True",
     ),
     _bug(

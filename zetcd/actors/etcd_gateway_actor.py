@@ -23,7 +23,7 @@ from urllib.parse import urlsplit
 from msgspec import structs
 
 from zetcd.actors.actor import SUPERVISOR, Actor
-from zetcd.actors.etcd_listening import ListenerManager, Listeners, bound_listeners
+from zetcd.actors.etcd_listening import EtcdListeners, Listeners, bound_listeners
 from zetcd.actors.event_loop import run_on_event_loop
 from zetcd.actors.gateway.accepting import AcceptPacer
 from zetcd.actors.gateway.node_side import INBOX, GatewayActor, gateway_options, neighbours
@@ -76,7 +76,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._server: GrpcServer
         self._http_server: HttpServer
         self._ended: asyncio.Future[None]
-        self._listener_manager: ListenerManager
+        self._etcd_listeners: EtcdListeners
         self._renewal: asyncio.Task[None]
         #: The task that opens the client listeners; created once this member has published its name.
         self._opening: asyncio.Task[None] | None = None
@@ -108,13 +108,13 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         is_primary = self._is_current and not self._core.serving_state.record.is_standby
         if self._pass_through is not None and is_primary:
             return _NO_STANDBY
-        return self._listener_manager.problem()
+        return self._etcd_listeners.problem()
 
     def state(self) -> GatewayActorState:
         counterpart = self._core.service.reported_conflict(self.clock.now())
         return structs.replace(
             super().state(),
-            certificates=self._listener_manager.certificates,
+            certificates=self._etcd_listeners.certificates,
             counterpart=counterpart,
         )
 
@@ -130,7 +130,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
         Only one gateway reports certificate metrics, because metrics with the same name are summed.
         """
-        certificates = () if self.mailbox.address.instance else self._listener_manager.certificates
+        certificates = () if self.mailbox.address.instance else self._etcd_listeners.certificates
         return (*super().metrics(), *certificate_metrics(certificates))
 
     # --- event loop -------------------------------------------------------------------------------
@@ -180,9 +180,9 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         )
         if take_over is not None:
             self._server.serve_requests(take_over)
-        self._listener_manager = ListenerManager(self._config, listeners, self._server, http)
-        await self._listener_manager.open()
-        self._renewal = loop.create_task(self._listener_manager.renew_forever())
+        self._etcd_listeners = EtcdListeners(self._config, listeners, self._server, http)
+        await self._etcd_listeners.open()
+        self._renewal = loop.create_task(self._etcd_listeners.renew_forever())
         self._renewal.add_done_callback(self._listening_ended)
 
     def shut_down(self, request: Shutdown, now: float) -> None:
@@ -216,7 +216,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._opening.add_done_callback(self._listening_ended)
 
     async def _admit_clients(self) -> None:
-        await self._listener_manager.serve_clients()
+        await self._etcd_listeners.serve_clients()
         if self._config.standby.pass_to:
             self._start_pass_through()
         self.clients_admitted()
@@ -247,7 +247,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._pass_through.stop()
         if clients is ClientMode.SERVED:
             self._pass_through = None
-            self._opening = self._loop.create_task(self._listener_manager.serve_proxied_listeners())
+            self._opening = self._loop.create_task(self._etcd_listeners.serve_proxied_listeners())
             self._opening.add_done_callback(self._listening_ended)
 
     def disconnect_clients(self) -> None:

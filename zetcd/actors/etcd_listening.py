@@ -83,7 +83,7 @@ class _Certificates(NamedTuple):
     expires_at: float
 
 
-class ListenerManager:
+class EtcdListeners:
     """Opens the listeners, and reopens them when the certificates change."""
 
     def __init__(

@@ -162,7 +162,7 @@ def _log_options(config: Config) -> LogOptions:
         zeroed_bytes=0 if config.unsafe_no_fsync else ZEROED_BYTES,
         stagger_bytes=config.wal.segment_bytes // _STAGGER_SHARE,
         directory_id=lambda: file_fingerprint(lock),
-        legacy_directory_id=lambda: lock.stat().st_ctime_ns,
+        legacy_id=lambda: lock.stat().st_ctime_ns,
         skips_damage=True,
     )
 

@@ -99,7 +99,7 @@ class Liveness:
         self.unavailable_count += 1
         return self.unavailable_count >= _UNAVAILABLE_MAX
 
-    def is_newly_connected(self, now: float) -> bool:
+    def is_new(self, now: float) -> bool:
         return now < self._ready_at + _MOVE_INTERVAL_SECONDS
 
     def may_have_expired(self, slept: float) -> bool:

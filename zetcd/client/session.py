@@ -650,11 +650,7 @@ class ClientSession:
         Unless a lease is at stake, wait for the writes in flight first, since the member may only be slow.
         """
         is_ready = self.state is SessionState.READY
-        if (
-            not is_ready
-            or len(self.options.endpoints) < 2
-            or self._liveness.is_newly_connected(now)
-        ):
+        if not is_ready or len(self.options.endpoints) < 2 or self._liveness.is_new(now):
             return
         if is_urgent or not self._has_inflight_write():
             self._end_connection(NotConnected(f"{self._endpoint}: {error}"), now)

@@ -12,7 +12,7 @@ RENAMED = {
     "zetcd.actors.apply.store_failures": "leave_report=write_report",
     "zetcd.actors.apply.store_opening": "Shortfall=DamagedFiles",
     "zetcd.actors.apply.store_upkeep": "StoreUpkeep=StoreMaintenance",
-    "zetcd.actors.etcd_listening": "EtcdListening=ListenerManager",
+    "zetcd.actors.etcd_listening": "EtcdListening=EtcdListeners",
     "zetcd.actors.gateway.accepting": "Accepting=AcceptPacer ROUNDS_MAX=ITERATIONS_MAX",
     "zetcd.actors.gateway.node_side": "addressee_of=recipient_of",
     "zetcd.actors.gateway_actor": "CLIENT_FRAMES_PER_TURN_MAX=CLIENT_FRAMES_PER_ITERATION_MAX",

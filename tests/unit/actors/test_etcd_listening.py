@@ -19,7 +19,7 @@ from structlog.testing import capture_logs
 from tests.certificates import Authority, Issued
 from tests.ports import free_ports
 from tests.unit.gateway.stage import options_of
-from zetcd.actors.etcd_listening import ListenerManager, bound_listeners
+from zetcd.actors.etcd_listening import EtcdListeners, bound_listeners
 from zetcd.config import parse_config
 from zetcd.gateway.etcd import EtcdGateway
 from zetcd.gateway.transport.grpc_server import GrpcServer
@@ -67,7 +67,7 @@ async def asked(
     grpc = GrpcServer(core.transport, application, loop=loop, take_over=http.adopt)
     grpc.serve_requests(http.adopt)
     listeners = bound_listeners(config)
-    listening = ListenerManager(config, listeners, grpc, http)
+    listening = EtcdListeners(config, listeners, grpc, http)
     await listening.open()
     await listening.serve_clients()
     shown = () if client is None else ("--cert", str(client.certificate), "--key", str(client.key))
@@ -132,4 +132,4 @@ def test_a_listener_with_an_expired_certificate_takes_no_clients(
     with closing(listeners), closing(asyncio.new_event_loop()) as loop:
         grpc = GrpcServer(core.transport, Application(core), loop=loop)
         http = HttpServer(core.http, Application(core), loop=loop)
-        assert ListenerManager(config, listeners, grpc, http).problem() == problem
+        assert EtcdListeners(config, listeners, grpc, http).problem() == problem

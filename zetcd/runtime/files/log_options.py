@@ -38,7 +38,7 @@ class LogOptions:
     #: log as is.
     directory_id: Callable[[], int] | None = None
     #: Like `directory_id`, but computes the number in the same way as version 0.4.0.
-    legacy_directory_id: Callable[[], int | None] = lambda: None
+    legacy_id: Callable[[], int | None] = lambda: None
     #: Whether to accept a log that has a gap, provided that the end of the log is intact. The caller must then check
     #: `LogStorage.recovered`.
     skips_damage: bool = False

@@ -788,9 +788,7 @@ def open_log(filesystem: FileSystem, directory: str, options: LogOptions) -> Log
     try:
         synced = None
         if options.directory_id is not None:
-            synced = SyncedEnd(
-                filesystem, directory, options.directory_id(), options.legacy_directory_id()
-            )
+            synced = SyncedEnd(filesystem, directory, options.directory_id(), options.legacy_id())
         opened = storage = LogStorage(scan, options, lock, synced)
         storage.resume()
     except BaseException as error:

@@ -31,18 +31,18 @@ class SyncedEnd:
         filesystem: FileSystem,
         directory: str,
         directory_id: int,
-        legacy_directory_id: int | None = None,
+        legacy_id: int | None = None,
     ) -> None:
         """Store the settings without accessing the file.
 
         ``directory_id`` is a number that distinguishes the directory from any copy of it.
 
-        A file whose check value was computed with ``legacy_directory_id`` is also accepted.
+        A file whose check value was computed with ``legacy_id`` is also accepted.
         """
         self.path = f"{directory}/{SYNCED_NAME}"
         self._filesystem = filesystem
         self._directory_id = directory_id
-        self._legacy_directory_id = legacy_directory_id
+        self._legacy_id = legacy_id
         self._file: File | None = None
 
     def read(self, seed: int) -> int:
@@ -56,11 +56,7 @@ class SyncedEnd:
             # Remove the unreadable file, because a partial write to the bad page would also fail.
             self._filesystem.unlink(self.path)
             return 0
-        return (
-            int(offset)
-            if mixed ^ offset ^ seed in (self._directory_id, self._legacy_directory_id)
-            else 0
-        )
+        return int(offset) if mixed ^ offset ^ seed in (self._directory_id, self._legacy_id) else 0
 
     def write(self, seed: int, offset: int) -> None:
         """Record that the segment with ``seed`` is durable up to ``offset``."""
