@@ -20,7 +20,7 @@ from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.urls import PEER_SCHEMES, format_initial_cluster, parse_url
 from zetcd.errors import ExitCode, ZetcdError
 from zetcd.health.verdict import quorum_of
-from zetcd.setup import admin, checks, recovery
+from zetcd.setup import admin, checks
 from zetcd.setup.credentials import renew_certificates
 from zetcd.setup.host import FileMode, Host
 from zetcd.setup.member_config import listen_address, member_address_of
@@ -173,6 +173,8 @@ def _client_url(peer_url: str) -> str:
 
 def _update_files(host: Host, config: Config, urls: Mapping[str, str]) -> ClusterSecret:
     """Update the files of a machine that ``init`` or ``join`` has set up."""
+    from zetcd.setup import recovery  # noqa: PLC0415 - other machines may lack the backup extra
+
     endpoints = dict.fromkeys([*config.advertise_client_urls, *map(_client_url, urls.values())])
     secret = replace(own_secret(host), endpoints=tuple(endpoints))
     secret.save(host)

@@ -230,6 +230,9 @@ def test_make_certificates_is_strict_and_never_replaces_an_authority(tmp_path):
     assert files(tmp_path) == before
 
 
-def test_a_migration_from_etcd_needs_no_backup_extra():
-    script = "import sys; sys.modules.update(pyrage=None, obstore=None); import zetcd.setup.standby.prepare"
+@pytest.mark.parametrize("module", ["standby.prepare", "readdress"])
+def test_commands_for_clusters_without_an_archive_need_no_backup_extra(module):
+    script = (
+        f"import sys; sys.modules.update(pyrage=None, obstore=None); import zetcd.setup.{module}"
+    )
     subprocess.run([sys.executable, "-c", script], check=True)
