@@ -12,7 +12,7 @@ import pytest
 from tests.integration.cluster import wait_until
 from tests.manual import installation
 from tests.manual.installation import CURRENT, PREVIOUS
-from tests.manual.procedures import bucket, deployed, installed
+from tests.manual.procedures import PROFILE, bucket, deployed, installed
 from tests.manual.sequences import play
 from tests.manual.systemd_machines import why_no_systemd
 
@@ -66,6 +66,20 @@ def test_an_upgraded_installation_learns_that_it_cannot_restore_and_is_repaired(
         wait_until(lambda: "backup-unrestorable" in site.findings(), "the verdict warns", 180)
         site.first.run("zetcd rotate archive; grep 9d /etc/zetcd/archive-retention.env")
         site.lose_everything()
+
+
+@pytest.mark.systemd
+def test_a_new_unit_keeps_the_credentials_and_the_recipient_that_were_added(both_releases):
+    with deployed(both_releases, 1) as site:
+        site.init("bucket", PREVIOUS)
+        site.install(CURRENT)
+        site.first.run(f"""
+sed -i "s/--keep 7d/& --recipient $(zetcd backup key second)/" /etc/systemd/system/zetcd-archive.service
+echo AWS_SECRET_ACCESS_KEY=edited >>/etc/zetcd/archive.env
+zetcd rotate archive
+systemctl kill -s KILL zetcd-archive
+grep edited /etc/zetcd/archive.env
+{PROFILE}zetcd backup prove {site.url} --identity second""")
 
 
 @pytest.mark.systemd

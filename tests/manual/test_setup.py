@@ -17,7 +17,7 @@ from bench.peers.build import build_program
 from tests.integration.cluster import wait_until
 from tests.manual.blocks import DOCS, chapters
 from tests.manual.machines import HOME, deliver
-from tests.manual.procedures import ADDRESSES, SERVE_S3, bucket
+from tests.manual.procedures import ADDRESSES, PROFILE, SERVE_S3, bucket
 from tests.manual.systemd_machines import SystemdMachine, why_no_systemd
 from tests.manual.terminal import MEMBERS, ROOT, send_wheel
 
@@ -162,7 +162,7 @@ def test_the_members_user_reads_no_signing_key(site):
 
 
 def test_an_application_connects_with_both_protocols(site):
-    site.type(CHAPTERS["Give an application access"])
+    site.type(CHAPTERS["Give an application access"], PROFILE)
     assert "permission denied" in site["node1"].type(f"{SHOP} get greeting")[1]
 
 
@@ -214,7 +214,7 @@ def test_all_machines_are_lost_and_restored(site):
     first, vault = site["node1"], site["vault"]
     first.copy(vault.path(f"{HOME}/recovery.secret"), f"{HOME}/recovery.secret")
     first.run(f"{SHOP} put /shop/last word")
-    keys = "--identity recovery.secret --encryption-key-file /etc/zetcd/disk.keys"
+    keys = "--identity <(cat recovery.secret)"
     first.run(f"{bucket('two')}zetcd backup prove s3://backups/zetcd --wait 2m {keys}")
     vault.copy(first.path(f"{HOME}/shop"), f"{HOME}/shop")
     for name in MEMBERS:
@@ -237,6 +237,12 @@ systemctl start zetcd
 for node in node2 node3; do scp /etc/zetcd/join.secret $node:; done""")
     deliver(site, site["node1"].path("/run"))
     site.type(CHAPTERS["Start the cluster"][1:2])
+    site.assert_healthy()
+
+
+def test_the_archive_is_repaired_and_moved(site):
+    site.type(CHAPTERS["The archive"])
+    site.type(CHAPTERS["Move the archive"], bucket("four"))
     site.assert_healthy()
 
 
