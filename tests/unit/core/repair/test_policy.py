@@ -64,8 +64,8 @@ def test_a_member_serves_while_wal_repairs_a_usable_log(policy):
     [
         ({}, {}, False),
         ({}, {"has_active_leader": True}, True),
-        ({}, {"hears_candidate": True}, False),
-        ({}, {"hears_candidate": True, "other_voters": 1}, True),
+        ({}, {"has_active_candidate": True}, False),
+        ({}, {"has_active_candidate": True, "other_voters": 1}, True),
         ({"may_pass": True}, {"has_active_leader": True}, False),
         ({"needed_index": 9}, {"has_active_leader": True}, False),
         ({"needed_index": 10}, {"has_active_leader": True}, True),
