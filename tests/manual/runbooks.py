@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 import pytest
-from playwright.sync_api import expect
+from playwright.sync_api import Page, expect
 
 from tests.console.browser import CHROMIUM, PATIENCE_MS, chromium, sign_in
 from tests.manual.blocks import Block, runbook_chapters
+from tests.manual.machines import Machine
 from tests.manual.site import BUCKET, Site
 from tests.manual.terminal import MEMBERS, advice, run_script, send_files
 
@@ -53,11 +56,11 @@ exit 1
 """)
 
 
-def open_the_console(site: Site) -> None:
-    """Log in as an ordinary user from a browser without a certificate, and then read and watch keys."""
+@contextmanager
+def signed_in(machine: Machine, user: str, password: str) -> Iterator[tuple[Page, str]]:
+    """Log in to the console from a browser without a certificate, and yield the page and the console's URL."""
     if CHROMIUM is None:
         pytest.skip("needs Chromium: apt-get install chromium")
-    machine = site["node1"]
     with (
         machine.running("zetcdctl console", "root") as line,
         machine.program(CHROMIUM) as path,
@@ -69,8 +72,23 @@ def open_the_console(site: Site) -> None:
         page.goto(address)
         expect(page.locator("main")).to_contain_text("voting members")
         page.locator("main").get_by_role("button", name="Sign in").click()
-        sign_in(page, "alice", "change-me")
+        sign_in(page, user, password)
         expect(page.get_by_role("heading", name="Events")).to_be_visible()
+        yield page, address
+
+
+def open_the_console_as_an_administrator(site: Site) -> None:
+    machine = site["node1"]
+    machine.run("zetcd grant bea --admin")
+    with signed_in(machine, "bea", machine.run("cat bea/password")) as (page, address):
+        page.goto(f"{address}#/keys?key=greeting")
+        expect(page.locator(".value")).to_have_text("hello")
+
+
+def open_the_console(site: Site) -> None:
+    """Read and watch keys as an ordinary user."""
+    machine = site["node1"]
+    with signed_in(machine, "alice", "change-me") as (page, address):
         page.goto(f"{address}#/keys?key=greeting")
         expect(page.locator(".value")).to_have_text("hello")
         page.goto(f"{address}#/keys?key=after")
@@ -103,6 +121,7 @@ _TASKS = {
     "Set up": set_up,
     "On call": lambda site: run_script(site["node1"], "on_call.sh"),
     "Console": open_the_console,
+    "Console as an administrator": open_the_console_as_an_administrator,
     "On call with files": lambda site: run_script(site["node1"], "on_call_files.sh"),
 }
 #: Functions that create the situation that a chapter assumes.
