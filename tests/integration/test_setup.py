@@ -165,6 +165,7 @@ def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site)
         "init --restore recovery.secret --to-revision 2",
         f"--cluster to select one of the other archived clusters: {first:016x}",
     )
+    site.type("b", f"init --restore recovery.secret --cluster {first:x}", "already been restored")
     assert "To restore to a different point" in site.type("b", "init --restore recovery.secret")
     assert f"of cluster {restored:016x}" in site.type("c", "init --restore recovery.secret")
 
@@ -181,7 +182,10 @@ def test_values_under_the_disk_key_of_an_abandoned_rotation_are_restored(site):
     aside = begun.rename("aside")
     site.type("b", "init --restore recovery.secret", "key")
     aside.rename(f"{begun}.abandoned")
-    assert "restored revision 2 " in site.type("b", "init --restore recovery.secret")
+    restore = "init --restore recovery.secret --to-revision"
+    assert "restored revision 2 " in site.type("b", f"{restore} 2")
+    assert "will be skipped" in site.type("b", f"{restore} 2")
+    site.type("b", f"{restore} 1", "already been restored with --to-revision 2")
 
 
 def test_members_join_and_one_is_replaced(site, tmp_path):

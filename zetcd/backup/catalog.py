@@ -100,9 +100,8 @@ def newest_history(
                 f"{url} contains multiple histories for this cluster, and the newest history is not the most "
                 f"recently updated: select one with --cluster{_overview(found)}"
             )
-        names = ", ".join(each.name for each in older)
         note(
-            f"using the newest history, {newest.name}; use --cluster to select an older one: {names}"
+            f"using the newest history, {newest.name}; use --cluster to select an older one:{_overview(found)}"
         )
     newest.archive.note = note
     return newest.archive
@@ -133,6 +132,21 @@ def reject_empty_start(found: list[NamedArchive], url: str) -> None:
         raise NotArchived(
             f"{url} contains multiple histories for this cluster, and the newest one started from an empty "
             f"store: select one with --cluster{_overview(found)}"
+        )
+
+
+def reject_unchosen_fork(found: list[NamedArchive], url: str) -> None:
+    """Do not default to a history that old copies of the disks have started, because it lacks archived entries.
+
+    Raises:
+        NotArchived: there are multiple histories, and the newest one is a fork that nobody has chosen.
+    """
+    line = found[-1].archive.lineage()
+    if len(found) > 1 and line.fork_index and not line.is_chosen:
+        raise NotArchived(
+            f"the newest history in {url}, {found[-1].name}, was started from another copy of the cluster's disks, "
+            "such as old images, and lacks the writes made after that copy was taken. Histories cannot be merged, "
+            f"so run the command again with one of these options:{_overview(found, '--cluster ')}"
         )
 
 
@@ -185,9 +199,9 @@ def archive_of(
     )
 
 
-def _overview(found: list[NamedArchive]) -> str:
+def _overview(found: list[NamedArchive], prefix: str = "") -> str:
     """Return a one-line summary of each archive, sorted by when it was last updated."""
     rows = [(list_archive(each.archive), each.name) for each in found]
     rows.sort(key=lambda row: max((each.last_time for each in row[0].restorable), default=""))
-    lines = "".join(f"\n  {name}  {ranges_text(contents)}" for contents, name in rows)
+    lines = "".join(f"\n  {prefix}{name}  {ranges_text(contents)}" for contents, name in rows)
     return lines + ", most recently updated" * (len(found) > 1)

@@ -133,8 +133,12 @@ def init_command(
         raise click.UsageError("--restore and --standby cannot be used together")
     if restore is not None:
         target = partial(options.target_of, "to", points)
+        given = sorted({"cluster": cluster or None, **points}.items())
+        selection = " ".join(
+            f"--{name.replace('_', '-')} {value}" for name, value in given if value is not None
+        )
         with options.show_progress() as progress:
-            order = found.RestoreOptions(restore, archive or "", cluster, target)
+            order = found.RestoreOptions(restore, archive or "", cluster, target, selection)
             found.init_restored(host, place, order, progress)
     elif cluster or any(each is not None for each in points.values()):
         raise click.UsageError(

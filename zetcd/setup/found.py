@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from zetcd.backup import catalog
+from zetcd.backup.lines import last_time
 from zetcd.backup.points import RestorePoint, RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
@@ -31,10 +32,11 @@ from zetcd.core.archive.times import time_text
 from zetcd.errors import ExitCode, NotArchived
 from zetcd.messages.auth import AuthState, Role, User
 from zetcd.offline.restore import initial_members_of, make_member
+from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.setup import admin, archiving, install, recovery
 from zetcd.setup.checks import check_machine
-from zetcd.setup.host import Host
+from zetcd.setup.host import FileMode, Host
 from zetcd.setup.member_config import MemberAddress
 from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ArchiveAccess, ClusterSecret, new_secret
@@ -43,6 +45,8 @@ from zetcd.setup.standby.region import Primary
 #: The amount added to the revision during a restore. Clients may have seen revisions that never reached the archive,
 #: and those numbers must not be reused.
 _REVISION_BUMP: Final = 1_000_000_000
+#: The file that contains the `RestoreOptions.selection` with which this machine was restored.
+_SELECTION_NAME: Final = "restored-with"
 
 
 class RestoreOptions(NamedTuple):
@@ -54,6 +58,8 @@ class RestoreOptions(NamedTuple):
     #: The cluster to restore from the archive. If empty, the most recent cluster is used.
     cluster: str
     target: Callable[[StoredArchive], RestoreTarget]
+    #: The options that select the cluster and the point, as they were typed.
+    selection: str
 
 
 def init(host: Host, place: MemberAddress, url: str, primary: Primary | None = None) -> None:
@@ -92,24 +98,38 @@ def init_restored(
     access = recovery.access_from_environment(order.url or url, recipient)
     if secret is not None and (not secret.restores or secret.archive.recipient != recipient):
         raise _already_set_up(host, secret)
+    has_data = contains_log(config.wal_dir) and not Path(config.data_dir, UNFINISHED_NAME).exists()
+    if secret is not None and (secret.cluster_id or has_data):
+        _skip_repeated_restore(host, order)
     if secret is not None and secret.cluster_id:
-        print_line(
-            "This machine has already been restored, so the restore will be skipped and the existing data kept."
-        )
-        print_line(
-            f"To restore to a different point, stop all members, then move {host.directory} and the data "
-            "directory aside on each machine."
-        )
         _bootstrap(host, _with_credentials(host, secret, access), planned, lambda: None)
     else:
         if secret is None:
             install.require_no_data(config)
         recovery.require_not_moved(recovery.open_archive(access), order.recovery_file)
         check_machine(config)
-        secret, make_data = _plan_restore(config, access, order, progress)
+        secret, make_data = _plan_restore(host, config, access, order, progress)
         _prepare(host, access)
         _bootstrap(host, secret, planned, make_data)
     _print_summary(host, config, order.recovery_file)
+
+
+def _skip_repeated_restore(host: Host, order: RestoreOptions) -> None:
+    """Report that the data is kept, or raise `SetupError` if it is not known to be the data that was asked for."""
+    path = host.directory / _SELECTION_NAME
+    earlier = path.read_text() if path.exists() else ""
+    advice = (
+        f"To restore to a different point, stop all members, then move {host.directory} and the data "
+        "directory aside on each machine."
+    )
+    if order.selection != earlier:
+        how = f" with {earlier}" if earlier else ""
+        text = f"this machine has already been restored{how}, so no changes were made. {advice}"
+        raise SetupError(text, ExitCode.DATA_DIR)
+    print_line(
+        "This machine has already been restored, so the restore will be skipped and the existing data kept."
+    )
+    print_line(advice)
 
 
 def _with_credentials(host: Host, secret: ClusterSecret, given: ArchiveAccess) -> ClusterSecret:
@@ -199,7 +219,7 @@ def _make_empty(config: Config) -> None:
 
 
 def _plan_restore(
-    config: Config, access: ArchiveAccess, order: RestoreOptions, progress: Progress
+    host: Host, config: Config, access: ArchiveAccess, order: RestoreOptions, progress: Progress
 ) -> tuple[ClusterSecret, Callable[[], None]]:
     """Return the secret for the restored cluster and a function that restores its data."""
     store, unseal = recovery.open_archive(access), Identities(order.recovery_file).unseal
@@ -208,6 +228,7 @@ def _plan_restore(
     )
     deposits = recovery.list_archived_secrets(store)
     found = catalog.select_archives(there, access.url, order.cluster or _latest(there, deposits))
+    catalog.reject_unchosen_fork(found, access.url)
     archive = catalog.newest_history(found, access.url, print_line)
     own = [each for each in deposits if each.cluster_id == archive.cluster_id]
     if not own:
@@ -221,8 +242,9 @@ def _plan_restore(
     point, above = _find_point(archive, order, there), catalog.highest_revision(there, print_line)
 
     def make_data() -> None:
+        host.write(host.directory / _SELECTION_NAME, order.selection, FileMode.ADMINISTRATOR)
         revision = restore(archive, point, config, _REVISION_BUMP, progress, above=above)
-        end = f"The archive ends at {time_text(last)}." if (last := _last_change(archive)) else ""
+        end = f"The archive ends at {time_text(last)}." if (last := last_time(archive)) else ""
         print_line(f"  restored revision {revision} of cluster {archive.name}. {point.note or end}")
 
     restores = deposits[-1].restores + 1
@@ -248,18 +270,13 @@ def _find_point(
         ) from None
 
 
-def _last_change(archive: StoredArchive) -> int:
-    contents = archive.contents()
-    return archive.time_of(contents.newest.last, contents) if contents.newest else 0
-
-
 def _latest(there: list[catalog.NamedArchive], deposits: list[recovery.ArchivedSecret]) -> str:
     """Return the id of the cluster to restore by default.
 
     The default is the most recently restored cluster, provided that no other cluster has a newer change. If there is no
     default, return an empty string so that the user has to choose.
     """
-    changed = {e.archive.cluster_id: _last_change(e.archive) for e in there}
+    changed = {e.archive.cluster_id: last_time(e.archive) for e in there}
     known = [each.cluster_id for each in deposits if changed.get(each.cluster_id)]
     return f"{known[-1]:x}" if known and changed[known[-1]] == max(changed.values()) else ""
 

@@ -79,7 +79,9 @@ def test_a_later_history_gets_its_own_folder(tmp_path: Path, first_id: int, coun
     newest = keys_in(place, "--cluster", "c1")
     assert (len(newest), newest & before) == (count + 1, set())
     assert newest == keys_in(place) == keys_in(place, "--cluster", names[1])
-    assert f"using the newest history, {LATER}" in run("get", place).stderr
+    notice = run("get", place).stderr
+    assert f"using the newest history, {LATER}" in notice
+    assert all(f"\n  {name}  revision 1 to " in notice for name in names)
     assert run("verify", place).stdout.count("Restored entries") == 2
 
 

@@ -12,6 +12,7 @@ import pytest
 
 from tests.unit.setup.test_files import host, init, state, verifies, zetcd  # noqa: F401 - fixtures
 from zetcd.backup.continuity import MemberNotReady
+from zetcd.backup.lines import choose
 from zetcd.backup.recoverable import mounted_archive, why_unrestorable
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
@@ -19,11 +20,12 @@ from zetcd.commands.backup.options import ArchiveSource
 from zetcd.config import config_from_table
 from zetcd.config.installation import archive_target, setup_directory
 from zetcd.config.shared import changed_settings
+from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.core.archive.retention import Retention
 from zetcd.runtime.tls.certificate_files import certificate_files
 from zetcd.setup import recovery, units
 from zetcd.setup.credentials import renew_certificates
-from zetcd.setup.member_config import with_shared
+from zetcd.setup.member_config import member_address_of, with_shared
 from zetcd.setup.secret import DAY_SECONDS, own_secret
 
 # ruff: noqa: F811 - the imported fixtures
@@ -182,3 +184,18 @@ def test_a_recovery_file_in_a_pipe_selects_the_archived_keys(host):
         archive = StoredArchive(source.store(), secret.cluster_id, source.keys())
         assert source.use_archived_keys(archive) == secret.archive.url
     assert Path(archive.keys.disk_key_file).read_text().split() == list(secret.disk_keys)
+
+
+@pytest.mark.parametrize("fork_index", [0, 4], ids=["recovered", "old images"])
+def test_a_restore_does_not_default_to_a_fork_that_nobody_chose(host, tmp_path, fork_index):
+    first = StoredArchive(DirectoryStore(tmp_path / "archive"), state(host)[0].cluster_id)
+    later = first.of_history("b" * 16)
+    first.records.claim(HistoryRecord("a" * 16, 1))
+    later.records.claim(HistoryRecord(("a" if fork_index else "b") * 16, 2, fork_index=fork_index))
+    port = ("--port", member_address_of(state(host)[1]).port)
+    said = restore(host, *port).output
+    assert (f"--cluster {first.name}-{'0' * 16}" in said) == bool(fork_index), said
+    assert ("no base backup" in said) != bool(fork_index)
+    assert "no base backup" in restore(host, *port, "--cluster", later.name).output
+    choose(later)
+    assert "no base backup" in restore(host, *port).output
