@@ -142,6 +142,8 @@ def _conclusion(found: Candidates, sources: tuple[Path, ...]) -> Iterator[str]:
         yield "    zetcd survivor -w json > NAME.json"
         yield "Then rerun your original command, adding the JSON files as arguments."
         yield ""
+    if found.survivor:
+        yield from _divergence(*found.members)
     if found.survivor and not unknown and len(found.members) > 1:
         # Only a complete survey names the same survivor on every machine.
         yield from _advice_for_all(found, sources[0])
@@ -159,6 +161,17 @@ def _conclusion(found: Candidates, sources: tuple[Path, ...]) -> Iterator[str]:
         )
 
 
+def _divergence(best: Candidate, *others: Candidate) -> Iterator[str]:
+    from zetcd.health.survivor import has_diverged  # noqa: PLC0415
+
+    end = best.recoverable
+    assert end is not None
+    if names := [_label(e) for e in others if e.recoverable and has_diverged(e.recoverable, end)]:
+        yield f"The logs have diverged: {' and '.join(names)} may have acknowledged writes that {_label(best)} lacks."
+        yield 'To export those writes first, see "An old disk" in: zetcd manual troubleshooting'
+        yield ""
+
+
 def _advice_for_all(found: Candidates, source: Path) -> Iterator[str]:
     best = found.members[0]
     assert best.recoverable is not None
@@ -167,7 +180,7 @@ def _advice_for_all(found: Candidates, source: Path) -> Iterator[str]:
     is_service = source == _DEFAULT_SOURCES[-1]
     has_archiver = is_service and source.with_name("archive.env").exists()
     units = "zetcd zetcd-archive" if has_archiver else "zetcd"
-    yield f"The best survivor is {_label(best)}. Any write after its last entry will be lost."
+    yield f"The best survivor is {_label(best)}. Any write that it lacks will be lost."
     if has_archiver:
         yield "The archive may have later writes. To restore from it instead, see zetcd manual setup."
     yield "If the members cannot elect a leader, stop all of them" + (":" if is_service else ".")

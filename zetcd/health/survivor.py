@@ -127,6 +127,12 @@ def rank_survivors(members: Mapping[_Key, Recoverable]) -> list[_Key]:
     )
 
 
+def has_diverged(other: Recoverable, best: Recoverable) -> bool:
+    """Return whether the ends of two logs show that ``other`` continued separately. They may hide a divergence."""
+    is_replaced = other.term < best.term and other.committed >= best.index
+    return other.term > best.term or is_replaced
+
+
 def _has_data(end: Recoverable) -> bool:
     """Return whether a member has any data worth recovering.
 

@@ -58,3 +58,13 @@ def test_sources_that_cannot_be_compared_are_refused(tmp_path):
         done = survivor(first, other)
         assert done.exit_code != ExitCode.OK
         assert not done.stdout
+
+
+@pytest.mark.parametrize(
+    ("other", "has_diverged"),
+    [((39, 6, 39), True), ((40, 4, 40), True), ((39, 5, 39), False), ((45, 4, 30), False)],
+)
+def test_diverged_logs_are_reported(tmp_path, other, has_diverged):
+    best = Candidate("a1", "a", Recoverable(40, 5, 40))
+    done = survivor(saved(tmp_path / "a.json", best, Candidate("b2", "b", Recoverable(*other))))
+    assert ("b may have acknowledged writes that a lacks" in done.output) == has_diverged
