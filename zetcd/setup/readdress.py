@@ -10,7 +10,7 @@ import json
 import re
 import time
 import tomllib
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -43,7 +43,11 @@ def readdress(host: Host, arguments: Sequence[str]) -> None:
     new_text = rewrite_config(text, new_settings(tomllib.loads(text), old, urls))
     config = config_from_table(tomllib.loads(new_text))
     print_line("Only addresses and certificates change. No data is lost.")
+    is_service = host.is_system and host.secret_file.exists()
     if new_text != text:
+        if is_service:
+            # Stop first, so that an interrupted run cannot leave the member running with its old addresses.
+            host.run("systemctl", "stop", "zetcd")
         host.write(host.directory / "config.toml.before-readdress", text, FileMode.MEMBER)
         host.write(host.config_file, new_text, FileMode.MEMBER)
     secret = _update_files(host, config, urls) if host.secret_file.exists() else None
@@ -51,9 +55,8 @@ def readdress(host: Host, arguments: Sequence[str]) -> None:
         print_line(
             "Replace this member's certificates with ones that are valid for its new address."
         )
-    if host.is_system and secret is not None:
+    if is_service and secret is not None:
         # The start does not finish until there is a quorum.
-        host.run("systemctl", "stop", "zetcd")
         host.run("systemctl", "start", "--no-block", "zetcd")
         _record(secret, config, urls)
     else:
@@ -191,21 +194,28 @@ def _update_files(host: Host, config: Config, urls: Mapping[str, str]) -> Cluste
 def _record(secret: ClusterSecret, config: Config, urls: Mapping[str, str]) -> None:
     """Update the member list, if a majority of the members present certificates for their new addresses."""
     context = admin.root_context(secret.active_generation, secret.generations)
-    others = {name: url for name, url in urls.items() if name != config.name}
-    absent = [
-        name for name, url in others.items() if admin.why_unreachable(_client_url(url), context)
-    ]
+    # The command on the next machine counts this member only if it answers.
+    own = _client_url(urls[config.name])
+    _wait_for("this member to start", lambda: admin.why_unreachable(own, context))
+    others = (name for name in urls if name != config.name)
+    absent = [name for name in others if admin.why_unreachable(_client_url(urls[name]), context)]
     if len(urls) - len(absent) >= quorum_of(len(urls)):
-        print_line("Waiting for a leader.")
-        deadline = time.monotonic() + _TIMEOUT_SECONDS
-        while obstacle := _try_to_record(secret, urls, absent):
-            if time.monotonic() > deadline:
-                text = f"the member list was not updated: {obstacle}\nCheck zetcd status, then run this command again"
-                raise SetupError(text)
-            time.sleep(_POLL_SECONDS)
+        _wait_for("a leader", lambda: _try_to_record(secret, urls, absent))
         print_line("The cluster is serving.")
     if absent:
-        print_line(f"Run the same command on {' and '.join(absent)}.")
+        print_line(
+            f"No response yet from {' and '.join(absent)}. Run the same command there, unless you already have."
+        )
+
+
+def _wait_for(event: str, find_obstacle: Callable[[], str]) -> None:
+    print_line(f"Waiting for {event}.")
+    deadline = time.monotonic() + _TIMEOUT_SECONDS
+    while obstacle := find_obstacle():
+        if time.monotonic() > deadline:
+            text = f"the member list was not updated: {obstacle}\nCheck zetcd status, then run this command again"
+            raise SetupError(text)
+        time.sleep(_POLL_SECONDS)
 
 
 def _try_to_record(secret: ClusterSecret, urls: Mapping[str, str], absent: Sequence[str]) -> str:
