@@ -72,6 +72,14 @@ def assert_archived(machine) -> None:
     print(machine.run(f"{environment}zetcd backup prove $ZETCD_ARCHIVE {identity}"))
 
 
+def test_an_unusable_archive_directory_is_explained(machines):
+    first, move = machines[0], "zetcd rotate archive --to"
+    first.run("mkdir -p /mnt/ro /mnt/private/a; chmod 700 /mnt/private")
+    first.run("mount -t tmpfs -o ro tmpfs /mnt/ro")
+    assert "/mnt/ro is on a read-only file system" in first.type(f"{move} /mnt/ro")[1]
+    assert "cannot enter /mnt/private;" in first.type(f"{move} /mnt/private/a")[1]
+
+
 def test_the_machines_move_to_another_subnet(site, machines):  # noqa: F811
     first = machines[0]
     lease = first.run(f"{CTL} lease grant 9000").split()[1]
@@ -86,10 +94,11 @@ def test_the_machines_move_to_another_subnet(site, machines):  # noqa: F811
         command = command.replace(f"{name}=ADDRESS", f"{name}=10.1.0.{number}")
     print(first.run(command))
     assert first.type("zetcdctl --command-timeout 5s get greeting")[0] != 0, "a majority is needed"
-    for machine in machines[1:]:
-        print(machine.run(command))
+    assert "No response yet from node3." in machines[1].run(command)
+    assert "No response" not in machines[2].run(command)
     site.assert_healthy()
     assert "10.0.0." not in site.members()
+    assert "systemctl stop" not in first.run(command)
     after = header(first)
     assert [after[e] for e in ("cluster_id", "member_id", "revision")] == [
         before[e] for e in ("cluster_id", "member_id", "revision")
@@ -131,6 +140,7 @@ def test_the_machines_return_from_last_nights_images(site, machines):  # noqa: F
     survey = printed(first, "zetcd status", "zetcd survivor")[0]
     stop, recover, start = printed(first, survey, "zetcd recover")
     assert printed(last, survey, "zetcd recover") == [stop, recover, start]
+    assert "Error: this member is running" in first.type(recover)[1]
     for machine in machines:
         machine.run(stop)
     for machine in machines:

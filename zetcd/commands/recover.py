@@ -12,7 +12,7 @@ import click
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.commands.setup import DIR_OPTION, on_host
 from zetcd.commands.survivor import config_of, default_source
-from zetcd.errors import ExitCode, ZetcdError
+from zetcd.errors import DataDirMismatch, ExitCode, ZetcdError
 
 # The modules that read a member's files are imported lazily, because `zetcd --help` loads this module.
 if TYPE_CHECKING:
@@ -83,7 +83,8 @@ def recover_command(  # noqa: PLR0913 - one for each option
             config, RecoveryChoice(history, survivor, min_index), bump_revision, is_confirmed=yes
         )
     except (ZetcdError, OSError) as error:
-        click.echo(f"Error: {error}", err=True)
+        cause = error.detail if isinstance(error, DataDirMismatch) else error
+        click.echo(f"Error: {cause}", err=True)
         sys.exit((isinstance(error, ZetcdError) and error.exit_code) or ExitCode.FAILED)
 
 
@@ -103,7 +104,7 @@ def _recover(
     click.echo(
         f"The cluster will continue from the data of member {choice.survivor:x}.\n"
         "All writes that it lacks will be lost, even if they were acknowledged. If there is an archive, "
-        "it may have them: see zetcd backup list.\n"
+        'it may have them. See "Open the archive" in: zetcd manual backups\n'
         f"The revision will increase by {bump}, so clients with watches will list their keys again."
     )
     if task is RecoveryTask.SURVIVE:

@@ -131,8 +131,22 @@ def prepare_user(host: Host, access: ArchiveAccess | None = None) -> None:
     host.make_user(directory.stat().st_uid if directory else 0)
     if not host.can_member_run(*program(), "--version"):
         raise SetupError(f"user {USER} cannot run {program()[0]}; install zetcd in /opt/zetcd")
-    if directory is None:
-        return
+    if directory is not None:
+        _prepare_archive_directory(host, directory)
+
+
+def _prepare_archive_directory(host: Host, directory: Path) -> None:
+    """Give an empty archive directory to the system user, and check that this user can write to it."""
+    if os.statvfs(directory).f_flag & os.ST_RDONLY:
+        raise SetupError(
+            f"the archive {directory} is on a read-only file system; mount it read-write"
+        )
+    for parent in reversed(directory.resolve().parents):
+        if not host.can_member_run("test", "-x", str(parent)):
+            raise SetupError(
+                f"user {USER} cannot reach {directory}, because it cannot enter {parent}; choose another location, "
+                f"or run: chmod o+x {shlex.quote(str(parent))}"
+            )
     if all(each.name == "lost+found" for each in directory.iterdir()):
         host.chown_to_member(directory)
     if not host.can_member_run("test", "-w", str(directory)):
