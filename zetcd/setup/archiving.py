@@ -20,6 +20,7 @@ from zetcd.config.installation import (
 )
 from zetcd.core.archive.hold import HOLD_NAME, NOTHING_ARCHIVED
 from zetcd.core.archive.summary import ArchiveSummary
+from zetcd.errors import ExitCode
 from zetcd.offline.owner import as_owner_of
 from zetcd.runtime.files.archive_hold import read_hold, read_summary, update_summary
 from zetcd.setup import admin, units
@@ -57,10 +58,16 @@ def with_edits(host: Host, secret: ClusterSecret) -> ClusterSecret:
     """Return the secret with the credentials that the archiver uses, which an administrator may have edited."""
     path = host.directory / CREDENTIALS_NAME
     text = path.read_text() if path.exists() else ""
-    if text in ("", environment_text(secret.archive.variables)):
+    if not text.strip() or text == environment_text(secret.archive.variables):
         return secret
     variables = {}
     for name, double, single, bare in _ASSIGNMENT.findall(text):
+        # Without systemd, a shell reads the file.
+        if not host.is_system and (" " in bare.strip() or re.search(r"(?<!\\)[$`]", double + bare)):
+            raise SetupError(
+                f"{name} in {path} uses shell syntax; write its value in single quotes",
+                ExitCode.CONFIG,
+            )
         variables[name] = single or re.sub(r'\\([\\"$`])', r"\1", double or bare.strip())
     return replace(secret, archive=replace(secret.archive, variables=variables))
 

@@ -82,9 +82,10 @@ def change_archive(host: Host, url: str = "", *, only_credentials: bool = False)
     if access.url != old.url:
         recovery.move(host, old, secret)
     recovery.archive_secret(host, secret)
+    # After a crash in the opposite order, the old credentials would look like an edit.
+    archiving.write_variables(host, access)
     secret.save(host)
     write_profile(host, secret, config)
-    archiving.write_variables(host, access)
     if host.is_system:
         if not only_credentials:
             archiving.install_unit(host, access.recipient)
@@ -115,7 +116,7 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
 
     Pass ``secret_file`` to join a rotation that was started on another machine.
     """
-    secret, config = own_secret(host), load_config(host.config_file)
+    secret, config = archiving.with_edits(host, own_secret(host)), load_config(host.config_file)
     wanted = (
         _adopt_secret(secret, secret_file) if secret_file else at_stage(secret, stage, time.time())
     )

@@ -160,6 +160,20 @@ def test_edited_credentials_are_adopted_when_none_are_exported(init, host, monke
         assert 'B="b#c"' in path.read_text()
 
 
+@pytest.mark.parametrize(
+    ("edit", "is_refused"), [("\n", False), ("A=b # new\n", True), ('A="$(cat b)"\n', True)]
+)
+def test_a_blank_file_or_shell_syntax_never_replaces_the_credentials(
+    host, monkeypatch, edit, is_refused
+):
+    monkeypatch.setattr(os, "environ", os.environ.copy())
+    for text in ("A=a\n", edit):
+        (host.directory / "archive.env").write_text(text)
+        result = zetcd("rotate", "archive", "--dir", host.directory)
+    assert bool(result.exit_code) == is_refused
+    assert state(host)[0].archive.variables == {"A": "a"}
+
+
 def test_additional_recipients_are_carried_over_only_from_this_clusters_unit():
     unit = (
         '# --recipient age1x\nExecStart=zetcd --recipient="age1ann" --recipient age1own --keep 9d'

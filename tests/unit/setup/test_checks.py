@@ -20,8 +20,8 @@ GOOD = Measurements((), True, 0.5, 16 * GIB, 100 * GIB, 0.001)
         ({"is_clock_synchronised": False}, {"clock": Grade.WARNING}),
         ({"memory_bytes": GIB}, {"memory": Grade.WARNING}),
         ({"memory_bytes": 200 * MIB}, {"memory": Grade.FAILED}),
-        ({"room_bytes": 5 * GIB}, {"room": Grade.WARNING}),
-        ({"room_bytes": 100 * MIB}, {"room": Grade.FAILED}),
+        ({"free_bytes": 5 * GIB}, {"room": Grade.WARNING}),
+        ({"free_bytes": 100 * MIB}, {"room": Grade.FAILED}),
         ({"sync_seconds": 0.5}, {"disk": Grade.WARNING}),
     ],
 )
