@@ -18,7 +18,7 @@ class ProgressBars:
         self._tasks: dict[str, TaskID] = {}
 
     def __enter__(self) -> Self:
-        if sys.stderr.isatty():
+        if sys.stderr and sys.stderr.isatty():
             from rich.console import Console  # noqa: PLC0415
             from rich.progress import Progress as ProgressBar  # noqa: PLC0415
 
@@ -41,6 +41,6 @@ class ProgressBars:
 
 def show_progress(text: str) -> None:
     """Update the progress line if stderr is a terminal."""
-    if sys.stderr.isatty():
+    if sys.stderr and sys.stderr.isatty():
         sys.stderr.write(f"\r{text}\x1b[K")
         sys.stderr.flush()
