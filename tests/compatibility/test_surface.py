@@ -22,8 +22,11 @@ def surface_of(release: str) -> list[dict[str, Any]]:
 
 RELEASED: Final = [each for release in RELEASES for each in surface_of(release)]
 SECTIONS: Final = list(dict.fromkeys(each["section"] for each in RELEASED))
-#: The modules whose field names are public, or travel in maps.
-NAMED_MESSAGES: Final = ("auth.", "cluster.", "kv.", "lease.", "watch.", "state.", "recovery.")
+#: The messages that only members exchange. They travel as arrays, so their fields may be renamed.
+INTERNAL_MESSAGES: Final = (
+    *("node.", "proposals.", "raft.", "security.", "storage.", "supervision."),
+    *("health.Follower", "limits.StoredUse"),
+)
 RENAMED_MESSAGES: Final = dict(
     pair.split("=")
     for module, pairs in RENAMED.items()
@@ -131,7 +134,7 @@ def test_nothing_released_is_gone_or_means_something_else(section: str) -> None:
     differences = []
     for each in (each for each in RELEASED if each["section"] == section):
         old, new, place = each["is"], today.get(each["name"], {}), each["name"]
-        if section == "messages" and not place.startswith(NAMED_MESSAGES):
+        if section == "messages" and place.startswith(INTERNAL_MESSAGES):
             new = today.get(with_current_classes(place), {})
             old = with_current_fields(json.loads(with_current_classes(json.dumps(old))), new)
         found = list(lost(old, new, place))

@@ -55,7 +55,7 @@ class MemoryStore:
     def size(self, name: str) -> int:
         return len(self.read(name, sys.maxsize))
 
-    def listed(self, prefix: str = "") -> list[StoredObject]:
+    def list_objects(self, prefix: str = "") -> list[StoredObject]:
         found = sorted(self.objects.items())
         return [StoredObject(name, len(each)) for name, each in found if name.startswith(prefix)]
 

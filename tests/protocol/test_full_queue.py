@@ -26,7 +26,7 @@ transport.open(1, sys.argv[1])
 transport.send([pack_frame(FrameType.GOAWAY, 0)])
 sys.stdin.read()
 read = 0
-while (frames := transport.receive()) or (read < owed + 4096 and not transport.loss()):
+while (frames := transport.receive()) or (read < owed + 4096 and not transport.disconnect_reason()):
     read += len(frames)
 transport.close()
 print(read)

@@ -21,9 +21,9 @@ _SCALARS: Final[dict[object, str]] = {int: "int", bool: "bool", bytes: "bin", st
 _UNSIGNED: Final = ("cluster_id", "stream_id", "first_id", "last_id", "executed")
 _MODULES: Final = (auth, browse, client, cluster, fence, kv, lease, limits, top, watch)
 CLASSES: Final[dict[str, type]] = {
-    name: each
+    each.__name__: each
     for module in _MODULES
-    for name, each in vars(module).items()
+    for each in vars(module).values()
     if inspect.isclass(each)
     and issubclass(each, (Message, IntEnum))
     and each.__module__ == module.__name__

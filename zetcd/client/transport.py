@@ -228,7 +228,7 @@ class Transport:
     is_edge_triggered = True
 
     def __init__(self, options: ClientOptions, frames_expected: Callable[[], int]) -> None:
-        """Create an unconnected transport. ``frames_owed`` returns the number of frames that the session is expecting.
+        """Create an unconnected transport. ``frames_expected`` returns the number of frames that the session expects.
 
         Raises:
             InvalidArgument: a key file is unreadable or invalid.

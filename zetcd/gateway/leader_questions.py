@@ -58,7 +58,7 @@ class LeaseForwarder:
     ) -> None:
         """Create an empty queue.
 
-        ``read_keys`` adds a lease's keys to a response. See `ProposalQueue` for ``ask_again``.
+        ``read_keys`` adds a lease's keys to a response. See `ProposalQueue` for ``resubmit``.
         """
         self._read_keys = read_keys
         self._replies = replies

@@ -19,10 +19,10 @@ Invariants
       does not count as a delay.
     - This module does not control what a client may read. That is the responsibility of `zetcd.health.serving`.
 
-    >>> rule = StepAsidePolicy(patience_seconds=1.0)
-    >>> rule.advance(MemberProgress(applied=7, committed=7, elsewhere=7), 0.1)
+    >>> rule = StepAsidePolicy(timeout_seconds=1.0)
+    >>> rule.advance(MemberProgress(applied=7, committed=7, max_peer_applied=7), 0.1)
     >>> for _ in range(32):
-    ...     rule.advance(MemberProgress(applied=7, committed=9, elsewhere=9), 0.1)
+    ...     rule.advance(MemberProgress(applied=7, committed=9, max_peer_applied=9), 0.1)
     >>> rule.reason
     'its store does not keep up with the cluster'
 """
@@ -79,7 +79,7 @@ class StepAsidePolicy:
     """Tracks a member's lag and decides whether the member should step aside."""
 
     def __init__(self, timeout_seconds: float) -> None:
-        """Start in the catching-up state. ``patience_seconds`` is the delay at which a member counts as lagging."""
+        """Start in the catching-up state. ``timeout_seconds`` is the delay at which a member counts as lagging."""
         self._timeout_seconds = timeout_seconds
         #: The reason why this member is lagging behind the cluster, or an empty string if it is keeping up.
         self.lag = ""

@@ -155,7 +155,7 @@ def restore_checkpoint(
 ) -> CheckpointName | None:
     """Restore the newest intact checkpoint into an empty directory.
 
-    Any checkpoints that had to be skipped are recorded in ``shortfall``.
+    Any checkpoints that had to be skipped are recorded in ``damaged_files``.
 
     Returns:
         The name of the restored checkpoint, or None if there is no usable checkpoint.

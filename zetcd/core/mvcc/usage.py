@@ -69,7 +69,7 @@ class UsageCounter:
         resume_key: bytes | None = None,
         skips_compacted: bool = False,
     ) -> None:
-        """Initialize the usage counts. ``place`` is the next index key to count, or None if counting is complete."""
+        """Initialize the counts. ``resume_key`` is the next index key to count, or None if counting is complete."""
         self.holder = holder
         #: The non-overlapping spans that the limit covers, in ascending order.
         self.spans = spans

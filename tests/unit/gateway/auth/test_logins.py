@@ -41,7 +41,7 @@ class Answers:
         self.responses: list[Message] = []
         self.errors: list[ZetcdError] = []
 
-    def answer(self, pending: Pending, response: Message) -> None:
+    def respond(self, pending: Pending, response: Message) -> None:
         if pending.is_open:
             pending.is_open = False
             self.responses.append(response)

@@ -59,7 +59,7 @@ class Member:
     scrapes: list[int] = field(default_factory=list)
 
     @property
-    def standing(self) -> ServingState:
+    def serving_state(self) -> ServingState:
         standing = ServingState()
         standing.record_store(self.store_index)
         leader = int(self.has_leader)
@@ -76,7 +76,7 @@ class Member:
         self.replies.open(pending)
         self.reads.append(pending)
 
-    def ask_metrics(self, request_id: int) -> float:
+    def request_metrics(self, request_id: int) -> float:
         self.scrapes.append(request_id)
         return 2.0
 

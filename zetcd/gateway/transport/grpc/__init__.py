@@ -30,10 +30,10 @@ How it works
 Worked example
     >>> from zetcd.api.http2.frames import *
     >>> from zetcd.api.http2.hpack import pack_field
-    >>> transport = Transport([Method("/echo.Echo/PrintLine")])
+    >>> transport = Transport([Method("/echo.Echo/Say")])
     >>> number = transport.connect(now=0.0)
     >>> block = b"".join(pack_field(*field) for field in (
-    ...     (b":method", b"POST"), (b":scheme", b"http"), (b":path", b"/echo.Echo/PrintLine"),
+    ...     (b":method", b"POST"), (b":scheme", b"http"), (b":path", b"/echo.Echo/Say"),
     ...     (b"content-type", b"application/grpc"), (b"hasleader", b"true")))
     >>> message = b"\0\0\0\0\5hello"
     >>> transport.receive(number, PREFACE + pack_settings({})
@@ -42,7 +42,7 @@ Worked example
     >>> (call,) = transport.take_events()
     >>> call.head.method.path, call.head.get("hasleader"), call.message
     ('/echo.Echo/Say', 'true', b'hello')
-    >>> transport.answer(call.token, b"hello yourself")
+    >>> transport.respond_unary(call.token, b"hello yourself")
     >>> (output,) = transport.take_output()
     >>> b"hello yourself" in output.data, output.is_last
     (True, False)
