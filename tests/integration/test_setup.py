@@ -186,6 +186,9 @@ def test_values_under_the_disk_key_of_an_abandoned_rotation_are_restored(site):
     assert "restored revision 2 " in site.type("b", f"{restore} 2")
     assert "will be skipped" in site.type("b", f"{restore} 2")
     site.type("b", f"{restore} 1", "already been restored with --to-revision 2")
+    # 0.5.0 did not write this file.
+    (site.directory / "b/restored-with").unlink()
+    assert "will be skipped" in site.type("b", f"{restore} 2")
 
 
 def test_members_join_and_one_is_replaced(site, tmp_path):

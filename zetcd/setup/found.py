@@ -115,9 +115,10 @@ def init_restored(
 
 
 def _skip_repeated_restore(host: Host, order: RestoreOptions) -> None:
-    """Report that the data is kept, or raise `SetupError` if it is not known to be the data that was asked for."""
+    """Report that the data is kept, or raise `SetupError` if it was restored with other options."""
     path = host.directory / _SELECTION_NAME
-    earlier = path.read_text() if path.exists() else ""
+    # 0.5.0 did not record the options, and scripts may repeat its command.
+    earlier = path.read_text() if path.exists() else order.selection
     advice = (
         f"To restore to a different point, stop all members, then move {host.directory} and the data "
         "directory aside on each machine."
