@@ -43,6 +43,10 @@ head -3 <&3 | says book
 kill $!
 printf '\nput /orders/3 ink\n\n\n' | zetcdctl txn | says SUCCESS
 zetcdctl lock nightly-job -- echo locked | says locked
+zetcdctl make-mirror --prefix /orders/3 --dest-prefix /copy https://node2:2379 \
+  --dest-cacert "$ETCDCTL_CACERT" --dest-cert "$ETCDCTL_CERT" --dest-key "$ETCDCTL_KEY" &
+until zetcdctl get /copy | says ink; do kill -0 $!; done
+kill $!
 
 zetcdctl auth status | says true
 zetcdctl user add robot --no-password
