@@ -17,7 +17,7 @@ INITDB = max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
 LEADS = "the leader with the lock"
 NEEDS_PATRONI = pytest.mark.skipif(
     not (shutil.which("patroni") and INITDB) or os.geteuid(),
-    reason="needs root, and the packages patroni, python3-etcd and postgresql",
+    reason="needs root, and the packages patroni, python3-etcd, python3-idna and postgresql",
 )
 
 
