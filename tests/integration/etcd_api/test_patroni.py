@@ -1,6 +1,7 @@
 """Checks that Debian's Patroni keeps PostgreSQL primary while the member that it uses stalls or is repaired."""
 
 import contextlib
+import subprocess
 
 import pytest
 
@@ -9,6 +10,7 @@ from tests.integration.etcd_api.patroni import LEADS, NEEDS_PATRONI, running_pat
 from tests.integration.stores import store_home
 from tests.integration.test_failure_policy import stopped
 from zetcd.client import Client
+from zetcd.errors import ZetcdError
 
 pytestmark = [
     pytest.mark.integration,
@@ -33,12 +35,35 @@ def stall(cluster, node):
 
 
 @contextlib.contextmanager
+def unable_to_kill(pid):
+    """Block a process when it sends a signal. SIGSTOP would not do, because the supervisor resumes its spawner."""
+    command = ["strace", f"-p{pid}", "-etrace=kill", "-einject=kill:delay_enter=300s"]
+    with subprocess.Popen(command, stderr=subprocess.PIPE) as strace:
+        try:
+            assert b"attached" in strace.stderr.readline()
+            yield
+        finally:
+            strace.kill()
+
+
+def fails_to_read(client):
+    try:
+        client.get(b"k", timeout=2.0)
+    except ZetcdError:
+        return True
+    return False
+
+
+@contextlib.contextmanager
 def repair(_cluster, node):
-    """Remove the store. Suspending the process that restarts the actors prolongs the repair."""
+    """Remove the store. Holding up the process that restarts the actors prolongs the repair."""
     spawner = next(each for each in node.processes() if "spawner" in " ".join(each.cmdline()))
-    with stopped(spawner.pid), Client(node.endpoint) as client:
+    with unable_to_kill(spawner.pid), Client(node.endpoint) as client:
         (store_home(node.config) / "data.mdb").unlink()
-        wait_until(lambda: "damage found" in node.log(), "it finds the damage")
+        # The supervisor logs the damage just before the gateways learn of it.
+        wait_until(
+            lambda: "damage found" in node.log() and fails_to_read(client), "it finds the damage"
+        )
         assert_refuses_reads(client, "repair")
         yield
 
