@@ -572,7 +572,7 @@ class StoredArchive:
         for copy in copies:
             manifest = self.records.manifest(copy)
             if manifest is None:
-                # Its keys are unknown, so another upload is needed, but only once the store accepts a manifest.
+                # This copy's keys are unknown. Before uploading another, check that the store accepts a manifest.
                 times = self.time_of(copy.index, contents), time.time_ns() // 1_000_000
                 self.records.put_manifest(copy, Manifest(info.description.revision, *times))
             elif manifest.keys and manifest.keys.recipients == self.keys.recipients:

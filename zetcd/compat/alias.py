@@ -48,7 +48,7 @@ def call_after_import(spec: ModuleSpec, callback: Callable[[], None]) -> None:
 
 
 def add_old_names(module: ModuleType, heirs: Sequence[str], renamed: str) -> bool:
-    """Give a module the names that it no longer defines. Return False if it is too early because it is still loading.
+    """Give a module the names that it no longer defines. Return False if the module is still loading.
 
     Missing attributes are looked up in the ``heirs`` modules. ``renamed`` holds ``old=new`` pairs.
     """

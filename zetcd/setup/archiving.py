@@ -146,7 +146,7 @@ def confirm(host: Host, secret: ClusterSecret, config: Config) -> None:
 
 
 def is_restorable(summary: ArchiveSummary, url: str) -> bool:
-    """Return whether the archiver writes to ``url`` and awaits no base backup, as it does after a change of keys."""
+    """Return whether the archiver writes to ``url`` and has no base backup pending. A new key requires one."""
     return summary.destination == url and not summary.checkpoint_wanted
 
 
