@@ -230,7 +230,14 @@ def test_members_join_and_one_is_replaced(site, tmp_path):
     site.type("c", "init --restore recovery.secret --dir new", "is still running")
     site.start("a")
 
+    for name in "ab":
+        (tmp_path / name / "archive.env").write_text(f"EDITED_ON={name}\n")
     site.type("a", "rotate begin")
     site.type("b", "rotate begin", "another member has already started")
     site.type("a", "rotate switch", "does not accept the new keys yet")
     site.type("c", "join b/join.secret --dir new", "predates the latest zetcd rotate step")
+
+    # A newer secret brings its credentials, unless the administrator has edited them on this machine.
+    for name, edited_on in (("b", "b"), ("d", "a")):
+        site.type(name, "join a/join.secret")
+        assert (tmp_path / name / "archive.env").read_text() == f'EDITED_ON="{edited_on}"\n'
