@@ -69,8 +69,10 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
 
 def _download(cli: Cli, file: BinaryIO) -> str:
     def write(blob: bytes) -> None:
+        before = file.tell() >> 20
         file.write(blob)
-        show_progress(f"Received {file.tell() >> 20:,} MiB")
+        if (received := file.tell() >> 20) > before:
+            show_progress(f"Received {received:,} MiB")
 
     show_progress("Waiting for the member to write the snapshot")
     try:
