@@ -175,6 +175,8 @@ def result_in_words(session: Session) -> str:
         sentences.append(f"When the leader's disk {fault}, zetcd has {ours} and etcd has {theirs}.")
     for case in (each for each in both if str(each) == "all:100ms"):
         ours, theirs = (_median_put(found[system, case]) for system in ("zetcd", "etcd"))
+        if ours != "fails":
+            theirs = theirs.removeprefix("takes ")
         sentences.append(
             f"When all disks take {case.amount} ms per {unit}, the median put {ours} with zetcd and {theirs} with etcd."
         )

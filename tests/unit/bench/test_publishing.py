@@ -72,7 +72,7 @@ def test_the_headline_has_the_median_put_when_all_disks_are_slow() -> None:
         sweep_point(each, Case("all", "ms", 100, 4), fails=False) for each in ("zetcd", "etcd")
     ]
     last = blocks_of(made)["headline"].splitlines()[-1]
-    assert ("all disks" in last, last.count("2.00 ms")) == (True, 2)
+    assert ("all disks" in last, last.count("2.00 ms"), last.count("takes")) == (True, 2, 1)
 
 
 def test_rates_are_medians_without_ranges_or_ratios() -> None:
