@@ -47,6 +47,8 @@ zetcdctl make-mirror --prefix /orders/3 --dest-prefix /copy https://node2:2379 \
   --dest-cacert /etc/zetcd/ca.crt --dest-cert /etc/zetcd/root.crt --dest-key /etc/zetcd/root.key &
 until zetcdctl get /copy | says ink; do kill -0 $!; done
 kill $!
+zetcdctl get /copy --prefix --count-only -w fields | says '"Count" : 1'
+zetcdctl lease list | says found
 
 zetcdctl auth status | says true
 zetcdctl user add robot --no-password
