@@ -39,7 +39,7 @@ from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.processes.process import die_with_parent
 
 ALTERNATIVES_HINT: Final = (
-    "use a different surviving member, or restore the latest backup with zetcdutl snapshot restore"
+    "use a different surviving member, or restore the latest backup (see zetcd manual backups)"
 )
 _FILES: Final = OSFileSystem()
 

@@ -53,7 +53,7 @@ _NO_LEADER: Final = (
 _NO_LEADER_ADVICE: Final = (
     "start the missing members. If a majority of the members have lost their data directories, stop all members "
     "and recover the cluster from a member that still has its data (zetcdutl force-new-cluster) or from a "
-    "backup (zetcdutl snapshot restore)"
+    "backup (see zetcd manual backups)"
 )
 _OUTDATED: Final = (
     "this member's log is outdated: another member knows of a newer one. It cannot vote until it has "
