@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import shlex
+import shutil
 import time
 from contextlib import contextmanager
 from operator import methodcaller
@@ -111,6 +112,56 @@ def test_the_patch_keeps_a_large_store_in_memory(alone):
     await_large_store(control, is_in_memory=True)
     name = json.loads(created)["metadata"]["name"]
     assert json.loads(alone.kubectl("get", "--raw", f"{path}/{name}"))["binaryData"] == data
+
+
+def troubleshoot(machine, script):
+    """Run a script in the shell that the "Troubleshooting" section prepares, and return the output."""
+    (block,) = PAGE["Troubleshooting"]
+    lines = f"{_PRELUDE}{block.script}set -e\n{script}"
+    return machine.run("timeout", "900", "bash", "-c", lines).stdout
+
+
+def await_status(machine, text):
+    until(lambda: text in troubleshoot(machine, ""), f"{text!r} in the status", interval=3)
+
+
+def served_certificate(machine):
+    pki = "/etc/kubernetes/pki/etcd"
+    login = f"--cacert {pki}/ca.crt --cert {pki}/server.crt --key {pki}/server.key".split()
+    return machine.run("curl", "-sf", *login, "-w%{certs}", "https://127.0.0.1:2379/version").stdout
+
+
+def test_a_control_plane_loses_a_node_and_then_its_quorum_and_renews_its_certificates(alone):
+    first, second, third = (alone.machine(f"control{each}") for each in (1, 2, 3))
+    for each in (second, third):
+        alone.join_control_plane(each.name)
+    await_status(first, "All 3 voting members are ok")
+
+    third.halt()
+    troubleshoot(first, f"LOST={third.name}\n{PAGE['Replace a lost node'][0].script}")
+    await_status(first, "Both voting members are ok")
+    alone.kubectl("create", "configmap", "before")
+
+    second.halt()
+    await_status(first, "Lost quorum")
+    troubleshoot(first, PAGE["Lost quorum"][0].script)
+    pod = ("get", "pod", "etcd-control1", "--namespace=kube-system", "--output=json")
+
+    def has_restarted():
+        text = alone.kubectl(*pod, check=False)
+        is_new = text and int(json.loads(text)["metadata"]["resourceVersion"]) > 1_000_000_000
+        return is_new and "force-new-cluster" not in text and '"ready": true' in text
+
+    until(has_restarted, "the member to run without the flag", interval=3)
+    assert "before" in alone.kubectl("get", "configmap", "before")
+    alone.kubectl("delete", "node", second.name)
+    shutil.rmtree(third.disk)
+    alone.join_control_plane(third.name)
+    await_status(third, "Both voting members are ok")
+
+    old = served_certificate(first)
+    troubleshoot(first, PAGE["Expired certificates"][0].script)
+    until(lambda: served_certificate(first) != old, "the new certificate")
 
 
 @pytest.fixture
