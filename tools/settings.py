@@ -26,7 +26,7 @@ _IMPORTANT: Final = {
     "data-dir": "Always set it to a persistent volume. The default is relative to the working directory.",
     "quota-backend-bytes": (
         'Raise it, for example to `"8GiB"`, before the store reaches 2 GiB (the meaning of 0). A full store '
-        "rejects writes."
+        "rejects writes. Check the [disk and memory sizes](operations.md#size) first."
     ),
     "auto-compaction-retention": (
         'Set it, for example to `"1h"`, or the history will eventually fill the quota. Keep `"0"` for '

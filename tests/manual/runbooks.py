@@ -127,6 +127,7 @@ _TASKS = {
 #: Functions that create the situation that a chapter assumes.
 _BEFORE = {
     "Open the archive": export_the_credentials,
+    "Undo a mistake": lambda site: site["node1"].run("zetcdctl del greeting"),
     "Replace a member": lose_the_fourth_member,
     "Lost quorum": lose_two_machines,
     "A full store": fill_the_store,
