@@ -167,10 +167,23 @@ def config_from_table(table: Mapping[str, object], source: str = "") -> Config:
     is_member = contains_log(config.wal_dir)
     if is_member:
         config = _with_readable_cluster(config)
-    problems += validate(config, is_member=is_member)
+    # An unreadable value has been replaced by its default, so further problems with that setting would mislead.
+    unreadable = {each.key for each in problems}
+    found = validate(config, is_member=is_member)
+    problems += (_as_written(each, table) for each in found if each.key not in unreadable)
     if problems:
         raise ConfigError(problems=problems, source=source)
     return config
+
+
+def _as_written(problem: Problem, table: Mapping[str, object]) -> Problem:
+    """Show a size or time that was written with a unit, followed by the number to which it was converted."""
+    section, _, key = problem.key.rpartition(".")
+    values = table.get(section) if section else table
+    written = values.get(key) if isinstance(values, Mapping) else None
+    if isinstance(written, str) and problem.value.replace(".", "", 1).isdigit():
+        return problem._replace(value=f"{format_value(written)} ({problem.value})")
+    return problem
 
 
 def bootstrap_config_from_table(table: Mapping[str, object]) -> Config:

@@ -148,7 +148,7 @@ def read_section(
 ) -> dict[str, object]:
     """Read the settings declared by ``kind`` from ``table``, converting each value to its declared type.
 
-    Unknown keys and values of the wrong type are skipped and reported in ``problems``. Most range checks are left to
+    Unknown keys and values of the wrong type are skipped and reported in ``problems``. Range checks are left to
     `check_section`, and nested tables to the caller. ``places`` maps each known key to a hint about which section it
     belongs in.
     """
@@ -207,15 +207,10 @@ def _convert(value: object, declared: Field[Any]) -> object:
     """Convert ``value`` to the type of the setting's default, or raise ValueError stating the expected type."""
     default: object = declared.default
     assert default is not MISSING
-    rule = _rule(declared)
-    if rule.is_duration:
+    if _rule(declared).is_duration:
         return _convert_duration(value)
     if isinstance(value, str) and (unit := unit_of(declared)):
-        amount = _convert_amount(value, unit, is_integer=isinstance(default, int))
-        # Check the range here, so that the error shows the value as it was written.
-        if not _is_within(rule, amount):
-            raise ValueError(_violation(rule, f" {unit}"))
-        return amount
+        return _convert_amount(value, unit, is_integer=isinstance(default, int))
     if isinstance(default, tuple):
         return _convert_list(value)
     if isinstance(default, bool):
@@ -224,12 +219,12 @@ def _convert(value: object, declared: Field[Any]) -> object:
         return _expect(value, int, "an integer")
     if isinstance(default, float):
         return float(cast(float, _expect(value, (int, float), "a number")))
-    if rule.accepts_number and type(value) is int:
+    if _rule(declared).accepts_number and type(value) is int:
         return str(value)
     if isinstance(value, (date, time)):
         # TOML has native date and time types. Treat these values as if they had been quoted.
         return value.isoformat()
-    return _choice(str(_expect(value, str, "a quoted string")), rule.choices)
+    return _choice(str(_expect(value, str, "a quoted string")), _rule(declared).choices)
 
 
 def _choice(text: str, choices: Iterable[str]) -> str:
@@ -297,13 +292,9 @@ def check_section(section: Section, prefix: str = "") -> list[Problem]:
         value = getattr(section, declared.name)
         if not _is_within(rule, value):
             text = f'"{format_duration(value)}"' if rule.is_duration else format_value(value)
-            why = _violation(rule)
+            why = f"must be {rule.limit()}" + (f" ({rule.why})" if rule.why else "")
             problems.append(Problem(prefix + key_of(declared.name), text, why, _example(declared)))
     return problems
-
-
-def _violation(rule: Rule, suffix: str = "") -> str:
-    return f"must be {rule.limit()}{suffix}" + (f" ({rule.why})" if rule.why else "")
 
 
 def _is_within(rule: Rule, value: object) -> bool:

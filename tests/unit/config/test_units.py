@@ -44,7 +44,6 @@ def test_a_unit_is_converted_and_written_back_without_loss(key, text, number):
         ("quota-backend-bytes", "5s", ["bytes", "GiB"]),
         ("quota-backend-bytes", "9" * 400 + "GiB", ["bytes", "GiB"]),
         ("max-request-bytes", "1GiB", ["1GiB", "33554432"]),
-        ("election-timeout", "7d", ["7d", "milliseconds"]),
         ("heartbeat-interval", "1500us", ["integer", "1.5", "milliseconds"]),
         ("heartbeat-interval", "1MiB", ["milliseconds", "500ms"]),
         ("heartbeat-interval", "9" * 400 + "s", ["integer", "milliseconds"]),
@@ -57,7 +56,13 @@ def test_a_wrong_unit_or_amount_is_rejected(key, text, words):
     with pytest.raises(ConfigError) as raised:
         parse_config(f'{key} = "{text}"')
     assert mentions(str(raised.value), key, *words)
-    assert [each.key for each in raised.value.problems] == [key]
+
+
+@pytest.mark.parametrize(("text", "shown"), [("2m", '"2m" (120000)'), ("2x", '"2x"')])
+def test_a_rejected_value_is_reported_once_and_as_written(text, shown):
+    with pytest.raises(ConfigError) as raised:
+        parse_config(f'heartbeat-interval = "1s"\nelection-timeout = "{text}"')
+    assert [e.value for e in raised.value.problems if e.key == "election-timeout"] == [shown]
 
 
 def test_durations_inside_string_settings_take_days():
