@@ -237,7 +237,8 @@ def test_members_join_and_one_is_replaced(site, tmp_path):
     site.type("a", "rotate switch", "does not accept the new keys yet")
     site.type("c", "join b/join.secret --dir new", "predates the latest zetcd rotate step")
 
-    # A newer secret brings its credentials, unless the administrator has edited them on this machine.
-    for name, edited_on in (("b", "b"), ("d", "a")):
-        site.type(name, "join a/join.secret")
-        assert (tmp_path / name / "archive.env").read_text() == f'EDITED_ON="{edited_on}"\n'
+    # Neither a key rotation nor the newer secret that it produces replaces a machine's archive credentials.
+    site.type("b", "join a/join.secret")
+    for name in "ab":
+        assert read_secret(tmp_path / name / "join.secret").archive.variables == {"EDITED_ON": name}
+    assert (tmp_path / "b/archive.env").read_text() == 'EDITED_ON="b"\n'

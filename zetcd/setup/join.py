@@ -110,8 +110,8 @@ def _secret_to_use(host: Host, secret_file: Path) -> ClusterSecret:
         )
     # Use the newer secret so that an outdated copy can never undo a key rotation.
     newer = max(earlier, given, key=recovery.ArchivedSecret.of)
-    has_edited_credentials = earlier.archive != read_secret(host.secret_file).archive
-    if has_edited_credentials and newer.archive.url == earlier.archive.url:
+    if newer.archive.url == earlier.archive.url:
+        # Keep this machine's credentials, as a key rotation does.
         newer = replace(newer, archive=earlier.archive)
     others = [each for each in given.endpoints + earlier.endpoints if each != earlier.endpoints[0]]
     # Put this machine's endpoint last, because a learner cannot serve member list requests.
