@@ -52,7 +52,7 @@ REPAIRS: Final = (
     Mutant(
         "repair: a lost end passes for a torn write",
         "a member votes with a log that lacks its last acknowledged batches",
-        (Edit(_RECOVERY, "if synced is not None and (offset", "if False and (offset"),),
+        (Edit(_RECOVERY, "if synced_offset > end.cursor.offset:", "if False:"),),
         _ACCIDENTS,
     ),
     Mutant(

@@ -134,7 +134,7 @@ def _conclusion(found: Candidates, sources: tuple[Path, ...]) -> Iterator[str]:
         return
     unknown = [each for each in found.members if each.recoverable is None]
     if unknown or len(found.members) == 1:
-        names = ", ".join(map(_label, unknown)) or "Other members"
+        names = ", ".join(map(_label, unknown)) or "If there are other members, they"
         yield (
             f"{names} may have newer data. For each one whose disk still exists, run the following on that "
             "member's host:"

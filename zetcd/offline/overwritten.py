@@ -36,6 +36,7 @@ from zetcd.runtime.files.log_scan import (
     SegmentBegin,
     segment_names,
 )
+from zetcd.runtime.files.synced_end import SYNCED_NAME
 from zetcd.runtime.lmdb import trust as lmdb_trust
 
 
@@ -48,6 +49,8 @@ def roll_back_to_copy(paths: MemberPaths) -> None:
     """
     if paths.disk_store_dir.is_dir():
         lmdb_trust.distrust(paths.disk_store_dir)
+    # This file may have been copied later than the last segment, which would then appear to have lost its end.
+    (paths.wal_dir / SYNCED_NAME).unlink(missing_ok=True)
     end = _end_before_damage(paths.wal_dir)
     aside = "" if end is None else _truncate(paths.wal_dir, *end)
     with closing(read_verified_log(paths)) as log:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of
+from tests.unit.offline.test_survey import surveyed
 from zetcd.offline.overwritten import roll_back_to_copy
 
 
@@ -23,3 +24,10 @@ def test_a_member_that_a_leader_refills_keeps_such_a_checkpoint(tmp_path):
     later = files.write_checkpoint(log)
     roll_back_to_copy(files.paths)
     assert later.exists()
+
+
+def test_a_write_during_the_copy_does_not_count_as_damage(tmp_path):
+    files = files_of(tmp_path, log_of(MEMBERS[0])[:11])
+    files.lose_last_batch()
+    roll_back_to_copy(files.paths)
+    assert (surveyed(files).index, surveyed(files).is_intact) == (10, True)

@@ -115,6 +115,18 @@ def test_a_known_loss_must_be_accepted_and_a_larger_one_is_refused(tmp_path):
     assert_forced_up_to(files, 40)
 
 
+@pytest.mark.parametrize("members", [MEMBERS[:1], MEMBERS])
+def test_a_log_that_lost_its_end_is_damaged(tmp_path, members):
+    files = files_of(tmp_path, log_of(members), commit=LAST)
+    files.lose_last_batch()
+    assert part_of(check_member(files.paths), "log").verdict is CheckResult.CORRUPT
+    assert surveyed(files).sources == (RecoverySource.DAMAGED_LOG,)
+    assert f"--min-index {LAST - 1}" in refusal(files, WalCorruption)
+    assert force_single_member(files.paths, bump=1000, min_index=LAST - 1).recovered
+    assert surveyed(files).is_intact
+    assert exported_revision(files) == LAST - len(members) + 1000
+
+
 def test_a_loss_of_unknown_size_must_be_accepted(tmp_path):
     files = files_of(tmp_path, LOG, commit=LAST)
     files.write_store(LOG[:10])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Final
 
 from zetcd.common.scalars import Index, NodeID
@@ -15,9 +16,11 @@ from zetcd.core.wal.segment import SegmentHeader
 from zetcd.errors import WalCorruption
 from zetcd.messages.raft import LogEntry
 from zetcd.offline.check.report import CheckedPart, CheckResult
+from zetcd.runtime.files.birth import file_fingerprint
 from zetcd.runtime.files.durable import FileSystem
 from zetcd.runtime.files.history_file import read_history_file
 from zetcd.runtime.files.log_reader import LogReader, Segment
+from zetcd.runtime.files.log_recovery import refuse_lost_end
 from zetcd.runtime.files.log_scan import (
     BatchFound,
     LogScan,
@@ -25,6 +28,8 @@ from zetcd.runtime.files.log_scan import (
     SegmentEnd,
     segment_names,
 )
+from zetcd.runtime.files.log_storage import LOCK_NAME
+from zetcd.runtime.files.synced_end import SyncedEnd
 
 #: The number of bytes of log entries to read at a time.
 READ_BYTES: Final = 1024 * 1024
@@ -91,6 +96,7 @@ class _Verification:
         self._segments: dict[int, Segment] = {}
         self._reader = LogReader(filesystem, directory, self._segments)
         self._content: LogContent | None = None
+        self._synced_offset = 0
 
     def run(self) -> LogContent | None:
         for event in self._scan.events():
@@ -115,6 +121,8 @@ class _Verification:
             index = LogIndex(first_index=header.first_index, previous_term=header.previous_term)
             self._content = LogContent(index, header.cluster_id, header.member_id, self._reader)
         self._segments[header.number] = Segment(header, header.seed, start_of(header))
+        # Read this before the segment's batches, because a running member may still be appending to them.
+        self._synced_offset = _synced_offset(self._scan, header)
         self._content.segments_count += 1
         self._progress("log segments", self._content.segments_count, self._names_count)
 
@@ -130,9 +138,19 @@ class _Verification:
         content.batches_count += 1
 
     def _end(self, content: LogContent, end: SegmentEnd) -> None:
+        refuse_lost_end(self._scan, end, self._synced_offset)
         self._segments[end.header.number].end = end.cursor
         content.log_bytes += end.cursor.offset
         content.tail = end.verdict
+
+
+def _synced_offset(scan: LogScan, header: SegmentHeader) -> int:
+    """Return the offset up to which the member has recorded a segment as durable, or 0 if it is unknown."""
+    lock = Path(scan.directory, LOCK_NAME)
+    if not lock.exists():
+        return 0
+    ids = file_fingerprint(lock), lock.stat().st_ctime_ns
+    return SyncedEnd(scan.filesystem, scan.directory, *ids).read(header.seed, is_read_only=True)
 
 
 def read_log(

@@ -85,6 +85,14 @@ def recover_log(
     return recovery.log
 
 
+def refuse_lost_end(scan: LogScan, end: SegmentEnd, synced_offset: int) -> None:
+    """Raise `WalCorruption` if a segment ends before the offset up to which it was once durable."""
+    if synced_offset > end.cursor.offset:
+        raise scan.error(
+            f"the log ends here, but it was previously synced up to offset {synced_offset}"
+        )
+
+
 def _refuse_foreign(
     directory: str, header: SegmentHeader, cluster_id: int, member_id: NodeID
 ) -> None:
@@ -159,11 +167,8 @@ class _Recovery:
             log.index.check_recovered(allows_gap=scan.skips_damage)
         except WalCorruption as error:
             raise scan.error(error.detail) from None
-        if synced is not None and (offset := synced.read(end.header.seed)) > end.cursor.offset:
-            raise scan.error(
-                f"the log ends here, but it was previously synced up to offset {offset}. If this is the only "
-                f"member and you accept losing its most recent writes, remove {synced.path}"
-            )
+        if synced is not None:
+            refuse_lost_end(scan, end, synced.read(end.header.seed))
         if log.needed_index and not log.damage:
             log.damage = (
                 f"the segments before {log.segments[min(log.segments)].header.name} are missing"

@@ -45,7 +45,7 @@ class SyncedEnd:
         self._legacy_id = legacy_id
         self._file: File | None = None
 
-    def read(self, seed: int) -> int:
+    def read(self, seed: int, *, is_read_only: bool = False) -> int:
         """Return the offset up to which the segment with ``seed`` is durable, or 0 if it is unknown."""
         try:
             with closing(self._filesystem.open(self.path, is_read_only=True)) as file:
@@ -54,7 +54,8 @@ class SyncedEnd:
             return 0
         except ReadFailed:
             # Remove the unreadable file, because a partial write to the bad page would also fail.
-            self._filesystem.unlink(self.path)
+            if not is_read_only:
+                self._filesystem.unlink(self.path)
             return 0
         return int(offset) if mixed ^ offset ^ seed in (self._directory_id, self._legacy_id) else 0
 

@@ -10,6 +10,7 @@ import lmdb
 from zetcd.core.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.core.lease import Lessor, LessorOptions
 from zetcd.core.mvcc.backend import Table
+from zetcd.core.wal.batch import BATCH_MAGIC
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.lease import LeaseGrantRequest
@@ -26,6 +27,7 @@ from zetcd.messages.raft import (
 )
 from zetcd.messages.storage import StorageAppend
 from zetcd.offline.check import MemberPaths
+from zetcd.runtime.files.birth import file_fingerprint
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.damaged_files import set_log_aside
 from zetcd.runtime.files.durable import OSFileSystem
@@ -93,6 +95,17 @@ class MemberFiles:
         if released:
             storage.release(released)
         storage.close()
+
+    def lose_last_batch(self) -> None:
+        """Record the end of the log as a running member does, and then remove the last batch."""
+        own = file_fingerprint(self.paths.wal_dir / "lock")
+        options = LogOptions(
+            cluster_id=CLUSTER_ID, member_id=MEMBER_ID, segment_bytes=8192, directory_id=lambda: own
+        )
+        open_log(OSFileSystem(), str(self.paths.wal_dir), options).close()
+        content = self.segments()[-1].read_bytes()
+        kept = content[: content.rindex(BATCH_MAGIC)]
+        self.segments()[-1].write_bytes(kept.ljust(len(content), b"\0"))
 
     def replace_log(self, entries: Sequence[LogEntry]) -> None:
         """Simulate a log repair that has restored only ``entries`` so far."""
