@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import re
 import shlex
 import shutil
 import time
@@ -125,6 +126,16 @@ def await_status(machine, text):
     until(lambda: text in troubleshoot(machine, ""), f"{text!r} in the status", interval=3)
 
 
+def recover_alone(rig, machine):
+    """Follow "Lost quorum", and wait until the apiserver serves the old data at a higher revision."""
+    stop, force = PAGE["Lost quorum"]
+    last_entry = re.findall(r"--min-index (\d+)", troubleshoot(machine, stop.script))[-1]
+    troubleshoot(machine, f"last_entry={last_entry}\n{force.script}")
+    touch = ("annotate", "configmap", "before", "recovered=yes", "--output=json")
+    found = json.loads(until(lambda: rig.kubectl(*touch, check=False), "a write", interval=3))
+    assert int(found["metadata"]["resourceVersion"]) > 1_000_000_000
+
+
 def served_certificate(machine):
     pki = "/etc/kubernetes/pki/etcd"
     login = f"--cacert {pki}/ca.crt --cert {pki}/server.crt --key {pki}/server.key".split()
@@ -144,16 +155,7 @@ def test_a_control_plane_loses_a_node_and_then_its_quorum_and_renews_its_certifi
 
     second.halt()
     await_status(first, "Lost quorum")
-    troubleshoot(first, PAGE["Lost quorum"][0].script)
-    pod = ("get", "pod", "etcd-control1", "--namespace=kube-system", "--output=json")
-
-    def has_restarted():
-        text = alone.kubectl(*pod, check=False)
-        is_new = text and int(json.loads(text)["metadata"]["resourceVersion"]) > 1_000_000_000
-        return is_new and "force-new-cluster" not in text and '"ready": true' in text
-
-    until(has_restarted, "the member to run without the flag", interval=3)
-    assert "before" in alone.kubectl("get", "configmap", "before")
+    recover_alone(alone, first)
     alone.kubectl("delete", "node", second.name)
     shutil.rmtree(third.disk)
     alone.join_control_plane(third.name)
