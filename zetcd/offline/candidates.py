@@ -8,10 +8,13 @@ from contextlib import closing, suppress
 import msgspec
 from msgspec.structs import replace
 
+from zetcd.common.scalars import NodeID
 from zetcd.config import Config
+from zetcd.core.raft.lone_member import conf_after
 from zetcd.errors import DataDirMismatch, InvalidArgument, WalCorruption
 from zetcd.health import MemberState, Writes
 from zetcd.health.survivor import rank_survivors
+from zetcd.messages.raft import ConfState
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.check.log_check import Progress
 from zetcd.offline.check.member_lock import MemberPaths, lock_directories
@@ -94,10 +97,27 @@ def _stopped_candidates(paths: MemberPaths, progress: Progress) -> Candidates:
             raise survey.log_error or no_log(paths)
         own = _survey_member(Candidate(f"{survey.identity.member_id:x}"), survey)
         listed = (Candidate(f"{e.id:x}", e.name) for e in survey.members.values() if e.name)
-        # After a power failure there is no store, but the log still says who else votes.
-        voters = () if survey.log is None else conf_at_end(survey.log).voters
-        unnamed = (Candidate(f"{each:x}") for each in voters if each not in survey.members)
+        unnamed = (
+            Candidate(f"{each:x}") for each in _logged_voters(survey) if each not in survey.members
+        )
         return Candidates(f"{survey.identity.cluster_id:x}", (own, *listed, *unnamed))
+
+
+def _logged_voters(survey: Survey) -> Sequence[NodeID]:
+    """Return the voters according to the log and the checkpoints, because a power failure leaves no store."""
+    if survey.log is not None:
+        return conf_at_end(survey.log).voters
+    base, conf, index = survey.recovery.base, ConfState(), 0
+    if base is not None:
+        if base not in survey.checkpoints:
+            return ()  # The recovery starts from a store, which lists the members itself.
+        files, name = survey.checkpoints[base]
+        conf, index = files.info(name).snapshot.conf_state, base.index
+    for run in survey.recovery.runs:
+        for entries in survey.runs[run].entries(index + 1, run.last_index + 1):
+            conf = conf_after(conf, entries)
+        index = run.last_index
+    return conf.voters
 
 
 def _running_candidates(paths: MemberPaths, status: NodeStatus, progress: Progress) -> Candidates:

@@ -14,12 +14,15 @@ from tests.unit.offline.check.member_files import MEMBER_ID, MemberFiles, entry,
 from tests.unit.offline.test_lone_member import MEMBERS, files_of, members_of, refusal
 from tests.unit.offline.test_rebuild import exported_revision
 from zetcd.commands.zetcdutl.main import run
+from zetcd.config import config_from_table
 from zetcd.core.raft.membership import bootstrap_entries
 from zetcd.errors import ExitCode, ForceRefused, WalCorruption
 from zetcd.health.survivor import RecoverySource
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.raft import ConfState, LogIdentity
+from zetcd.offline.candidates import candidates_at
 from zetcd.offline.check import CheckResult, check_member
+from zetcd.offline.check.log_check import no_progress
 from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.stopped import defragment
 from zetcd.offline.survey import Survey
@@ -125,6 +128,17 @@ def test_a_log_that_lost_its_end_is_damaged(tmp_path, members):
     assert force_single_member(files.paths, bump=1000, min_index=LAST - 1).recovered
     assert surveyed(files).is_intact
     assert exported_revision(files) == LAST - len(members) + 1000
+
+
+@pytest.mark.parametrize("has_checkpoint", [False, True])
+def test_a_damaged_log_without_a_store_still_names_the_other_voters(tmp_path, has_checkpoint):
+    files = files_of(tmp_path, LOG, commit=LAST)
+    files.lose_last_batch()
+    if has_checkpoint:
+        files.write_checkpoint(LOG[:10])
+        damage_entry(files, 10)
+    found = candidates_at(config_from_table({"data-dir": str(files.paths.data_dir)}), no_progress)
+    assert {int(each.id, 16) for each in found.members} == {each.id for each in MEMBERS}
 
 
 def test_a_loss_of_unknown_size_must_be_accepted(tmp_path):
