@@ -5,6 +5,7 @@ from __future__ import annotations
 from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of
 from tests.unit.offline.test_survey import surveyed
 from zetcd.offline.overwritten import roll_back_to_copy
+from zetcd.runtime.files.stamps import MemberDirectories, stamp_start, stamp_stop
 
 
 def test_an_only_member_does_not_start_from_a_checkpoint_beyond_its_log(tmp_path):
@@ -29,5 +30,13 @@ def test_a_member_that_a_leader_refills_keeps_such_a_checkpoint(tmp_path):
 def test_a_write_during_the_copy_does_not_count_as_damage(tmp_path):
     files = files_of(tmp_path, log_of(MEMBERS[0])[:11])
     files.lose_last_batch()
+    parts = MemberDirectories(files.paths.data_dir, files.paths.wal_dir)
+    stamp_start(parts)
+    copied = parts.log_stamp.read_bytes()
+    stamp_stop(parts)
+    assert not surveyed(files).is_intact
+    parts.log_stamp.write_bytes(copied)
+    assert surveyed(files).is_intact
     roll_back_to_copy(files.paths)
+    stamp_start(parts)
     assert (surveyed(files).index, surveyed(files).is_intact) == (10, True)

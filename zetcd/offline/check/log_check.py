@@ -29,6 +29,7 @@ from zetcd.runtime.files.log_scan import (
     segment_names,
 )
 from zetcd.runtime.files.log_storage import LOCK_NAME
+from zetcd.runtime.files.stamps import MemberDirectories, is_overwritten
 from zetcd.runtime.files.synced_end import SyncedEnd
 
 #: The number of bytes of log entries to read at a time.
@@ -146,8 +147,10 @@ class _Verification:
 
 def _synced_offset(scan: LogScan, header: SegmentHeader) -> int:
     """Return the offset up to which the member has recorded a segment as durable, or 0 if it is unknown."""
-    lock = Path(scan.directory, LOCK_NAME)
-    if not lock.exists():
+    wal_dir = Path(scan.directory)
+    lock = wal_dir / LOCK_NAME
+    # A member whose directory was overwritten discards the record when it starts (`zetcd.offline.overwritten`).
+    if not lock.exists() or is_overwritten(MemberDirectories(wal_dir.parent, wal_dir)):
         return 0
     ids = file_fingerprint(lock), lock.stat().st_ctime_ns
     return SyncedEnd(scan.filesystem, scan.directory, *ids).read(header.seed, is_read_only=True)
