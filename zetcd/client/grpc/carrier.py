@@ -6,12 +6,15 @@ enforce. A separate thread therefore manages the connection and relays data thro
 
 from __future__ import annotations
 
+import atexit
 import contextlib
+import os
 import select
 import socket
 import ssl
 import sys
 import threading
+import time
 from typing import Final
 
 from zetcd.api.http2.frames import SETTINGS
@@ -28,6 +31,12 @@ _WAITING_BYTES_MAX: Final = 4 * 1024 * 1024
 _UNLIMITED: Final = 2**62
 #: The offset of the type field in an HTTP/2 frame header, used to check that the server's first frame is SETTINGS.
 _KIND_OFFSET: Final = 3
+#: How long an exiting program waits for the threads of closed relays, and how often it checks them.
+_EXIT_SECONDS: Final = 2.0
+_EXIT_POLL_SECONDS: Final = 0.0005
+
+#: The closed relays whose threads may still be running.
+_closed: set[Relay] = set()
 
 
 class Relay:
@@ -55,7 +64,10 @@ class Relay:
         self.reason = "the connection was lost"
         #: Whether the failure is permanent, meaning that a retry would fail in the same way.
         self.is_permanent_failure = False
-        threading.Thread(target=self._run, name="zetcd-carrier", daemon=True).start()
+        self._server: socket.socket | None = None
+        self._is_aborted = False
+        self._thread = threading.Thread(target=self._run, name="zetcd-carrier", daemon=True)
+        self._thread.start()
 
     def send(self, data: bytearray) -> None:
         """Pass ``data`` to the relay thread, waiting for it only if the socket's buffer is full."""
@@ -70,6 +82,25 @@ class Relay:
     def close(self) -> None:
         """Close the connection, causing the relay thread to exit."""
         _end(self.socket)
+        _closed.difference_update([each for each in _closed.copy() if not each.is_running()])
+        _closed.add(self)
+
+    def is_running(self) -> bool:
+        """Return whether the thread still exists. It releases its OpenSSL state after Python reports it as ended."""
+        native_id = self._thread.native_id
+        # Under gevent, the relay has no native thread of its own.
+        if self._owner.is_parent or native_id == threading.get_native_id():
+            return False
+        return self._thread.is_alive() or os.access(f"/proc/self/task/{native_id}", os.F_OK)
+
+    def abort(self) -> bool:
+        """Interrupt or prevent the TLS handshake. Return whether the thread has connected, and may use OpenSSL."""
+        self._is_aborted = True
+        if (server := self._server) is not None:
+            # Bypass `SSLSocket.shutdown`, after which the thread would send its remaining data unencrypted.
+            with contextlib.suppress(OSError):
+                socket.socket.shutdown(server, socket.SHUT_RD)
+        return server is not None
 
     def _run(self) -> None:
         with contextlib.ExitStack() as stack:
@@ -104,7 +135,7 @@ class Relay:
     def _explain(self, reason: str) -> None:
         """Diagnose a failure by checking whether a different kind of service is listening on the address."""
         address = self._address
-        told = advice(address.scheme, address.host, address.port)
+        told = "" if self._is_aborted else advice(address.scheme, address.host, address.port)
         if told:
             self._fail(told)
         else:
@@ -124,13 +155,20 @@ class Relay:
         plain = socket.create_connection((self._address.host, self._address.port), self._seconds)
         self._owner.halt_if_inherited()
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if self._tls is None:
-            return plain
-        try:
-            return self._tls.wrap_socket(plain, server_hostname=self._server_name)
-        except BaseException:
+        self._server = plain
+        if self._is_aborted:
             plain.close()
+            raise ConnectionAbortedError
+        try:
+            if self._tls is not None:
+                self._server = secure = self._tls.wrap_socket(
+                    plain, server_hostname=self._server_name, do_handshake_on_connect=False
+                )
+                secure.do_handshake()
+        except BaseException:
+            self._server.close()
             raise
+        return self._server
 
     def _relay(self, server: socket.socket) -> bool:
         """Relay data in both directions until either side closes the connection.
@@ -158,6 +196,17 @@ class Relay:
                 return is_greeted
             _write(server, outgoing)
             _write(self._other, incoming)
+
+
+@atexit.register
+def _await_closed_relays() -> None:
+    """Wait for the threads of closed relays. OpenSSL frees its state at exit, which crashes a thread that uses it."""
+    deadline = time.monotonic() + _EXIT_SECONDS
+    while time.monotonic() < deadline:
+        connected = [each for each in _closed.copy() if each.is_running() and each.abort()]
+        if not connected:
+            return
+        time.sleep(_EXIT_POLL_SECONDS)
 
 
 def _end(connection: socket.socket) -> None:

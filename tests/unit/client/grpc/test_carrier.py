@@ -1,0 +1,26 @@
+"""Tests that no thread of a closed relay is left when OpenSSL frees its state at exit."""
+
+import subprocess
+import sys
+
+# Exit handlers run in reverse order, so this one runs after the client's own.
+PROGRAM = """
+import atexit, os, socket, ssl
+atexit.register(lambda: print(len(os.listdir("/proc/self/task"))))
+
+from zetcd.client.grpc import carrier
+from zetcd.client.web import WebAddress
+
+carrier._EXIT_SECONDS = 60
+silent = socket.create_server(("127.0.0.1", 0))
+address = WebAddress("https", *silent.getsockname())
+relay = carrier.Relay(address, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), 600, "")
+connection, _ = silent.accept()
+assert connection.recv(1)
+relay.close()
+"""
+
+
+def test_a_handshake_is_interrupted_and_its_thread_has_ended_before_the_exit():
+    ran = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, check=True)
+    assert (ran.stdout, ran.stderr) == (b"1\n", b"")
