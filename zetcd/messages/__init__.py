@@ -20,7 +20,7 @@ Message routes (sender → receiver: messages)
     wal     → snapshot    LogSize
     snapshot → wal        CheckpointMark, CheckpointsKept
     raft    → apply       StorageApply, LeaderQuery, LeaderInfo, LivenessQuery
-    apply   → raft        ApplyState, Applied, Propose, LeaderResponse, LivenessAnswer
+    apply   → raft        ApplyState, Applied, Propose, LeaderResponse, LivenessResponse
     apply   → gateway     ApplyResults, ApplyReached
     apply   → watch       EventBatch
     watch   → gateway     WatchDelivery

@@ -3,8 +3,8 @@
 Each resource has its own task, which runs the following three steps in a loop. The task keeps no state between passes,
 so it can safely crash after any API call.
 
-    observe   Kubernetes and the members  ->  World            effects/
-    decide    World  ->  Decision                              pure (no clock or client)
+    observe   Kubernetes and the members  ->  ObservedState    effects/
+    decide    ObservedState  ->  Decision                      pure (no clock or client)
     act       run each action, guarded by a precondition       effects/
 
 The `spec` module defines the user's desired state, `world` defines the observed state, and `actions` defines the

@@ -6,11 +6,11 @@ How it works
 
         ClientSession
             │ frames ▲
-        Translation        frames ↔ etcd API calls
+        GrpcAdapter        frames ↔ etcd API calls
             │ calls  ▲
         Connection         calls ↔ HTTP/2 bytes
             │ bytes ▲
-        Carrier            DNS, TCP and TLS, in a thread
+        Relay              DNS, TCP and TLS, in a thread
 
 Worked example
     >>> from zetcd.client import Client
