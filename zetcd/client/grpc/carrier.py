@@ -37,6 +37,8 @@ _EXIT_POLL_SECONDS: Final = 0.0005
 
 #: The closed relays whose threads may still be running.
 _closed: set[Relay] = set()
+#: Set once this module's exit handler has run. The program's own exit handlers may close a client after that.
+_exiting = threading.Event()
 
 
 class Relay:
@@ -84,6 +86,8 @@ class Relay:
         _end(self.socket)
         _closed.difference_update([each for each in _closed.copy() if not each.is_running()])
         _closed.add(self)
+        if _exiting.is_set():
+            _await_closed_relays()
 
     def is_running(self) -> bool:
         """Return whether the thread still exists. It releases its OpenSSL state after Python reports it as ended."""
@@ -201,6 +205,7 @@ class Relay:
 @atexit.register
 def _await_closed_relays() -> None:
     """Wait for the threads of closed relays. OpenSSL frees its state at exit, which crashes a thread that uses it."""
+    _exiting.set()
     deadline = time.monotonic() + _EXIT_SECONDS
     while time.monotonic() < deadline:
         connected = [each for each in _closed.copy() if each.is_running() and each.abort()]

@@ -3,10 +3,13 @@
 import subprocess
 import sys
 
-# Exit handlers run in reverse order, so this one runs after the client's own.
+import pytest
+
+# Exit handlers run in reverse order, so those of the program run after the client's own.
 PROGRAM = """
 import atexit, os, socket, ssl
 atexit.register(lambda: print(len(os.listdir("/proc/self/task"))))
+{before}
 
 from zetcd.client.grpc import carrier
 from zetcd.client.web import WebAddress
@@ -17,10 +20,14 @@ address = WebAddress("https", *silent.getsockname())
 relay = carrier.Relay(address, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), 600, "")
 connection, _ = silent.accept()
 assert connection.recv(1)
-relay.close()
+{after}
 """
 
 
-def test_a_handshake_is_interrupted_and_its_thread_has_ended_before_the_exit():
-    ran = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, check=True)
+@pytest.mark.parametrize(
+    ("before", "after"), [("", "relay.close()"), ("atexit.register(lambda: relay.close())", "")]
+)
+def test_a_handshake_is_interrupted_and_its_thread_has_ended_before_the_exit(before, after):
+    program = PROGRAM.format(before=before, after=after)
+    ran = subprocess.run([sys.executable, "-c", program], capture_output=True, check=True)
     assert (ran.stdout, ran.stderr) == (b"1\n", b"")
