@@ -26,6 +26,13 @@ def export_the_credentials(site: Site) -> None:
     site.type([Block("vault", BUCKET)])
 
 
+def delete_the_greeting(site: Site) -> None:
+    """Delete the key, and wait until the archive has that change."""
+    site["node1"].run("zetcdctl del greeting")
+    wait = 'until zetcd backup log "$ZETCD_ARCHIVE" greeting | grep delete; do sleep 1; done'
+    site.type([Block("vault", f"timeout 300 sh -c '{wait}'")])
+
+
 def lose_the_fourth_member(site: Site) -> None:
     """Stop the member that was added, and read its log as the verdict advises."""
     site["node4"].run("systemctl stop zetcd")
@@ -127,7 +134,7 @@ _TASKS = {
 #: Functions that create the situation that a chapter assumes.
 _BEFORE = {
     "Open the archive": export_the_credentials,
-    "Undo a mistake": lambda site: site["node1"].run("zetcdctl del greeting"),
+    "Undo a mistake": delete_the_greeting,
     "Replace a member": lose_the_fourth_member,
     "Lost quorum": lose_two_machines,
     "A full store": fill_the_store,
