@@ -12,7 +12,8 @@ zetcd backup list "$ZETCD_ARCHIVE" --json
 stopped=$(ls -d /var/lib/zetcd/data.* | tail -1)
 zetcd check --from oldest --data-dir "$stopped"
 zetcd wal dump "$stopped/wal" >/dev/null
-zetcdutl export --data-dir "$stopped" --min-index 1 kept.db
+zetcdutl export --data-dir "$stopped" kept.db
+zetcdutl export --data-dir "$stopped" --min-index 1 salvaged.db
 zetcdutl defrag --data-dir "$stopped"
 
 systemctl stop zetcd-archive
