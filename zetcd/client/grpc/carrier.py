@@ -90,7 +90,10 @@ class Relay:
             _await_closed_relays()
 
     def is_running(self) -> bool:
-        """Return whether the thread still exists. It releases its OpenSSL state after Python reports it as ended."""
+        """Return whether the native thread still exists.
+
+        `Thread.is_alive` is not enough, because it returns False before the thread has released its OpenSSL state.
+        """
         native_id = self._thread.native_id
         # Under gevent, the relay has no native thread of its own.
         if self._owner.is_parent or native_id == threading.get_native_id():

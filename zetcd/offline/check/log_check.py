@@ -122,7 +122,7 @@ class _Verification:
             index = LogIndex(first_index=header.first_index, previous_term=header.previous_term)
             self._content = LogContent(index, header.cluster_id, header.member_id, self._reader)
         self._segments[header.number] = Segment(header, header.seed, start_of(header))
-        # Read this before the segment's batches, because a running member may still be appending to them.
+        # Read the offset before the batches, because a running member may still be appending to the segment.
         self._synced_offset = _synced_offset(self._scan, header)
         self._content.segments_count += 1
         self._progress("log segments", self._content.segments_count, self._names_count)
