@@ -181,8 +181,11 @@ def test_a_required_log_refuses_changes_until_it_can_be_written(tmp_path: Path) 
 
         wait_until(lambda: not is_accepted(), "puts are refused")
         assert node.is_serving()
+        assert (http.get("/health")[0], http.get("/readyz")[0]) == (503, 200)
+        wait_until(lambda: b"audit-blocked" in http.get("/health/cluster")[2], "the verdict fails")
         directory.mkdir()
         wait_until(is_accepted, "puts are accepted again")
+        assert http.get("/health")[0] == 200
         for key in accepted:
             line_with(directory / "audit.jsonl", key=key, result="ok")
 

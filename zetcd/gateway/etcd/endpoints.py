@@ -142,7 +142,7 @@ def check_response(
 
 
 def health_response(request: Request, member: ProbeTarget, metrics: HealthMetrics) -> Probe:
-    """Report whether this member has no alarms, has a leader, can sync its log and can serve a read."""
+    """Report whether this member has no alarms, has a leader, can write its logs and can serve a read."""
     reason = yield from _health_problem(request, member)
     body = msgspec.json.encode({"health": "false" if reason else "true", "reason": reason})
     if reason:
@@ -166,6 +166,8 @@ def _health_problem(request: Request, member: ProbeTarget) -> _Reading:
         return "RAFT NO VOTE"
     if not is_liveness and member.serving_state.sync_stall:
         return f"SYNC STALLED:{member.serving_state.sync_stall}"
+    if not is_liveness and member.is_audit_blocked:
+        return "AUDIT BLOCKED:the audit log is required but cannot be written"
     reason = yield from _read(member, need)
     return f"RANGE ERROR:{reason}" if reason else ""
 

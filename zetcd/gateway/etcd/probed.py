@@ -52,6 +52,12 @@ class ProbeTarget:
         """Whether the apply actor is busy with a slow log entry."""
         return self._service.node.is_apply_busy
 
+    @property
+    def is_audit_blocked(self) -> bool:
+        """Whether changes are rejected because a required audit log cannot be written."""
+        audit = self._service.audit
+        return audit is not None and audit.backlog.is_blocked
+
     def alarms(self) -> tuple[AlarmType, ...]:
         """Return the active alarms."""
         return self._service.alarms()

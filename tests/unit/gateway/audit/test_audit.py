@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from tests.unit.gateway.auth.test_guard import ENABLE, SCENE, GuardedStage
 from tests.unit.gateway.auth.test_limits import watch
+from tests.unit.gateway.etcd.stage import EtcdStage
+from tests.unit.gateway.stage import options_of
+from tests.unit.gateway.transport.http.browser import request_of
 from zetcd.errors import AuthFailed, CannotAudit, PermissionDenied, Timeout
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.audit.backlog import (
@@ -238,3 +242,22 @@ def test_required_lines_that_are_never_confirmed_block_requests() -> None:
     assert not audit.backlog.is_blocked
     audit.take(1.0 + STALLED_SECONDS)
     assert audit.backlog.is_blocked
+
+
+@pytest.mark.parametrize("is_required", [True, False])
+def test_a_stalled_log_fails_health_alone_and_only_if_it_is_required(is_required):
+    def probe(path):
+        number = stage.connect(request_of("GET", path).encode())
+        stage.finish()
+        return stage.body_of(number)
+
+    audit = audit_with(is_required=is_required)
+    stage = EtcdStage(replace(options_of(), audit=audit))
+    audit.succeeded(pending_of(PUT), PutResponse(HEADER))
+    audit.take(1.0)
+    audit.take(1.0 + STALLED_SECONDS)
+    assert (b"AUDIT BLOCKED" in probe("/health")) is is_required
+    assert probe("/readyz") == probe("/livez") == b"ok\n"
+    assert b'"true"' in probe("/health?serializable=true")
+    audit.backlog.written()
+    assert b'"true"' in probe("/health")

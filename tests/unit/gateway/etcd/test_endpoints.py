@@ -52,6 +52,7 @@ class Member:
     is_learner: bool = False
     is_recovering: bool = False
     is_apply_busy: bool = False
+    is_audit_blocked: bool = False
     store_index: int | None = 0
     on: tuple[AlarmType, ...] = ()
     replies: EtcdReplies = field(default_factory=lambda: EtcdReplies(Outbox(Transport([]))))
