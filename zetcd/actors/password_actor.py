@@ -73,11 +73,22 @@ def verify_password(password: str, password_hash: bytes, cost: int) -> bool:
         return is_hash and verify_password(password, b"", cost)
 
 
+def _hash_to_store(query: PasswordHash, cost: int) -> bytes:
+    """Return the stored hash if neither the password nor the cost has changed, and a new hash otherwise.
+
+    The new hash is always computed, so that the response time does not reveal whether the password matched.
+    """
+    stored, new = query.password_hash, hash_of(query.password, cost)
+    # Setting a password again is the only way to change its cost, and checking a higher cost could take hours.
+    has_same_cost = stored[4:6] == new[4:6]
+    return stored if has_same_cost and verify_password(query.password, stored, cost) else new
+
+
 def _compute_responses(queries: Sequence[PasswordCheck | PasswordHash], cost: int) -> list[Message]:
     """Compute the responses to a group of identical requests. This runs in a worker."""
     first = queries[0]
     if isinstance(first, PasswordHash):
-        return [PasswordHashed(first.request_id, hash_of(first.password, cost))]
+        return [PasswordHashed(first.request_id, _hash_to_store(first, cost))]
     is_right = verify_password(first.password, first.password_hash, cost)
     return [PasswordChecked(each.request_id, is_right) for each in queries]
 

@@ -302,13 +302,27 @@ class RequestRouter:
             pending.request = AuthEnableRequest(secrets.token_bytes(_TOKEN_KEY_BYTES))
         elif type(request) is UserAddRequest and request.no_password:
             pending.request = UserAddRequest(request.name, no_password=True)
-        elif type(request) is UserAddRequest or (
-            type(request) is UserChangePasswordRequest and request.password
-        ):
-            self._queues.logins.hash(pending, partial(self._queues.gate.run, self._propose))
-            self._queues.to_apply.extend(self._queues.logins.take())
+        elif type(request) is UserAddRequest:
+            self._hash_password(pending)
+            return
+        elif type(request) is UserChangePasswordRequest and request.password:
+            self._change_password(pending)
             return
         self._propose(pending)
+
+    def _change_password(self, pending: Pending) -> None:
+        """Catch up before hashing, because an outdated hash would make an unchanged password look new."""
+        gate = self._queues.gate
+        gate.confirm(
+            pending.started,
+            pending.deadline,
+            lambda _: gate.run(self._hash_password, pending),
+            awaits_leader=gate.awaits_leader,
+        )
+
+    def _hash_password(self, pending: Pending) -> None:
+        self._queues.logins.hash(pending, partial(self._queues.gate.run, self._propose))
+        self._queues.to_apply.extend(self._queues.logins.take())
 
     def _forward_to_leader(self, pending: Pending) -> None:
         checks.check_request(pending.request)

@@ -43,6 +43,8 @@ class PasswordHash(ConfidentialMessage, frozen=True, tag=244):
     password: str
     #: See `PasswordCheck.deadline`.
     deadline: float
+    #: Secret: the user's stored hash, if any. It is returned instead of a new hash if the password is unchanged.
+    password_hash: bytes = b""
 
 
 class PasswordHashed(ConfidentialMessage, frozen=True, tag=245):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -15,9 +15,11 @@ from tests.differential.servers import started_etcd
 from tests.integration.cluster import PATIENCE_SECONDS, Node, wait_until
 from tests.integration.etcd_api.auth_cases import (
     BAD_LOGIN,
+    BAD_TOKEN,
     DENIED,
     FOREIGN,
     OK,
+    READWRITE,
     ROOT,
     TABLES,
 )
@@ -30,11 +32,13 @@ from tests.integration.etcd_api.auth_scene import (
     caller,
     case,
     new_name,
+    new_user,
     rounds,
     set_up,
 )
 from tests.integration.etcd_api.auth_ways import (
     Grpc,
+    Native,
     Ports,
     Refused,
     Way,
@@ -46,7 +50,7 @@ from tests.integration.test_etcd_snapshots import auth_buckets, make_member
 from tests.integration.test_membership import new_node
 from tests.integration.test_restart_paths import events, fact, frequent, newest_checkpoint
 from zetcd.client import Client
-from zetcd.errors import NotCapable
+from zetcd.errors import AuthOldRevision, NotCapable
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = MARKS
@@ -129,6 +133,29 @@ def test_refused_entries_then_a_checkpoint_and_a_restart(scene: Scene) -> None:
         == 1
     )
     assert not scene.admin("Maintenance.Alarm", pb.AlarmRequest()).alarms
+
+
+@pytest.mark.parametrize("kind", [Grpc, Native])
+def test_only_a_different_password_ends_the_watches_on_all_members(scene, kind):
+    def set_password(way, password):
+        request = pb.AuthUserChangePasswordRequest(name=user.name, password=password)
+        as_root(way)("Auth.UserChangePassword", request)
+        scene.write(b"/vip")
+
+    ways = [scene.way(kind, node) for node in scene.cluster.nodes]
+    user = new_user(ways[0], (READWRITE, b"/vip", b""))
+    revision = scene.write(b"/vip")
+    with ExitStack() as stack:
+        streams = [stack.enter_context(way.watches(user)) for way in ways]
+        for stream in streams:
+            stream.add(b"/vip", b"", revision)
+            assert stream.next() == b"/vip"
+        for way in ways:
+            set_password(way, user.password)
+            assert {each.next() for each in streams} == {b"/vip"}
+            assert way.get(user, b"/vip") == BAD_TOKEN
+        set_password(ways[0], "different")
+        assert {each.next()[1] for each in streams} == {AuthOldRevision.text}
 
 
 @case(39)

@@ -160,3 +160,22 @@ def test_without_a_hash_nothing_fits_and_the_work_is_the_same(
     )
     assert not verify_password("pw", stored, COST)
     assert worked == [b"$2a$04$"]
+
+
+@pytest.mark.parametrize(
+    ("stored", "is_kept"),
+    [
+        pytest.param(hash_of("pw", COST), True, id="unchanged"),
+        pytest.param(hash_of("other", COST), False, id="other password"),
+        pytest.param(hash_of("pw", COST + 1), False, id="other cost"),
+        pytest.param(b"$2a$31$" + b"." * 53, False, id="too costly to check"),
+        pytest.param(b"$2a$04$short", False, id="invalid"),
+    ],
+)
+def test_a_stored_hash_is_kept_only_for_the_same_password_and_cost(stored, is_kept):
+    stage = Stage()
+    stage.ask(PasswordHash(1, "pw", 20.0, stored))
+    stage.actor.run_once()
+    (hashed,) = stage.answers()
+    assert (hashed.password_hash == stored) is is_kept
+    assert bcrypt.checkpw(b"pw", hashed.password_hash)

@@ -39,6 +39,7 @@ from zetcd.messages.node import (
     LeaderResponse,
     MemberTable,
     Origin,
+    PasswordHash,
     Propose,
     RaftStatusRequest,
     ReadIndex,
@@ -110,6 +111,7 @@ class Stage:
         self.sent: dict[bytes, list[bytes]] = defaultdict(list)
         self.to_raft: list[Message] = []
         self.to_apply: list[ApplyWait] = []
+        self.hash_queries: list[PasswordHash] = []
         self.defragments: list[Defragment] = []
         self.snapshot_reads: list[SnapshotRead] = []
         self.to_watch: list[WatchForward | WatchRegister | WatchSessionClosed] = []
@@ -139,6 +141,7 @@ class Stage:
             each for each in ready.to_apply if isinstance(each, SnapshotRead)
         )
         self.defragments.extend(each for each in ready.to_apply if isinstance(each, Defragment))
+        self.hash_queries.extend(each for each in ready.to_apply if isinstance(each, PasswordHash))
         self.to_watch.extend(ready.to_watch)
         return ready
 

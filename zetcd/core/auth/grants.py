@@ -16,7 +16,7 @@ ROOT: Final = "root"
 class Grants:
     """A user's effective permissions."""
 
-    __slots__ = ("_reads", "_writes", "is_admin", "name", "roles", "since")
+    __slots__ = ("_reads", "_writes", "is_admin", "name", "password_hash", "roles", "since")
 
     def __init__(self, user: User, roles: Sequence[Role]) -> None:
         """Merge the permissions in ``roles``, which lists the existing roles granted to ``user``."""
@@ -24,6 +24,7 @@ class Grants:
         self.roles = user.roles
         #: Credentials issued before this auth revision are invalid.
         self.since = user.since
+        self.password_hash = user.password_hash
         self.is_admin = ROOT in user.roles
         permissions = [each for role in roles for each in role.permissions]
         self._reads = Ranges(

@@ -11,7 +11,7 @@ from zetcd.core.auth.grants import Grants
 from zetcd.core.auth.rules import RULES
 from zetcd.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound
 from zetcd.messages.auth import AuthState, Caller, Role, User
-from zetcd.messages.base import Message
+from zetcd.messages.base import ConfidentialMessage, Message
 from zetcd.messages.limits import Limit
 
 
@@ -42,6 +42,16 @@ class AuthRecords(Protocol):
         Do not modify the records while iterating.
         """
         ...
+
+
+class WatchOwner(Caller, ConfidentialMessage, frozen=True):
+    """The caller of a running watch, who stays logged in for as long as the password is unchanged.
+
+    Only gateways hold these objects. They never reach the log, so they cannot affect the result of an entry.
+    """
+
+    #: Secret: the user's password hash when the watch was authorized. It is never empty.
+    password_hash: bytes = b""
 
 
 class Permissions:
@@ -123,9 +133,19 @@ class Permissions:
         grants = self._grants.get(caller.user)
         if grants is None:
             grants = self._make_grants(caller.user)
-        if grants.since > caller.auth_revision:
+        if grants.since > caller.auth_revision and not (
+            isinstance(caller, WatchOwner) and caller.password_hash == grants.password_hash
+        ):
             raise AuthOldRevision
         return grants
+
+    def watch_owner(self, caller: Caller) -> Caller:
+        """Return the caller to remember for a watch that `authorize` has just allowed."""
+        password_hash = self.grants_of(caller).password_hash if self.is_enabled else b""
+        if not password_hash:
+            # An empty hash has no salt, so it cannot tell this user from a later one with the same name.
+            return caller
+        return WatchOwner(caller.user, caller.auth_revision, password_hash)
 
     def _make_grants(self, name: str) -> Grants:
         user = self._records.user(name)

@@ -27,6 +27,7 @@ from zetcd.gateway.gate import ReadinessGate, unconfirmed_error
 from zetcd.gateway.pending import Credentials, as_safe_to_retry
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
+from zetcd.messages.watch import WatchCreateRequest
 
 #: A callback that receives the authorized caller, or the error if the request is rejected.
 CallerCallback = Callable[[Caller | ZetcdError], None]
@@ -162,6 +163,9 @@ class Authorizer:
         caller = self.caller_of(credentials, now)
         if type(request) not in _AUTHORIZED_LATER:
             self._authorize(caller, request)
+            if type(request) is WatchCreateRequest:
+                assert self._permissions is not None
+                return self._permissions.watch_owner(caller)
         elif caller.user:
             self._authorize_from_cache(caller, request)
         elif self._identity.is_enabled:

@@ -6,6 +6,8 @@
 Invariants
     - Passwords are sent only to the password actor, and are never written to the log.
     - Every failed login gets the same response after the same delay, whether or not the user exists.
+    - A proposed hash always matches the requested password. An unchanged password keeps its hash but is still
+      proposed, so the log orders it with concurrent changes.
 """
 
 from __future__ import annotations
@@ -129,8 +131,14 @@ class Logins:
             raise PasswordTooLong
         if len(request.password) < self._password_length_min:
             raise PasswordTooShort(f"at least {self._password_length_min} characters are required")
-        query = PasswordHash(self._next_id(), request.password, pending.deadline)
+        stored = b"" if isinstance(request, UserAddRequest) else self._stored_hash(request.name)
+        query = PasswordHash(self._next_id(), request.password, pending.deadline, stored)
         self._send_query(_PasswordRequest(pending, query, proceed))
+
+    def _stored_hash(self, name: str) -> bytes:
+        found = self._identity.look_up(name)
+        user = None if found is None else found[1]
+        return b"" if user is None else user.password_hash
 
     def _next_id(self) -> int:
         self._last_id += 1

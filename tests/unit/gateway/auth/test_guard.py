@@ -34,6 +34,7 @@ from zetcd.messages.auth import (
     RoleListResponse,
     RoleRevokePermissionRequest,
     UserAddRequest,
+    UserChangePasswordRequest,
     UserGrantRoleRequest,
     UserListRequest,
 )
@@ -343,3 +344,33 @@ def test_events_wait_for_the_permissions_that_are_older_than_they() -> None:
     stage.step_node(WatchDelivery(created.session_id, ((9, event),)))
     stage.turn()
     assert [header.type for header, _ in stage.received()] == [FrameType.ERR]
+
+
+def hash_queries(stage):
+    stage.settle()
+    return stage.hash_queries
+
+
+@pytest.mark.parametrize(("session", "error"), [(ALICE, PermissionDenied), (BOB, UserEmpty)])
+def test_a_password_is_not_compared_for_a_caller_who_may_not_change_it(session, error):
+    stage = GuardedStage(*SCENE, ENABLE)
+    assert stage.refusal(UserChangePasswordRequest("root", "guess"), session) is error
+    assert not hash_queries(stage)
+
+
+def test_a_lagging_member_compares_a_password_with_the_committed_hash():
+    stage = GuardedStage(*SCENE)
+    stage.request_and_turn(UserChangePasswordRequest("al", "pw"))
+    stage.change(UserChangePasswordRequest("al", password_hash=b"committed"))
+    assert [each.password_hash for each in hash_queries(stage)] == [b"committed"]
+
+
+def test_an_unchanged_password_overwrites_a_change_that_overtook_it():
+    stage = GuardedStage(*SCENE)
+    stage.request(UserChangePasswordRequest("al", "pw"))
+    (query,) = hash_queries(stage)
+    stage.change(UserChangePasswordRequest("al", password_hash=b"concurrent"))
+    stage.step_node(PasswordHashed(query.request_id, query.password_hash))
+    stage.settle()
+    with stage.backend.read() as transaction:
+        assert AuthTables(transaction).user("al").password_hash == query.password_hash

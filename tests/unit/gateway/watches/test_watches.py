@@ -18,7 +18,11 @@ from zetcd.gateway.native import watch_frames
 from zetcd.gateway.watches import watches
 from zetcd.gateway.watches.pacing import WAITING_BYTES_MAX, Pacing
 from zetcd.gateway.watches.watches import RUN_CONFIRMED_MAX
-from zetcd.messages.auth import RoleAddRequest, RoleRevokePermissionRequest
+from zetcd.messages.auth import (
+    RoleAddRequest,
+    RoleRevokePermissionRequest,
+    UserChangePasswordRequest,
+)
 from zetcd.messages.client import FrameType, pack_frame
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest
@@ -184,6 +188,33 @@ def test_a_watcher_that_loses_its_permission_while_it_is_created_gets_no_event(k
         : 1 + (kind is GrpcStage)
     ]
     assert stage.watchers_count == stage.hub.watchers_total == 0
+
+
+def set_hash(password_hash):
+    return UserChangePasswordRequest("al", password_hash=password_hash)
+
+
+@pytest.mark.parametrize(
+    ("first", "changes", "survives"),
+    [
+        (b"1", [set_hash(b"1")], True),
+        (b"1", [set_hash(b"2"), set_hash(b"2")], False),
+        (b"1", [set_hash(b"1"), REVOKE], False),
+        (b"", [set_hash(b"")], False),
+    ],
+)
+def test_a_watcher_outlives_only_an_unchanged_password(kind, first, changes, survives):
+    stage = kind()
+    stage.change_users(*SCENE, GRANT, set_hash(first), ENABLE)
+    client = stage.client(stage.token_of("al"))
+    client.send(create())
+    stage.run()
+    assert stage.watchers_count == 1
+    stage.change_users(*changes, PUT)
+    stage.restart_watch()
+    stage.run()
+    assert any(each.events for each in client.read()) is survives
+    assert stage.watchers_count == survives
 
 
 def test_watchers_are_authorized_again_in_slices_and_before_their_events():
