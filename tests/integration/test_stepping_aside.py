@@ -108,6 +108,45 @@ def test_no_call_of_clientv3_fails(cluster):
             driver.kill()
 
 
+def test_a_probe_a_quiet_watch_and_a_streamed_list_of_etcdctl_outlast_a_stall(cluster):
+    try:
+        etcdctl = build_program("etcdctl")
+    except BuildUnavailable as error:
+        pytest.skip(f"no etcdctl: {error}")
+    node = cluster.followers()[0]
+    with contextlib.ExitStack() as stack:
+
+        def start(*arguments):
+            command = [
+                etcdctl,
+                "--endpoints",
+                url_of(node),
+                "--command-timeout=90s",
+                "--dial-timeout=90s",
+                *arguments,
+            ]
+            process = stack.enter_context(
+                subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+            )
+            stack.callback(process.kill)
+            return process.stdout
+
+        client = stack.enter_context(Client(cluster.endpoints_from(node)[1:], timeout=60))
+        watch = start("watch", "go", f"--rev={client.put(b'go', b'1').header.revision}")
+        assert [watch.readline() for _ in range(3)] == ["PUT\n", "go\n", "1\n"]
+        for _ in range(3):
+            revision = client.put(b"other", b"").header.revision
+            wait_for_watch_actor(node, revision)
+        client.compact(revision)
+        with stopped(node.actor("apply-0").pid):
+            client.put(b"go", b"2")
+            listed = start("get", "--stream", "go")
+            wait_until(lambda: "stepped aside" in ask(node, "/readyz")[1], "it steps aside")
+        assert listed.read() == "go\n2\n"
+        assert [watch.readline() for _ in range(3)] == ["PUT\n", "go\n", "2\n"]
+    wait_until(lambda: ask(node, "/readyz")[0] == 200, "it is ready again")
+
+
 @pytest.mark.parametrize("cause", ["stall", "stop"])
 def test_quiet_watches_survive_a_planned_close_after_a_compaction(cluster, cause):
     node = cluster.followers()[0]

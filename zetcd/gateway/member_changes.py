@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, cast
+from typing import Final
 
 from zetcd.common.scalars import NodeID, RequestID, Term
 from zetcd.config import member_id_of
@@ -106,7 +106,8 @@ class MemberChanges:
             member = Member(node_id, "", urls, is_learner=request.is_learner)
             self._changes.append(_Change(pending, kind, node_id, member))
             return
-        node_id = cast(MemberUpdateRequest, request).id
+        assert isinstance(request, (MemberUpdateRequest, MemberRemoveRequest, MemberPromoteRequest))
+        node_id = request.id
         if not node_id:
             raise MemberNotFound("0 is not a valid member id")
         if isinstance(request, MemberUpdateRequest):

@@ -133,6 +133,10 @@ class EncodedRangeRecipient:
     """Marker class for recipients that accept a range result in the form of an `EncodedRange`."""
 
 
+class RangeStreamRecipient(EncodedRangeRecipient):
+    """Marker class for the recipient of a streamed range, which etcd's client never retries."""
+
+
 def as_safe_to_retry(error: ZetcdError) -> ZetcdError:
     """Reclassify an AMBIGUOUS error as SAFE to retry, for a request that is known not to have started."""
     if error.retry is RetryClass.AMBIGUOUS:

@@ -18,7 +18,7 @@ from zetcd.errors import (
 from zetcd.gateway import checks
 from zetcd.gateway.batching import is_physical_compaction
 from zetcd.gateway.destinations import RequestQueues
-from zetcd.gateway.pending import Pending, Replies, as_safe_to_retry
+from zetcd.gateway.pending import Pending, RangeStreamRecipient, Replies, as_safe_to_retry
 from zetcd.health.serving import Requirement
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import MemberAddRequest, MoveLeaderRequest
@@ -56,6 +56,9 @@ class Timeouts:
             if pending.deadline <= now and self.is_compacting(pending):
                 later = now + _COMPACTING_SECONDS
                 pending.deadline = min(later, pending.client_deadline or later)
+            if pending in behind and isinstance(pending.owner, RangeStreamRecipient):
+                # As in etcd, only the client's deadline limits the wait for the store.
+                pending.deadline = max(pending.deadline, pending.client_deadline or 0.0)
             if pending.deadline <= now:
                 self._replies.fail(pending, self._timeout_of(pending, pending in behind))
             else:

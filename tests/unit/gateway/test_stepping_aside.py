@@ -16,13 +16,27 @@ from zetcd.api.http2.frames import (
     pack_settings,
 )
 from zetcd.errors import Code, RequestTooManyRequests, RetryClass
+from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.gateway.etcd.turning_away import keeps_retrying
 from zetcd.gateway.etcd.watch_calls import STREAM
+from zetcd.gateway.transport.grpc import Head
 from zetcd.messages.codec import encode
-from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest, RangeResponse, ResponseHeader
+from zetcd.messages.kv import (
+    Event,
+    EventType,
+    KeyValue,
+    PutRequest,
+    PutResponse,
+    RangeRequest,
+    RangeResponse,
+    ResponseHeader,
+)
+from zetcd.messages.node import ReadIndex, ReadIndexResult
 from zetcd.messages.watch import WatchResponse
 from zetcd.messages.watch_feed import WatchDelivery, WatchPositions
 
+CLIENTV3 = (b"client-api-version", b"3.7")
 PUT = pb.PutRequest(key=b"k")
 GET = pb.RangeRequest(key=b"k")
 
@@ -40,10 +54,113 @@ def repair(stage, part="store"):
 def begin_as_clientv3(stage, path, request, *, is_last=True):
     stage.gateway.transport.delay_handshakes(0.0)
     peer = stage.peer()
-    peer.send(headers(1, header_block(f"/etcdserverpb.{path}", (b"client-api-version", b"3.7"))))
+    peer.now = stage.now
+    peer.send(
+        headers(1, header_block(f"/etcdserverpb.{path}", CLIENTV3, (b"grpc-timeout", b"60S")))
+    )
     peer.send(data(1, message(request.SerializeToString()), is_last=is_last))
     stage.turn()
     return peer
+
+
+def watch_until_revision_50(stage, compacted, event_revision=0, **options):
+    create = pb.WatchCreateRequest(key=b"k", start_revision=2, **options)
+    peer = begin_as_clientv3(
+        stage, "Watch/Watch", pb.WatchRequest(create_request=create), is_last=False
+    )
+    session = stage.to_watch[0].session_id
+    responses = [WatchResponse(ResponseHeader(1, 1), 1, 0, created=True)]
+    if event_revision:
+        event = Event(EventType.PUT, KeyValue(b"k", mod_revision=event_revision))
+        responses.append(WatchResponse(ResponseHeader(event_revision, 1), 2, 0, events=(event,)))
+    bodies = tuple((STREAM, encode(each)) for each in responses)
+    stage.gateway.step_node(WatchDelivery(session, bodies), stage.now)
+    positions = WatchPositions(50, compacted, ((session, STREAM, len(responses)),))
+    stage.gateway.watches.record_positions(positions)
+    return peer
+
+
+@pytest.mark.parametrize("compacted", [0, 40])
+@pytest.mark.parametrize(
+    ("options", "is_moved", "notifications"),
+    [
+        ({}, False, []),
+        ({"event_revision": 49}, False, []),
+        ({"event_revision": 50}, True, []),
+        ({"progress_notify": True}, True, [50]),
+    ],
+)
+def test_a_lagging_member_moves_a_go_watch_only_without_an_unrequested_response(
+    compacted, options, is_moved, notifications
+):
+    stage = EtcdStage()
+    peer = watch_until_revision_50(stage, compacted, **options)
+    step_aside(stage)
+    stage.turn()
+    _, *responses = stage.messages(peer, 1, pb.WatchResponse)
+    assert [each.header.revision for each in responses if not each.events] == notifications
+    assert stage.has_ended(peer, 1) == is_moved
+
+
+@pytest.mark.parametrize("path", [b"/readyz", b"/health"])
+@pytest.mark.parametrize("trouble", [step_aside, repair])
+def test_a_probe_that_is_waiting_when_the_member_steps_aside_gets_a_response(path, trouble):
+    stage = EtcdStage()
+    number = stage.connect(b"GET %s HTTP/1.1\r\nHost: localhost\r\n\r\n" % path)
+    stage.turn()
+    stage.turn()
+    assert stage.gateway.facts()["pending"]
+    trouble(stage)
+    stage.turn(60.0)
+    stage.turn()
+    assert stage.heard[number].startswith(b"HTTP/1.1 503")
+
+
+def test_a_streamed_list_waits_for_a_lagging_store_beyond_the_request_timeout():
+    stage = EtcdStage()
+    step_aside(stage)
+    peer = begin_as_clientv3(stage, "KV/RangeStream", GET)
+    [question] = stage.taken(ReadIndex)
+    index = stage.gateway.serving_state.store_index + 1
+    stage.gateway.step_node(ReadIndexResult(question.request_id, index), stage.now)
+    stage.turn(30.0)
+    assert not stage.has_ended(peer, 1)
+    stage.fill(1)
+    stage.finish()
+    assert peer.status(1)[0] == Code.OK
+
+
+def test_only_the_methods_that_stream_just_their_response_are_not_retried_by_clientv3():
+    heads = [Head(each, (("client-api-version", "3.7"),), "") for each in etcd_methods().values()]
+    paths = {each.method.path for each in heads if not keeps_retrying(1, each)}
+    assert {each.rpartition("/")[2] for each in paths if "grpc.health" not in each} == {
+        "RangeStream",
+        "Observe",
+        "Snapshot",
+    }
+
+
+@pytest.mark.parametrize("seconds", [5, 60])
+def test_the_hundred_retries_of_clientv3_behind_a_proxy_last_until_its_deadline(seconds):
+    stage = EtcdStage()
+    step_aside(stage)
+    deadline, attempts = stage.now + seconds, 0
+    while stage.now < deadline - 0.1:
+        attempts += 1
+        timeout = (b"grpc-timeout", b"%dm" % ((deadline - stage.now) * 1000))
+        block = header_block("/etcdserverpb.KV/Put", CLIENTV3, timeout)
+        call = headers(1, block) + data(1, message(PUT.SerializeToString()), is_last=True)
+        transport = stage.gateway.transport
+        transport.receive(
+            transport.connect(stage.now), PREFACE + pack_settings({}) + call, stage.now
+        )
+        stage.turn()
+        while transport.stream_count:
+            stage.turn(stage.gateway.wake_at() - stage.now)
+        # clientv3 pauses this long between attempts.
+        stage.turn(0.025)
+    assert 10 < attempts <= 100
+    assert not stage.proposals()
 
 
 def test_only_calls_that_were_not_proposed_are_reported_as_unread():
@@ -109,18 +226,14 @@ def test_a_lagging_member_accepts_only_watches_that_resume_where_it_stopped(star
 
 
 @pytest.mark.parametrize(
-    ("part", "compacted", "positions"), [("store", 0, []), ("store", 40, [40]), ("log", 0, [50])]
+    ("part", "compacted", "positions"),
+    [("store", 0, []), ("store", 40, [40]), ("log", 40, [50]), ("log", 0, [])],
 )
 def test_a_watch_replays_the_history_that_a_damaged_store_may_have_got_wrong(
     part, compacted, positions
 ):
     stage = EtcdStage()
-    request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"k", start_revision=2))
-    peer = begin_as_clientv3(stage, "Watch/Watch", request, is_last=False)
-    session = stage.to_watch[0].session_id
-    created = encode(WatchResponse(ResponseHeader(1, 1), 1, 0, created=True))
-    stage.gateway.step_node(WatchDelivery(session, ((STREAM, created),)), stage.now)
-    stage.gateway.watches.record_positions(WatchPositions(50, compacted, ((session, STREAM, 1),)))
+    peer = watch_until_revision_50(stage, compacted)
     repair(stage, part)
     stage.turn()
     responses = stage.messages(peer, 1, pb.WatchResponse)

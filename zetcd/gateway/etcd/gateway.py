@@ -49,7 +49,7 @@ from zetcd.gateway.etcd.turning_away import (
 )
 from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, UnaryMethod, unary_methods
 from zetcd.gateway.etcd.waiting_calls import HUGE, LARGE, SMALL, WaitingCalls
-from zetcd.gateway.etcd.watch_calls import WatchCalls
+from zetcd.gateway.etcd.watch_calls import WatchCall, WatchCalls
 from zetcd.gateway.gate import can_bypass_writes, can_redirect
 from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.options import GatewayOptions
@@ -291,7 +291,7 @@ class EtcdGateway(ProtocolGateway):
                 self._begin_unary(call, unary)
             elif method in self._recipe_starters:
                 can_move_away = self.is_aside and method.path != _SNAPSHOT_PATH
-                if can_move_away and self._redirect_client(call.token, call.head):
+                if can_move_away and self._redirect_client(call.token, call.head, call.deadline):
                     return
                 self._refuse_without_leader(call.head)
                 if self.service.limits.is_active:
@@ -329,7 +329,7 @@ class EtcdGateway(ProtocolGateway):
         else:
             request = unary.read(call.message)
         should_move = self.is_aside and self._should_redirect(request)
-        if should_move and self._redirect_client(call.token, call.head):
+        if should_move and self._redirect_client(call.token, call.head, call.deadline):
             return
         if not self._info.leader:
             self._refuse_without_leader(call.head)
@@ -518,12 +518,11 @@ class EtcdGateway(ProtocolGateway):
 
     def _close_leaderless_streams(self) -> None:
         """Close all streams that require a leader."""
-        for token, credentials in self._streams().items():
-            head = cast(Head, credentials)
+        for token, head in self._streams().items():
             if head.method.server_streams and head.get(_HAS_LEADER) == "true":
                 self._end_stream(token, NoLeader())
 
-    def _streams(self) -> dict[int, Credentials]:
+    def _streams(self) -> dict[int, Head]:
         """Return the request headers of all long-lived calls, keyed by call token."""
         return self._watch.tokens() | self._keep_alives.tokens() | self._recipes.tokens()
 
@@ -563,6 +562,7 @@ class EtcdGateway(ProtocolGateway):
 
     def close_clients(self) -> None:
         """Close all streams so that clients resume them on another member."""
+        self._redirector.send_delayed(float("inf"))
         for token in self._streams():
             self._end_stream(token, Stopped())
 
@@ -573,15 +573,17 @@ class EtcdGateway(ProtocolGateway):
         """
         super().update_redirection(now)
         self.transport.delay_handshakes(HANDSHAKE_DELAY_SECONDS if self.is_aside else 0.0)
+        if not self.is_aside:
+            self._redirector.send_delayed(float("inf"))
 
     def _step_aside(self, now: float) -> None:
         self._now = self._replies.now = now
         error = Unhealthy(self.serving_state.step_aside_reason())
         writers: set[int] = set()
         for pending in list(self._replies.waiting()):
-            token, head = pending.request_id, cast(Head, pending.credentials)
-            if token < 0:
-                # The request is part of a multi-step call, which may already have written data.
+            token, head = pending.request_id, pending.credentials
+            if token < 0 or not isinstance(head, Head):
+                # The request is a probe's read, or part of a multi-step call that may already have written data.
                 continue
             if pending.is_proposed:
                 writers.add(self._connection_of(token))
@@ -590,21 +592,23 @@ class EtcdGateway(ProtocolGateway):
                 self._replies.fail(pending, error)
         for session in self._watch.sessions():
             self._move_watch_call(session, has_writes=session.connection in writers)
-        for token, credentials in self._streams().items() if self.is_damaged else ():
-            self._redirector.drain_connection(token, cast(Head, credentials), now)
+        for token, head in self._streams().items() if self.is_damaged else ():
+            self._redirector.drain_connection(token, head, now)
             self._end_stream(token, Stopped())
 
     def _move_watches(self, session: WatchSession) -> None:
-        if self._watch.has(session):
+        if isinstance(session, WatchCall):
             self._move_watch_call(session, has_writes=False)
 
-    def _move_watch_call(self, session: WatchSession, *, has_writes: bool) -> None:
-        token, head = session.call, cast(Head, session.credentials)
-        resumes, is_own = keeps_retrying(token, head), is_own_client(head)
-        if resumes or self.is_damaged:
-            self.watches.send_positions(session, to_all=resumes and not is_own)
+    def _move_watch_call(self, session: WatchCall, *, has_writes: bool) -> None:
+        token, head = session.call, session.head
+        is_own = is_own_client(head)
+        # clientv3 hands every progress notification to its application, which may expect an event in each response.
+        moves = keeps_retrying(token, head) and (is_own or self.watches.can_move_unnoticed(session))
+        if moves or self.is_damaged:
+            self.watches.send_positions(session)
         # The zetcd client would lose the results of its writes with the connection. It moves when they time out.
-        if resumes and not (is_own and has_writes):
+        if moves and not (is_own and has_writes):
             self._redirector.drain_connection(token, head, self._now)
             self._end_stream(token, Stopped())
 
@@ -618,11 +622,11 @@ class EtcdGateway(ProtocolGateway):
         """Record that the cluster has just become a standby."""
         self._redirector.demoted_at = now
 
-    def _redirect_client(self, token: int, head: Head) -> bool:
+    def _redirect_client(self, token: int, head: Head, deadline: float | None = None) -> bool:
         """Steer a client to another member, and return whether its call was rejected."""
         reason = self.serving_state.step_aside_reason()
         if not self.is_damaged:
-            return self._redirector.divert(token, head, reason, self._now)
+            return self._redirector.divert(token, head, reason, self._now, deadline)
         self._redirector.refuse(token, head, reason, self._now)
         return True
 
@@ -642,6 +646,8 @@ class EtcdGateway(ProtocolGateway):
             self._begin_waiting()
         self._recipes.advance(now)
         self._endpoints.advance(now)
+        if self.is_aside:
+            self._redirector.send_delayed(now)
         service.advance(now)
         self._watch.encoder.work = 0
         for token in self._outbox.advance(now):
@@ -668,6 +674,7 @@ class EtcdGateway(ProtocolGateway):
             self.service.leader_absence.due_at,
             self._recipes.wake_at(),
             self._endpoints.wake_at(),
+            self._redirector.wake_at() if self.is_aside else float("inf"),
         )
 
     def metrics(self) -> tuple[MetricSample, ...]:

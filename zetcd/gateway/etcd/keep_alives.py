@@ -22,7 +22,7 @@ from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import malformed, status_of
 from zetcd.gateway.pending import Credentials, Pending
-from zetcd.gateway.transport.grpc import OK, GrpcStatus
+from zetcd.gateway.transport.grpc import OK, GrpcStatus, Head
 from zetcd.messages.base import Message
 from zetcd.messages.kv import RangeResponse
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
@@ -56,7 +56,7 @@ class _KeepAliveCall:
     """The state of one keep-alive stream."""
 
     token: int
-    credentials: Credentials
+    credentials: Head
     #: Ids of the outstanding requests.
     waiting: dict[int, None] = field(default_factory=dict)
     #: Messages that arrived while the stream was paused. The transport limits their total size.
@@ -85,7 +85,7 @@ class KeepAlives:
         self._calls: dict[int, _KeepAliveCall] = {}
         self._by_request: dict[int, _KeepAliveCall] = {}
 
-    def open(self, token: int, credentials: Credentials) -> None:
+    def open(self, token: int, credentials: Head) -> None:
         self._calls[token] = _KeepAliveCall(token, credentials)
 
     def message(self, token: int, message: bytes) -> None:
@@ -192,6 +192,6 @@ class KeepAlives:
         call = self._by_request.get(request_id)
         return 0 if call is None else call.token
 
-    def tokens(self) -> dict[int, Credentials]:
+    def tokens(self) -> dict[int, Head]:
         """Return the credentials of all open streams, keyed by call token."""
         return {token: call.credentials for token, call in self._calls.items()}

@@ -40,7 +40,7 @@ from zetcd.gateway.etcd.outbox import Job, Outbox
 from zetcd.gateway.etcd.replies import Recipient
 from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import status_of
-from zetcd.gateway.pending import Credentials, EncodedRangeRecipient, Pending
+from zetcd.gateway.pending import Credentials, EncodedRangeRecipient, Pending, RangeStreamRecipient
 from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http import HTTP_TOKENS
@@ -266,7 +266,7 @@ class BufferedRangeResponder:
             self._transport.finish(pending.request_id, status_of(error))
 
 
-class RangeStreamResponder(EncodedRangeRecipient):
+class RangeStreamResponder(RangeStreamRecipient):
     """Sends a RangeStream response in parts. Only the final part includes the header, ``more`` and ``count``."""
 
     def __init__(self, outbox: Outbox, responses: ResponseEncoder, traffic: TrafficSampler) -> None:

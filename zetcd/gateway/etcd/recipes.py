@@ -32,6 +32,7 @@ from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import AuthenticatedUser, Credentials, Pending
+from zetcd.gateway.transport.grpc import Head
 from zetcd.gateway.watches.body import NO_EVENTS, WatchBody
 from zetcd.gateway.watches.session import Stream, WatchSession
 from zetcd.gateway.watches.watches import Watches
@@ -94,7 +95,7 @@ class _Run:
     steps: Steps
     context: RecipeContext
     #: The caller's credentials, which are used for every step.
-    credentials: Credentials
+    credentials: Head
     #: The caller's deadline, or None if it did not set one.
     deadline: float | None
     #: The number that identifies the call's connection.
@@ -193,7 +194,7 @@ class Recipes:
         self,
         token: int,
         recipe: Callable[[RecipeContext], Steps],
-        credentials: Credentials,
+        credentials: Head,
         deadline: float | None,
         connection: int,
     ) -> None:
@@ -226,7 +227,7 @@ class Recipes:
             self._outbox.finish(token, status_of(error))
             self.close(token)
 
-    def tokens(self) -> dict[int, Credentials]:
+    def tokens(self) -> dict[int, Head]:
         """Return the credentials of all calls that have a watcher, keyed by call token."""
         return {
             token: run.credentials for token, run in self._runs.items() if run.waits is not None
@@ -290,7 +291,7 @@ class Recipes:
         self._stop_watching(run)
         if run.context.undo is not None:
             # Use the already authenticated user, because the call's auth token may have expired.
-            credentials = AuthenticatedUser(run.user) if run.user else run.credentials
+            credentials: Credentials = AuthenticatedUser(run.user) if run.user else run.credentials
             self._submit(self._replies.inner_id(), run.context.undo, self, credentials)
             run.context.undo = None
 

@@ -7,7 +7,8 @@ write.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, cast
+from heapq import heappop, heappush
+from typing import Final
 
 from zetcd.errors import Code, Unhealthy
 from zetcd.gateway.pending import Pending
@@ -17,6 +18,8 @@ from zetcd.gateway.transport.http import HTTP_TOKENS, HttpTransport
 #: How long to delay the handshake on a new gRPC connection. This is longer than clientv3 waits before reopening a
 #: keep-alive stream (0.5 s), but shorter than the default Kubernetes probe timeout (1 s).
 HANDSHAKE_DELAY_SECONDS: Final = 0.75
+#: A delayed rejection uses at most this share of the time that its call has left.
+_DEADLINE_SHARE: Final = 0.1
 #: The zetcd client does not drop its only connection while a write is outstanding, so the server closes the connection
 #: after this grace period.
 _OWN_CLIENT_GRACE_SECONDS: Final = 0.5
@@ -35,6 +38,8 @@ class ClientRedirector:
         self._http = http
         #: The time at which the cluster last became a standby.
         self.demoted_at = float("-inf")
+        #: A heap of (time, call token) pairs for the rejections that have not been sent yet.
+        self._delayed: list[tuple[float, int]] = []
 
     def drain_connection(self, token: int, head: Head, now: float) -> None:
         """Tell the client not to start any more calls on this call's connection."""
@@ -44,7 +49,9 @@ class ClientRedirector:
             grace_seconds = _OWN_CLIENT_GRACE_SECONDS if is_own_client(head) else float("inf")
             self._grpc.drain_connection(token, now, grace_seconds)
 
-    def divert(self, token: int, head: Head, reason: str, now: float) -> bool:
+    def divert(
+        self, token: int, head: Head, reason: str, now: float, deadline: float | None = None
+    ) -> bool:
         """Steer a client away from this member, which lags, and return whether its call was rejected.
 
         The client may have no other endpoint, so the call is rejected only if the client retries until its deadline.
@@ -53,12 +60,26 @@ class ClientRedirector:
         if token < HTTP_TOKENS and is_own_client(head):
             # This client switches endpoints by itself, and keeps the connection if it has only one.
             self._grpc.finish(token, GrpcStatus(Unhealthy.code, Unhealthy.text, hint=reason))
-        elif keeps_retrying(token, head):
-            self.refuse(token, head, reason, now)
-        else:
-            self.drain_connection(token, head, now)
+            return True
+        self.drain_connection(token, head, now)
+        if not keeps_retrying(token, head):
             return False
+        if self._grpc.has_skipped_handshake(token):
+            # The delayed handshake does not slow a client behind a proxy, which would use up its retries in seconds.
+            left_seconds = float("inf") if deadline is None else deadline - now
+            delay = min(HANDSHAKE_DELAY_SECONDS, _DEADLINE_SHARE * left_seconds)
+            heappush(self._delayed, (now + delay, token))
+        else:
+            self._grpc.finish(token, _NOT_SENT)
         return True
+
+    def wake_at(self) -> float:
+        return self._delayed[0][0] if self._delayed else float("inf")
+
+    def send_delayed(self, until: float) -> None:
+        """Send the rejections that are due by the given time."""
+        while self._delayed and self._delayed[0][0] <= until:
+            self._grpc.finish(heappop(self._delayed)[1], _NOT_SENT)
 
     def refuse(self, token: int, head: Head, reason: str, now: float) -> None:
         """Reject a call that has had no effect. Drain the connection first, so the retry goes to another member."""
@@ -68,7 +89,7 @@ class ClientRedirector:
             self._http.refuse(token, unhealthy)
         elif is_own_client(head):
             self._grpc.finish(token, unhealthy)
-        elif _is_clientv3(head):
+        elif keeps_retrying(token, head):
             self._grpc.finish(token, _NOT_SENT)
         else:
             self._grpc.refuse_unprocessed(token)
@@ -81,10 +102,10 @@ class ClientRedirector:
         Immediately after a cutover, the response makes clientv3 retry the call, so the application does not see an
         error.
         """
-        if not token:
+        head = pending.credentials
+        if not token or not isinstance(head, Head):
             fail()
             return
-        head = cast(Head, pending.credentials)
         if token >= HTTP_TOKENS:
             self.drain_connection(token, head, now)
         elif (
@@ -99,8 +120,13 @@ class ClientRedirector:
 
 
 def keeps_retrying(token: int, head: Head) -> bool:
-    """Return whether a client is known to retry rejected calls and to resume closed watches."""
-    return token < HTTP_TOKENS and (is_own_client(head) or _is_clientv3(head))
+    """Return whether a client is known to retry a rejected call, or to reopen a closed stream.
+
+    clientv3 retries every unary method, and reopens the two bidirectional streams, Watch and LeaseKeepAlive. It never
+    retries a method that streams only its response: RangeStream, Observe and Snapshot.
+    """
+    is_retried = head.method.client_streams or not head.method.server_streams
+    return token < HTTP_TOKENS and (is_own_client(head) or (is_retried and _is_clientv3(head)))
 
 
 def _is_clientv3(head: Head) -> bool:

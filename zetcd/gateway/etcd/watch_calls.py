@@ -27,9 +27,8 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.requests import watch_create_request
 from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import malformed, reason_text, status_of
-from zetcd.gateway.pending import Credentials
 from zetcd.gateway.reads.long_lists import LARGE_BYTES, slices_of
-from zetcd.gateway.transport.grpc import GrpcStatus
+from zetcd.gateway.transport.grpc import GrpcStatus, Head
 from zetcd.gateway.transport.http import HTTP_TOKENS
 from zetcd.gateway.watches.body import NO_EVENTS, WatchBody
 from zetcd.gateway.watches.position import WHOLE_STREAM
@@ -134,16 +133,15 @@ class WatchResponses:
         self._cached_bytes += size
 
 
-class _Call(WatchSession):
+class WatchCall(WatchSession):
     """The watch session for a single Watch call."""
 
-    __slots__ = ("_owner", "_used_bytes", "_used_messages", "is_held", "stream")
+    __slots__ = ("_owner", "_used_bytes", "_used_messages", "head", "is_held", "stream")
 
-    def __init__(
-        self, owner: WatchCalls, token: int, credentials: Credentials, connection: int
-    ) -> None:
-        super().__init__(owner.watches.new_session_id(), credentials, token, connection)
+    def __init__(self, owner: WatchCalls, token: int, head: Head, connection: int) -> None:
+        super().__init__(owner.watches.new_session_id(), head, token, connection)
         self._owner = owner
+        self.head = head
         self.stream = owner.watches.open_stream(self, STREAM)
         self.is_held = False
         #: Credit that has been consumed but not yet replenished.
@@ -243,10 +241,10 @@ class WatchCalls:
         self.outbox = outbox
         self.responses = responses
         self.encoder = WatchResponses(responses)
-        self._calls: dict[int, _Call] = {}
+        self._calls: dict[int, WatchCall] = {}
 
-    def open(self, token: int, credentials: Credentials, connection: int) -> None:
-        call = self._calls[token] = _Call(self, token, credentials, connection)
+    def open(self, token: int, head: Head, connection: int) -> None:
+        call = self._calls[token] = WatchCall(self, token, head, connection)
         self.watches.grant(call.stream, _CREDIT_MESSAGES - call.stream.credit_messages, 0)
 
     def close(self, token: int) -> None:
@@ -280,13 +278,9 @@ class WatchCalls:
             call.delivered(0, 0)
             self.watches.wake(call.stream)
 
-    def sessions(self) -> list[WatchSession]:
+    def sessions(self) -> list[WatchCall]:
         return list(self._calls.values())
 
-    def has(self, session: WatchSession) -> bool:
-        """Return whether a session belongs to an open Watch call rather than to a lock or an election."""
-        return self._calls.get(session.call) is session
-
-    def tokens(self) -> dict[int, Credentials]:
-        """Return the credentials of all open calls, keyed by call token."""
-        return {token: call.credentials for token, call in self._calls.items()}
+    def tokens(self) -> dict[int, Head]:
+        """Return the request headers of all open calls, keyed by call token."""
+        return {token: call.head for token, call in self._calls.items()}

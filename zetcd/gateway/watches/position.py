@@ -30,6 +30,7 @@ class Watcher:
     __slots__ = (
         "auth_version",
         "caller",
+        "first_revision",
         "is_canceling",
         "is_mid_revision",
         "is_revoked",
@@ -46,6 +47,7 @@ class Watcher:
         self.caller = caller
         #: The value of the permission change counter when the watcher was last authorized.
         self.auth_version = auth_version
+        self.first_revision: Revision = 0
         self.next_revision: Revision = 0
         #: The stream's ``progress_count`` when the watcher was created. Only later progress notifications apply to it.
         self.progress_count = 0
@@ -149,6 +151,18 @@ class StreamPosition:
         """Forget the progress beyond ``revision``, unless the client has already been told of it."""
         self.progress_revision = min(self.progress_revision, max(revision, self.notified_revision))
 
+    def has_quiet_watcher(self, revision: Revision) -> bool:
+        """Return whether a watcher has neither asked for progress nor received an event at ``revision`` or later.
+
+        Such a watcher would resume at an old revision, which another member may have compacted.
+        """
+        revision = max(revision, self.revision)
+        return not self.notified_revision and any(
+            not each.request.progress_notify
+            and each.next_revision <= max(revision, each.first_revision)
+            for each in self.watchers.values()
+        )
+
     def final_notifications(self, compact_revision: Revision, term: Term) -> list[WatchResponse]:
         """Return the progress notifications to send before the stream is closed.
 
@@ -165,9 +179,7 @@ class StreamPosition:
             if self._next_revision(each) > each.next_revision
             and not each.is_revoked
             and (
-                is_asking
-                or each.request.progress_notify
-                or each.next_revision <= compact_revision + 1
+                is_asking or each.request.progress_notify or each.next_revision <= compact_revision
             )
         ]
         if is_asking and ids and len(ids) == len(self.watchers):
@@ -183,6 +195,7 @@ class StreamPosition:
         assert isinstance(watcher, Watcher)
         if not body.canceled:
             watcher.next_revision = watcher.request.start_revision or body.header.revision + 1
+            watcher.first_revision = watcher.next_revision
             watcher.progress_count = self.progress_count
             self.watchers[body.watch_id] = watcher
         while unanswered and isinstance(first := unanswered[0], WatchCancelRequest):

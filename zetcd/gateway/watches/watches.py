@@ -476,20 +476,22 @@ class Watches:
             if stream is not None and stream.sequence == sequence:
                 stream.record_progress(positions.revision)
 
-    def send_positions(self, session: WatchSession, *, to_all: bool = False) -> None:
-        """Tell a session's quiet watchers where to resume.
+    def can_move_unnoticed(self, session: WatchSession) -> bool:
+        """Return whether a session can resume at another member without a response that it did not ask for."""
+        revision = self._positions.revision
+        return not any(each.has_quiet_watcher(revision) for each in session.streams.values())
 
-        With ``to_all``, this includes the watchers that no compaction known to this member has passed.
-        """
+    def send_positions(self, session: WatchSession) -> None:
+        """Tell a session's quiet watchers where to resume."""
         info = self._service.serving_state.info
         if info.contradiction:
             # The same revisions hold other events on the other members.
             return
-        compact_revision = self._positions.revision if to_all else self._positions.compact_revision
+        compact_revision = self._positions.compact_revision
         for stream in session.streams.values():
             if self._service.serving_state.repaired_part == Part.STORE:
                 # A damaged store may have missed an event, so another member must replay the remaining history.
-                stream.limit_progress(self._positions.compact_revision)
+                stream.limit_progress(compact_revision)
             for response in stream.final_notifications(compact_revision, info.term):
                 encoded = encode(response)
                 session.send(stream, decode_body(encoded), encoded)

@@ -201,6 +201,11 @@ class Transport:
                 self._touch(connection)
         self.handshake_delay = seconds
 
+    def has_skipped_handshake(self, token: int) -> bool:
+        """Return whether a call was sent without waiting for the delayed handshake, as proxies do."""
+        connection = self._connections.get(token >> STREAM_ID_BITS)
+        return connection is not None and connection.silent_until > 0
+
     def drain_connection(self, token: int, now: float, grace_seconds: float) -> None:
         """Send GOAWAY on a call's connection, and abort any of its calls that outlast the grace period."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
