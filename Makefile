@@ -67,6 +67,15 @@ NEWEST_TESTS := $(LOWEST_TESTS) tests/unit/client tests/unit/test_supervisor.py 
 # Runs benchmarks and tests against the compiled build. PYTHONSAFEPATH stops the source tree from shadowing it.
 COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
 PREFER_COMPILED = $(MAKE) --no-print-directory $(RELEASE)/.stamp || { rm -rf $(RELEASE); echo "zetcd: measuring the sources"; }
+# Tests of real processes run the compiled wheel, which users install. ZETCD_COMPILE=0 selects the sources instead.
+BUILD := $(if $(filter 0,$(ZETCD_COMPILE)),,$(RELEASE)/.stamp)
+BUILD_PYTHON := env $(if $(BUILD),$(COMPILED) ZETCD_IS_COMPILED=1) $(BIN)/python
+RUN_TESTS := $(BUILD_PYTHON) -m pytest -o pythonpath=
+# Runs the tests that a marker expression selects. The models patch classes, so they need the sources.
+run_tier = $(RUN_TESTS) -n $(or $(JOBS),3) -m "$(1) and not interpreted" $(PYTEST) $(MAY_SELECT_NONE); \
+  $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "$(1) and interpreted" $(PYTEST) $(MAY_SELECT_NONE)
+MAY_SELECT_NONE = $(if $(PYTEST),|| [ $$? = 5 ])
+RUN_SUITE := $(BUILD_PYTHON) -m tests.crashes
 APISERVER ?= $(CURDIR)/build/apiserver/bin/kube-apiserver
 NEED_APISERVER = [ -x "$(APISERVER)" ] || micromamba create -y -q -p "$(CURDIR)/build/apiserver" -c conda-forge kubernetes-server=1.34
 NEED_HELM = export PATH="$$PATH:$(CURDIR)/build/helm/bin"; type helm shellcheck lua actionlint >/dev/null 2>&1 || \
@@ -255,20 +264,18 @@ test: $(VENV)/.dev-stamp ## run linters, type checks, non-cluster tests and one 
 	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "not extended" $(PYTEST)
 
 .PHONY: test-extended
-test-extended: $(VENV)/.dev-stamp ## run the tests that `make test` leaves out: clusters, simulation, clients, releases, the manual
-	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "extended and not overlapping" $(PYTEST)
+test-extended: $(VENV)/.dev-stamp $(BUILD) ## run the simulations, and the tests of clusters, clients, releases and the manual on the compiled wheel (ZETCD_COMPILE=0 uses the sources, here and in the long suites)
+	@$(call run_tier,(extended or integration) and not overlapping)
 
 .PHONY: test-overlapping
-test-overlapping: $(VENV)/.dev-stamp ## run the long tests that CI skips because they overlap with other tests (part of `make test-long`)
-	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m overlapping $(PYTEST)
+test-overlapping: $(VENV)/.dev-stamp $(BUILD) ## run the long tests that CI skips because they overlap with other tests (part of `make test-long`)
+	@$(call run_tier,overlapping)
 
 .PHONY: test-compiled
-test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run the relevant tests against the compiled modules (part of `make test-all`)
+test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run the unit tests of the compiled modules against the wheel (part of `make test-all`)
 	@$(COMPILED) ZETCD_IS_COMPILED=1 $(BIN)/python -m pytest -n $(or $(JOBS),3) -o pythonpath= -m "not interpreted" \
 	  tests/unit/common/test_compiled.py tests/unit/{actors,api/http2,gateway,runtime} tests/unit/core/{apply,etcd_snapshot,lease,mvcc,raft,wal,watch} tests/datadriven \
-	  tests/integration/test_single_node.py tests/integration/test_cluster_faults.py tests/integration/grpc_transport \
-	  tests/unit/test_supervisor.py tests/integration/test_{actor_faults,large_reads,slow_disk}.py \
-	  tests/integration/etcd_api/test_{http,kv,metrics,services,watch}.py tests/compatibility/test_imports.py $(PYTEST)
+	  tests/unit/test_supervisor.py $(PYTEST)
 	$(COMPILED) ZETCD_IS_COMPILED=1 ZETCD_EXTENSION=0 exec $(BIN)/python -m pytest -o pythonpath= \
 	  tests/unit/common/test_compiled.py tests/unit/runtime/{sockets,test_mailbox.py} tests/integration/test_single_node.py $(PYTEST)
 
@@ -310,8 +317,8 @@ test-properties: $(VENV)/.dev-stamp ## run the property tests with four times as
 	  $(addprefix --hypothesis-seed ,$(first_seed)) tests/property $(PYTEST)
 
 .PHONY: test-races
-test-races: $(VENV)/.dev-stamp ## run all rounds of the tests for races between requests and changes of users and roles
-	@ZETCD_ALL_ROUNDS=1 exec $(BIN)/python -m pytest tests/integration/etcd_api/test_{auth,auth_members,passwords}.py $(PYTEST)
+test-races: $(VENV)/.dev-stamp $(BUILD) ## run all rounds of the tests for races between requests and changes of users and roles
+	@ZETCD_ALL_ROUNDS=1 exec $(RUN_TESTS) tests/integration/etcd_api/test_{auth,auth_members,passwords}.py $(PYTEST)
 
 .PHONY: fresh
 fresh: ## run the README's commands on clean Debian systems, as root (DEBIAN=trixie PYTEST=tests/unit for a short run)
@@ -346,104 +353,104 @@ mutants: $(VENV)/.dev-stamp ## inject known bugs into copies of the code and che
 	@exec $(BIN)/python -m tests.mutants $(if $(MATCH),--match "$(MATCH)") $(if $(JOBS),--jobs $(JOBS))
 
 .PHONY: robustness
-robustness: $(VENV)/.dev-stamp ## inject faults into real clusters and check every guarantee (DRAW=20 ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)
-	@exec $(BIN)/python -m tests.robustness $(if $(ROW),--row $(ROW)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
+robustness: $(VENV)/.dev-stamp $(BUILD) ## inject faults into real clusters and check every guarantee (DRAW=20 ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)
+	@exec $(RUN_SUITE) tests.robustness $(if $(ROW),--row $(ROW)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(addprefix --seed ,$(first_seed)) $(if $(MATCH),--match "$(MATCH)") $(if $(JSON),--json) $(if $(KEEP),--keep) \
 	  $(if $(DRAW),--draw $(DRAW)) $(if $(PROGRAMS),--programs $(PROGRAMS)) $(if $(SURROUNDINGS),--surroundings $(SURROUNDINGS))
 
 .PHONY: lifecycle
-lifecycle: $(VENV)/.dev-stamp ## run real clusters through random operations and failures (SEED=n replays one, COUNT=n runs n seeds, STEPS=20, SURROUNDINGS=random JOBS=4)
-	@exec $(BIN)/python -m tests.lifecycle $(call seeds,20) $(if $(STEPS),--steps $(STEPS)) \
+lifecycle: $(VENV)/.dev-stamp $(BUILD) ## run real clusters through random operations and failures (SEED=n replays one, COUNT=n runs n seeds, STEPS=20, SURROUNDINGS=random JOBS=4)
+	@exec $(RUN_SUITE) tests.lifecycle $(call seeds,20) $(if $(STEPS),--steps $(STEPS)) \
 	  $(if $(SURROUNDINGS),--surroundings $(SURROUNDINGS)) $(if $(JOBS),--jobs $(JOBS))
 
 .PHONY: test-surroundings
-test-surroundings: $(VENV)/.dev-stamp ## test high latency, low bandwidth, firewalls and clock skew in namespaces, as root
-	@exec $(BIN)/python -m pytest -v tests/surroundings $(PYTEST)
+test-surroundings: $(VENV)/.dev-stamp $(BUILD) ## test high latency, low bandwidth, firewalls and clock skew in namespaces, as root
+	@exec $(RUN_TESTS) -v tests/surroundings $(PYTEST)
 
 .PHONY: cutovers
-cutovers: $(VENV)/.dev-stamp ## migrate from real etcd clusters, first as documented, then under load with random kills (SEED=n replays one, COUNT=n runs n seeds)
-	@$(if $(SEED)$(COUNT),,$(BIN)/python -m pytest -m cutovers tests/manual/test_migrate.py tests/integration/test_second_region.py)
-	exec $(BIN)/python -m tests.robustness.cutover $(call seeds,50)
+cutovers: $(VENV)/.dev-stamp $(BUILD) ## migrate from real etcd clusters, first as documented, then under load with random kills (SEED=n replays one, COUNT=n runs n seeds)
+	@$(if $(SEED)$(COUNT),,$(RUN_TESTS) -m cutovers tests/manual/test_migrate.py tests/integration/test_second_region.py)
+	exec $(RUN_SUITE) tests.robustness.cutover $(call seeds,50)
 
 .PHONY: failovers
-failovers: $(VENV)/.dev-stamp ## run 30 planned and unplanned failovers between two regions, behind HAProxy with an apiserver, as root (SEED=n replays ten, COUNT=n seeds, MEMBERS=n)
+failovers: $(VENV)/.dev-stamp $(BUILD) ## run 30 planned and unplanned failovers between two regions, behind HAProxy with an apiserver, as root (SEED=n replays ten, COUNT=n seeds, MEMBERS=n)
 	@$(NEED_APISERVER)
-	exec $(BIN)/python -m tests.robustness.failover --apiserver "$(APISERVER)" --members $(or $(MEMBERS),3) $(call seeds,3)
+	exec $(RUN_SUITE) tests.robustness.failover --apiserver "$(APISERVER)" --members $(or $(MEMBERS),3) $(call seeds,3)
 
 .PHONY: test-recovery
-test-recovery: $(VENV)/.dev-stamp ## move three systemd hosts in namespaces to another subnet and restore them from disk images, as root
-	@exec $(BIN)/python -m pytest -xv -m systemd tests/manual/test_recovery.py $(PYTEST)
+test-recovery: $(VENV)/.dev-stamp $(BUILD) ## move three systemd hosts in namespaces to another subnet and restore them from disk images, as root
+	@exec $(RUN_TESTS) -xv -m systemd tests/manual/test_recovery.py $(PYTEST)
 
 .PHONY: test-setup
-test-setup: $(VENV)/.dev-stamp ## follow docs/setup.md and standby.md on systemd hosts in namespaces, as root; simulates two years, a host loss and a restore
-	@exec $(BIN)/python -m pytest -xv -m systemd tests/manual/test_setup.py tests/manual/test_standby.py tests/manual/test_sequences.py $(PYTEST)
+test-setup: $(VENV)/.dev-stamp $(BUILD) ## follow docs/setup.md and standby.md on systemd hosts in namespaces, as root; simulates two years, a host loss and a restore
+	@exec $(RUN_TESTS) -xv -m systemd tests/manual/test_setup.py tests/manual/test_standby.py tests/manual/test_sequences.py $(PYTEST)
 
 .PHONY: setup-sequences
-setup-sequences: $(VENV)/.dev-stamp ## run random setup procedures under systemd, as root, then destroy all machines and restore (SEED=n replays one, COUNT=n runs n seeds)
-	@exec $(BIN)/python -m tests.manual.sequences $(call seeds,20)
+setup-sequences: $(VENV)/.dev-stamp $(BUILD) ## run random setup procedures under systemd, as root, then destroy all machines and restore (SEED=n replays one, COUNT=n runs n seeds)
+	@exec $(RUN_SUITE) tests.manual.sequences $(call seeds,20)
 
 .PHONY: damage
-damage: $(VENV)/.dev-stamp ## corrupt members' files under load and check that the files are repaired (SEED=n replays one, COUNT=n runs n seeds)
-	@exec $(BIN)/python -m tests.robustness.damage $(call seeds,200)
+damage: $(VENV)/.dev-stamp $(BUILD) ## corrupt members' files under load and check that the files are repaired (SEED=n replays one, COUNT=n runs n seeds)
+	@exec $(RUN_SUITE) tests.robustness.damage $(call seeds,200)
 
 .PHONY: disk-faults
-disk-faults: $(VENV)/.dev-stamp ## slow, stall and fail real devices under load, with kills and power losses, as root (SEED=n replays one, COUNT=n runs n seeds)
-	@exec $(BIN)/python -m tests.robustness.disk_faults $(call seeds,50)
+disk-faults: $(VENV)/.dev-stamp $(BUILD) ## slow, stall and fail real devices under load, with kills and power losses, as root (SEED=n replays one, COUNT=n runs n seeds)
+	@exec $(RUN_SUITE) tests.robustness.disk_faults $(call seeds,50)
 
 .PHONY: layouts
-layouts: $(VENV)/.dev-stamp ## compare deployments on slow disks with etcd and 0.5.0, as root (SEED=n COUNT=n JOBS=2 SYSTEMS="tree etcd" ROW="store=disk" CASE=hiccups KEEP=1)
-	@exec $(BIN)/python -m tests.layouts $(call seeds,30) $(if $(JOBS),--jobs $(JOBS)) \
+layouts: $(VENV)/.dev-stamp $(BUILD) ## compare deployments on slow disks with etcd and 0.5.0, as root (SEED=n COUNT=n JOBS=2 SYSTEMS="tree etcd" ROW="store=disk" CASE=hiccups KEEP=1)
+	@exec $(RUN_SUITE) tests.layouts $(call seeds,30) $(if $(JOBS),--jobs $(JOBS)) \
 	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(addprefix --,$(ROW)) $(if $(CASE),--case $(CASE)) $(if $(KEEP),--keep)
 
 .PHONY: test-sources
-test-sources: $(VENV)/.dev-stamp ## test replication and cutover from etcd 3.5, 3.6, the pinned 3.7, and the current and previous zetcd
+test-sources: $(VENV)/.dev-stamp $(BUILD) ## test replication and cutover from etcd 3.5, 3.6, the pinned 3.7, and the current and previous zetcd
 	@for version in 3.5 3.6; do
-	  ZETCD_TEST_ETCD=$$version $(BIN)/python -m pytest -m "sources or cutovers or integration" -k "not zetcd_source and not test_member" tests/integration/standby $(PYTEST)
-	  ZETCD_TEST_ETCD=$$version $(BIN)/python -m tests.robustness.cutover $(addprefix --seed ,$(first_seed))
+	  ZETCD_TEST_ETCD=$$version $(RUN_TESTS) -m "sources or cutovers or integration" -k "not zetcd_source and not test_member" tests/integration/standby $(PYTEST)
+	  ZETCD_TEST_ETCD=$$version $(RUN_SUITE) tests.robustness.cutover $(addprefix --seed ,$(first_seed))
 	done
-	$(BIN)/python -m pytest -m "sources or cutovers or integration" tests/integration/standby $(PYTEST)
-	exec $(BIN)/python -m tests.robustness.cutover $(addprefix --seed ,$(first_seed))
+	$(RUN_TESTS) -m "sources or cutovers or integration" tests/integration/standby $(PYTEST)
+	exec $(RUN_SUITE) tests.robustness.cutover $(addprefix --seed ,$(first_seed))
 
 .PHONY: test-frameworks
-test-frameworks: $(VENV)/.frameworks-stamp ## count under a shared lock in uvicorn and Gunicorn while requests are abandoned and members are cut off
-	@exec $(BIN)/python -m pytest -v -m frameworks tests/frameworks $(PYTEST)
+test-frameworks: $(VENV)/.frameworks-stamp $(BUILD) ## count under a shared lock in uvicorn and Gunicorn while requests are abandoned and members are cut off
+	@exec $(RUN_TESTS) -v -m frameworks tests/frameworks $(PYTEST)
 
 .PHONY: test-load
-test-load: $(VENV)/.dev-stamp ## run the same bursts and a rolling restart on etcd and on zetcd, and compare latency and memory (MATCH=leases)
-	@exec $(BIN)/python -m tests.differential.load $(if $(MATCH),--match "$(MATCH)")
+test-load: $(VENV)/.dev-stamp $(BUILD) ## run the same bursts and a rolling restart on etcd and on zetcd, and compare latency and memory (MATCH=leases)
+	@exec $(RUN_SUITE) tests.differential.load $(if $(MATCH),--match "$(MATCH)")
 
 ##@ zetcd's own clients, in clients/
 
 .PHONY: protocol
-protocol: $(VENV)/.dev-stamp ## run the protocol conformance tests against one or all clients (DRIVER="node driver.js" MATCH=watch CLUSTER=1 LOCK=600)
-	@exec $(BIN)/python -m protocol.conformance $(if $(CLUSTER),--cluster) $(if $(LOCK),--lock $(LOCK)) $(addprefix --seed ,$(first_seed)) $(if $(MATCH),--match "$(MATCH)") $(if $(DRIVER),-- $(DRIVER))
+protocol: $(VENV)/.dev-stamp $(BUILD) ## run the protocol conformance tests against one or all clients (DRIVER="node driver.js" MATCH=watch CLUSTER=1 LOCK=600)
+	@exec $(RUN_SUITE) protocol.conformance $(if $(CLUSTER),--cluster) $(if $(LOCK),--lock $(LOCK)) $(addprefix --seed ,$(first_seed)) $(if $(MATCH),--match "$(MATCH)") $(if $(DRIVER),-- $(DRIVER))
 
 .PHONY: test-clients
-test-clients: $(VENV)/.dev-stamp ## run the tests and linters in clients/, and test key and user authentication (part of `make test-all`; MATCH=rust)
-	@exec $(BIN)/python -m pytest -v tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
+test-clients: $(VENV)/.dev-stamp $(BUILD) ## run the tests and linters in clients/, and test key and user authentication (part of `make test-all`; MATCH=rust)
+	@exec $(RUN_TESTS) -v tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
 .PHONY: test-install
-test-install: $(VENV)/.dev-stamp ## install each client into a new project as its README describes, and run its example (MATCH=rust)
-	@exec $(BIN)/python -m pytest -v -m "built or clients" tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
+test-install: $(VENV)/.dev-stamp $(BUILD) ## install each client into a new project as its README describes, and run its example (MATCH=rust)
+	@exec $(RUN_TESTS) -v -m "built or clients" tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
 ##@ Third-party clients and servers
 
 .PHONY: clients
-clients: $(VENV)/.dev-stamp ## test third-party Go, Python, Node.js, Rust and Java clients (some take minutes to build)
+clients: $(VENV)/.dev-stamp $(BUILD) ## test third-party Go, Python, Node.js, Rust and Java clients (some take minutes to build)
 	@$(NEED_APISERVER)
-	@APISERVER="$(APISERVER)" exec $(BIN)/python -m pytest -m clients -v tests/integration/etcd_api $(PYTEST)
+	APISERVER="$(APISERVER)" exec $(RUN_TESTS) -m clients -v tests/integration/etcd_api $(PYTEST)
 
 .PHONY: test-s3
-test-s3: $(VENV)/.dev-stamp ## run the archive's tests on SeaweedFS, a real S3 server (WEED=path to weed; otherwise micromamba installs it)
+test-s3: $(VENV)/.dev-stamp $(BUILD) ## run the archive's tests on SeaweedFS, a real S3 server (WEED=path to weed; otherwise micromamba installs it)
 	@weed="$${WEED:-$(CURDIR)/build/seaweedfs/bin/weed}"
 	[ -x "$$weed" ] || micromamba create -y -q -p "$(CURDIR)/build/seaweedfs" -c conda-forge seaweedfs
-	WEED="$$weed" exec $(BIN)/python -m pytest tests/integration/test_backup_s3.py $(PYTEST)
+	WEED="$$weed" exec $(RUN_TESTS) tests/integration/test_backup_s3.py $(PYTEST)
 
 ##@ Console and Kubernetes
 
 .PHONY: test-console
-test-console: $(VENV)/.dev-stamp ## test the console in Chromium, and lint it (part of `make test-all`; needs chromium and Node.js)
-	@exec $(BIN)/python -m pytest tests/console $(PYTEST)
+test-console: $(VENV)/.dev-stamp $(BUILD) ## test the console in Chromium, and lint it (part of `make test-all`; needs chromium and Node.js)
+	@exec $(RUN_TESTS) tests/console $(PYTEST)
 
 .PHONY: console-pictures
 console-pictures: $(VENV)/.dev-stamp ## save screenshots of every console page in build/, and update the ones in the manual

@@ -10,7 +10,7 @@ from hypothesis import HealthCheck, settings
 from xdist.remote import Producer  # type: ignore[import-untyped]
 from xdist.scheduler import LoadScopeScheduling  # type: ignore[import-untyped]
 
-from tests import skips, tiers
+from tests import crashes, skips, tiers
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
 # Disable deadlines, because they cause spurious failures on a busy machine.
@@ -56,6 +56,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in items:
         if tiers.is_extended(item.nodeid, is_slow=item.get_closest_marker("slow") is not None):
             item.add_marker("extended")
+        if tiers.suite_of(item.nodeid) in tiers.MODEL_SUITES:
+            item.add_marker("interpreted")
         if item.nodeid.startswith(tuple(tiers.OVERLAPPING)):
             item.add_marker("overlapping")
         if item.get_closest_marker("integration") and not item.get_closest_marker("timeout"):
@@ -64,9 +66,16 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 @pytest.hookimpl(wrapper=True)
+def pytest_cmdline_main():
+    """Collect the crashes of all members that this process starts."""
+    with crashes.collected():
+        return (yield)
+
+
+@pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport():
-    """Ensure that tests that CI is supposed to run are not skipped."""
-    return skips.checked((yield))
+    """Ensure that tests that CI is supposed to run are not skipped, and that no actor crashed."""
+    return crashes.checked(skips.checked((yield)))
 
 
 @pytest.hookimpl(wrapper=True)

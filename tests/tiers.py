@@ -2,11 +2,14 @@
 
 `make test` runs the `STORIES` and the suites that need no cluster, except for tests marked ``slow``. All other tests
 are marked ``extended`` and are run by `make test-extended`, unless they are listed in `OVERLAPPING`.
+That target uses the compiled wheel, and also repeats the stories on it.
 """
 
 from __future__ import annotations
 
 QUICK_SUITES = ("tidy", "unit", "datadriven", "property", "fuzz")
+#: These suites start no process and patch classes, so they always run the sources.
+MODEL_SUITES = ("simulation", "search")
 #: Run the fast suites first to catch mistakes early. The longest groups come next, so that all workers finish at about
 #: the same time.
 _ORDER = (

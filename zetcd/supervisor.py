@@ -58,6 +58,7 @@ from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.background import LatestResult
 from zetcd.runtime.files.runtime_directory import DataDirectory, make_private_directory
 from zetcd.runtime.mailbox import Address, ZmqMailbox, socket_path
+from zetcd.runtime.processes.crash_log import report_crash
 from zetcd.runtime.processes.service_notify import notify
 from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerEvent
 from zetcd.runtime.processes.stop_signals import received_signals
@@ -347,6 +348,8 @@ class Supervisor:
     def _on_exit(self, pid: int, code: int, now: float) -> None:
         process = self._processes.exited(pid)
         # Record any damage before the apply actor is restarted or notified of this exit.
+        if code < 0:
+            report_crash(f"{process.address} of {self._config.name} died of {_code_text(code)}")
         code = self._record_damage(process.address, pid, code)
         entry = self._entry_mark.read() if process.address == APPLY else 0
         self._policy.exited(process.address, code, now, entry)

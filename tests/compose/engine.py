@@ -12,6 +12,7 @@ import tarfile
 from pathlib import Path
 
 from bench.peers.build import build_program
+from tests import crashes
 from tests.kubernetes.rig.downloads import download
 from tests.kubernetes.rig.images import Images
 from tests.kubernetes.rig.machines import Machine
@@ -97,6 +98,7 @@ class Service:
         """Start a new container, as `docker compose up --force-recreate` does."""
         self._delete()
         self._log.write_text("")
+        crashes.follow(self.log)
         command = self._command(self.name, self.definition.get("command") or [])
         self._engine.ctr("run", "--detach", f"--log-uri=file:///shared/{self._log.name}", *command)
         return self
@@ -154,6 +156,7 @@ class Service:
         return any(each[0] == self.name and each[-1] == "RUNNING" for each in tasks)
 
     def _delete(self):
+        crashes.unfollow(self.log)
         self._engine.ctr("task", "delete", "--force", self.name, check=False)
         self._engine.ctr("container", "delete", self.name, check=False)
 

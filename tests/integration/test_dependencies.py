@@ -11,6 +11,7 @@ from contextlib import closing
 
 import pytest
 
+from tests.environment import build_variables
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster
 from tests.integration.etcd_api.test_http import HttpClient
 from zetcd.client import AsyncClient, Client
@@ -82,7 +83,6 @@ def test_a_member_warns_of_slow_checksums_and_only_of_those(tmp_path):
         (node,) = cluster.nodes
         node.stop()
         assert warning not in node.log()
-        path = filter(None, [str(tmp_path), os.environ.get("PYTHONPATH")])
-        node.environment = {"PYTHONPATH": os.pathsep.join(path)}
+        node.environment = build_variables(tmp_path)
         node.start_serving()
         assert warning in node.log()

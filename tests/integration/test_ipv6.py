@@ -9,6 +9,7 @@ from contextlib import closing
 import pytest
 
 from tests.certificates import Authority
+from tests.environment import build_variables
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node
 from tests.integration.etcd_api.stubs import EtcdClient
 from tests.integration.test_audit import line_with
@@ -124,7 +125,7 @@ def test_a_machine_without_ipv6_listens_on_ipv4(tmp_path):
     (tmp_path / "sitecustomize.py").write_text(WITHOUT_IPV6)
     cluster = cluster_at(tmp_path, ["127.0.0.1"], "http")
     (node,) = cluster.nodes
-    node.environment = {"PYTHONPATH": str(tmp_path)}
+    node.environment = build_variables(tmp_path)
     with cluster:
         assert_serves(node, "127.0.0.1")
         sockets = [each for process in node.processes() for each in process.net_connections("tcp")]

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.environment import build_variables
 from tests.integration.cluster import Cluster, Node, wait_until
 from zetcd.client import Client
 from zetcd.errors import ExitCode
@@ -60,8 +61,7 @@ def start_slowly(node: Node, load_seconds: float) -> None:
     )
     seconds = load_seconds / min(100, checkpoint_bytes // SLICE_BYTES)
     (node.directory / "sitecustomize.py").write_text(SLOW_SLICES.format(seconds=seconds))
-    paths = filter(None, (str(node.directory), os.environ.get("PYTHONPATH")))
-    node.environment = {"PYTHONPATH": os.pathsep.join(paths)}
+    node.environment = build_variables(node.directory)
     node.start()
 
 

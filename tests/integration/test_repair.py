@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
+from tests.environment import build_variables
 from tests.integration.cluster import Cluster, Node, assert_refuses_reads, wait_until
 from tests.integration.stores import store_home
 from tests.integration.test_restart_paths import (
@@ -46,7 +47,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     for node in cluster.nodes:
         links = tmp_path_factory.mktemp("bad")
         injector = Path(__file__).with_name("bad_sectors")
-        node.environment = {"PYTHONPATH": str(injector), "BAD_SECTORS": str(links)}
+        node.environment = {**build_variables(injector), "BAD_SECTORS": str(links)}
     with cluster:
         for node in cluster.nodes:
             grow_until_released(node, cluster.leader().endpoint)

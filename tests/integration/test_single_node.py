@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.environment import build_variables
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, has_ended, wait_until
 from tests.ports import free_ports, is_free
 from tests.wording import mentions
@@ -49,7 +50,7 @@ def test_without_a_file_a_single_node_runs_with_defaults(tmp_path: Path) -> None
         process = subprocess.Popen(
             [sys.executable, "-m", "zetcd", "supervise"],
             cwd=tmp_path,
-            env={"PYTHONPATH": str(Path.cwd())},
+            env=build_variables(),
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,

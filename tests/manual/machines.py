@@ -16,6 +16,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests import crashes
 from tests.bounded import run_bounded
 
 #: Timeout for one command block from the manual, in seconds.
@@ -71,6 +72,7 @@ class Machine:
         children = Path(f"/proc/{self._holder.pid}/task/{self._holder.pid}/children").read_text()
         #: The host pid of the machine's init process.
         self.pid = int(children)
+        crashes.follow(self.log)
 
     def _shell(self, script: str, user: str) -> list[str]:
         """Return the command that runs ``script`` in a login shell as ``user``."""
@@ -137,8 +139,13 @@ class Machine:
         else:
             shutil.copy(source, inside)
 
+    def log(self) -> str:
+        """Return what the machine's services have logged."""
+        return self.type("cat /run/services/*.log")[1]
+
     def power_off(self) -> None:
         """Kill all of the machine's processes at once and discard its disk."""
+        crashes.unfollow(self.log)
         self._holder.kill()
         self._holder.wait()
         assert self._holder.stdout is not None

@@ -10,6 +10,7 @@ import os
 import subprocess
 from pathlib import Path
 
+from tests import crashes
 from tests.integration.cluster import wait_until
 from tests.manual.machines import HOME, Machine, why_not
 
@@ -88,6 +89,10 @@ class SystemdMachine(Machine):
             raise
         self.copy(Path(__file__).with_name("scp.sh"), "/usr/local/sbin/scp")
         self.run("chmod 755 /usr/local/sbin/scp")
+        crashes.follow(self.log)
+
+    def log(self) -> str:
+        return self.type("journalctl --output cat")[1]
 
     def plug_into(self, switch: Machine, address: str) -> None:
         """Connect this machine to the ``lan`` bridge on another machine."""

@@ -13,6 +13,7 @@ from pathlib import Path
 from tests.bounded import run_bounded
 from tests.manual.blocks import Block, page_chapters
 from tests.manual.machines import HOME, Machine, deliver
+from zetcd.common.compiled import is_compiled
 
 ROOT = Path(__file__).parents[2]
 #: The cluster's initial machines. A fourth one joins in a later chapter.
@@ -42,10 +43,13 @@ def _type_in_checkout(cluster: dict[str, Machine], script: str) -> None:
 
 
 def send_wheel(members: dict[str, Machine], sources: Path, directory: Path) -> None:
-    """Build an uncompiled wheel from ``sources`` and copy it to each member."""
-    build = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(directory)]
-    code, said = run_bounded(build, sources, 300, {"ZETCD_COMPILE": "0"})
-    assert code == 0, said
+    """Copy a wheel of ``sources`` to each member. This checkout's wheel is compiled if the tests run compiled."""
+    if sources == ROOT and is_compiled():
+        shutil.copytree(ROOT / "build/wheel", directory, dirs_exist_ok=True)
+    else:
+        build = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(directory)]
+        code, said = run_bounded(build, sources, 300, {"ZETCD_COMPILE": "0"})
+        assert code == 0, said
     for machine in members.values():
         machine.copy(directory, HOME)
 

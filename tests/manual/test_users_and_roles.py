@@ -17,6 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 from bench.peers.build import BuildUnavailable, build_program
 from tests.certificates import Authority
+from tests.environment import build_variables
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 
 # Building etcdctl for the first time takes minutes.
@@ -55,7 +56,7 @@ class Reader:
         self.environment = {
             **os.environ,
             "PATH": f"{directory}:{os.environ['PATH']}",
-            "PYTHONPATH": str(ROOT),
+            **build_variables(),
         }
         self.config = node.config_path.read_text().replace('"http:', '"https:')
         self.tls = """

@@ -13,6 +13,7 @@ from pathlib import Path
 import psutil
 import pytest
 
+from tests.environment import build_variables
 from tests.logs import json_lines
 from tests.ports import free_ports
 from tests.waiting import wait_until
@@ -66,7 +67,7 @@ listen-client-urls = ["http://127.0.0.1:{etcd}"]
         with self.log_file.open("ab") as log:
             self.process = subprocess.Popen(
                 [sys.executable, str(ROOT / "tests/unit/small_node.py"), str(self.file)],
-                env={**os.environ, "PYTHONPATH": str(ROOT), **environment},
+                env={**os.environ, **build_variables(), **environment},
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

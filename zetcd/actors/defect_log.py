@@ -9,6 +9,7 @@ import lmdb
 import structlog
 
 from zetcd.common.defects import Defects
+from zetcd.runtime.processes.crash_log import report_crash
 
 #: Exception messages are truncated to this length because they may include client input.
 _TEXT_CHARACTERS_MAX: Final = 200
@@ -20,6 +21,7 @@ def logged_defects() -> Defects:
 
 
 def _report(what: str, error: Exception) -> None:
+    report_crash(f"{what} failed", error)
     structlog.get_logger().error(
         "closed a connection or call after an unexpected error; repeats are only counted",
         during=what,

@@ -26,6 +26,7 @@ from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import ActorGone, Hello, MetricSample, Shutdown
 from zetcd.messages.state import PeerTlsActorState
 from zetcd.runtime.mailbox import Address
+from zetcd.runtime.processes.crash_log import report_crash
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.runtime.tls.certificate_files import certificate_metrics
 from zetcd.runtime.tls.relay import PeerRelay
@@ -104,6 +105,7 @@ def _on_loop_failure(_loop: asyncio.AbstractEventLoop, context: dict[str, object
     """Log an error on one connection without disrupting the others."""
     failure = context.get("exception")
     if not isinstance(failure, OSError):
+        report_crash(f"a peer connection failed: {context}")
         structlog.get_logger().error(
             "peer connection failed", error=repr(failure or context.get("message"))
         )

@@ -27,6 +27,7 @@ from zetcd.runtime.clock import Clock, SystemClock
 from zetcd.runtime.files.disk_errors import describe_error
 from zetcd.runtime.files.durable import ReadFailed
 from zetcd.runtime.mailbox import Address, Mailbox, ZmqMailbox
+from zetcd.runtime.processes.crash_log import report_crash
 from zetcd.runtime.processes.process import (
     raise_priority,
     reuse_large_buffers,
@@ -195,6 +196,7 @@ def _log_error(error: Exception, config: Config, role: ActorRole) -> ExitCode:
     if isinstance(error, zmq.ZMQError):
         log.error("actor stopped: a socket failed", error=str(error), errno=error.errno)
         return ExitCode.PORT_IN_USE if error.errno == zmq.EADDRINUSE else ExitCode.FAILED
+    report_crash(f"the {role.name.lower()} actor of {config.name} crashed", error)
     log.error("actor crashed", pid=os.getpid(), exc_info=error)
     return ExitCode.FAILED
 

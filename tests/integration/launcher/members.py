@@ -12,11 +12,11 @@ from typing import Self
 
 import psutil
 
+from tests.environment import build_variables
 from tests.integration.cluster import PATIENCE_SECONDS, has_ended, wait_until
 from tests.logs import json_lines
 from tests.ports import free_ports
 
-ROOT = Path(__file__).parents[3]
 READY = "ready to serve client requests"
 
 
@@ -39,7 +39,7 @@ class Member:
             self.process = subprocess.Popen(
                 [*prefix, sys.executable, "-m", *program, *arguments],
                 cwd=directory,
-                env={"PATH": "/usr/bin:/bin", "PYTHONPATH": str(ROOT), **(environment or {})},
+                env={"PATH": "/usr/bin:/bin", **build_variables(), **(environment or {})},
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

@@ -1,7 +1,7 @@
 """Builds images with buildah on a dedicated machine, and saves them as archives for the nodes to import.
 
-The zetcd images are built with `make image` and tagged with a digest of the sources. The code is not compiled unless
-ZETCD_RIG_COMPILE is 1.
+The zetcd images are built with `make image` and tagged with a digest of the sources. The code is compiled unless
+ZETCD_COMPILE is 0.
 """
 
 import hashlib
@@ -29,7 +29,7 @@ _ARCHIVES_KEPT = 8
 
 
 def _compiles():
-    return os.environ.get("ZETCD_RIG_COMPILE", "0")
+    return os.environ.get("ZETCD_COMPILE") or "1"
 
 
 class Images:
@@ -89,7 +89,7 @@ class Images:
         """Build a release's image from its source directory, and return the image name."""
         name = f"{REGISTRY}/zetcd:{release}"
         self._base()
-        script = f"make -C /project image COMPILE={_compiles()} BASE={_BASE}"
+        script = f"make -C /project image COMPILE=0 BASE={_BASE}"
         self._build(name, script, {"/project": (sources, "ro")})
         return name
 

@@ -14,6 +14,7 @@ import uuid
 from contextlib import suppress
 from pathlib import Path
 
+from tests import crashes
 from tests.kubernetes.rig.cgroups import make_cgroup, own_cgroups, remove_cgroup
 from tests.kubernetes.rig.programs import run
 from tests.kubernetes.rig.waiting import until
@@ -48,6 +49,16 @@ class Machine:
         if is_kept:
             self._unshare.wait()
         until(self.pid, f"{self.name} to boot; see {self._log('boot')}", interval=0.2)
+        crashes.follow(self.pod_logs)
+
+    def pod_logs(self):
+        """Return the output of the pods that are on this machine now."""
+        texts = []
+        # A pod can be deleted at any time.
+        with suppress(OSError):
+            for path in Path(f"/proc/{self.pid()}/root/var/log/pods").glob("*/*/*.log"):
+                texts += [path.read_text(errors="replace")]
+        return "".join(texts)
 
     def run_once(self, command, binds):
         """Start the machine just to run one command, using the host's network."""
@@ -55,6 +66,7 @@ class Machine:
 
     def halt(self):
         """Simulate a power cut. Killing the init process removes all of the machine's processes and mounts."""
+        crashes.unfollow(self.pod_logs)
         for pid in self._pids():
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)

@@ -18,6 +18,7 @@ import psutil
 import pytest
 import zmq
 
+from tests import crashes
 from tests.ports import free_port
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL
 from zetcd.actors.apply.store_failures import take_report
@@ -151,6 +152,7 @@ def test_the_log_of_another_member_has_its_own_exit_code(node: Node) -> None:
 
 def test_a_defect_is_logged_with_its_traceback(node: Node) -> None:
     # No actor module exists for this role.
+    crashes.expect("KeyError")
     code, said = node.run(Address(ActorRole.SUPERVISOR))
     assert code == ExitCode.FAILED, said
     assert "actor crashed" in said

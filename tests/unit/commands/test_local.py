@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from rich.console import Console
 
 from tests.bounded import run_bounded
+from tests.environment import build_variables
 from tests.logs import whole_lines
 from tests.ports import free_base_port
 from tests.waiting import wait_until
@@ -83,7 +84,7 @@ class LocalProcess:
         self.log_file = directory.with_suffix(".log")
         arguments = ["local", str(directory), str(nodes), str(free_base_port(10 * nodes))]
         self.command = [sys.executable, str(ROOT / "tests/unit/small_node.py"), *arguments]
-        self.environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+        self.environment = {**os.environ, **build_variables()}
         self.process: subprocess.Popen[bytes] | None = None
 
     def start(self, terminal: int | None = None) -> None:

@@ -13,13 +13,12 @@ import click
 import pytest
 from click.testing import CliRunner, Result
 
+from tests.environment import build_variables
 from tests.wording import mentions
 from zetcd import __version__
 from zetcd.commands.main import main
 from zetcd.commands.zetcdutl.main import root as utl_root
 from zetcd.errors import ExitCode
-
-ROOT = Path(__file__).parents[3]
 
 
 def invoke(*arguments: str) -> Result:
@@ -29,7 +28,7 @@ def invoke(*arguments: str) -> Result:
 def run(*arguments: str, **environment: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [sys.executable, *arguments],
-        env={**os.environ, "PYTHONPATH": str(ROOT), **environment},
+        env={**os.environ, **build_variables(), **environment},
         capture_output=True,
         text=True,
         check=False,

@@ -8,6 +8,7 @@ import lmdb
 import pytest
 from structlog.testing import capture_logs
 
+from tests import crashes
 from zetcd.actors.defect_log import logged_defects
 from zetcd.common.defects import Defects
 from zetcd.errors import Code, RetryClass
@@ -22,6 +23,7 @@ def contained(defects, action):
 
 
 def test_a_defect_is_logged_once_whatever_its_text_and_another_one_too():
+    crashes.expect("ValueError|ZeroDivisionError")
     defects = logged_defects()
     with capture_logs() as lines:
         for number in range(5):
@@ -37,6 +39,7 @@ def test_a_defect_is_logged_once_whatever_its_text_and_another_one_too():
 
 
 def test_damage_of_the_store_still_ends_the_actor_so_that_the_store_is_rebuilt():
+    crashes.expect("BadValsizeError")
     with pytest.raises(lmdb.CorruptedError):
         logged_defects().contain("a call", lmdb.CorruptedError())
     assert logged_defects().contain("a call", lmdb.BadValsizeError()).code is Code.UNKNOWN

@@ -36,6 +36,7 @@ from enum import IntEnum
 from typing import Final, NamedTuple, NoReturn
 
 from zetcd.errors import ExitCode
+from zetcd.runtime.processes.crash_log import report_crash
 from zetcd.runtime.processes.process import die_with_parent, set_process_name
 from zetcd.runtime.processes.shortage import is_shortage
 
@@ -176,6 +177,7 @@ def _in_child(function: Callable[[], int]) -> NoReturn:
         code = error.code if isinstance(error.code, int) else _EXIT_RAISED
     except BaseException as error:  # noqa: BLE001 - the last frame of a process: nothing above could report it
         code = ExitCode.SHORTAGE if is_shortage(error) else _EXIT_RAISED
+        report_crash("a process crashed", error)
         traceback.print_exc()
     finally:
         for stream in (sys.stdout, sys.stderr):

@@ -7,12 +7,11 @@ import signal
 import subprocess
 import sys
 import time
-from pathlib import Path
 
+from tests.environment import build_variables
 from tests.waiting import wait_until
 from zetcd.runtime.processes.process import is_stopped, process_age_seconds
 
-ROOT = Path(__file__).parents[4]
 SHOW = """
 import pathlib, sys
 from zetcd.runtime.processes.process import set_process_name
@@ -25,7 +24,7 @@ print(pathlib.Path("/proc/self/cmdline").read_bytes())
 def run(program: str, *arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [sys.executable, "-c", program, *arguments],
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        env={**os.environ, **build_variables()},
         capture_output=True,
         text=True,
         check=False,

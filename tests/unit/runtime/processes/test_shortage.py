@@ -10,6 +10,7 @@ import lmdb
 import pytest
 import zmq
 
+from tests import crashes
 from zetcd.actors.run import exit_code_after
 from zetcd.config import Config
 from zetcd.core.repair.policy import Ledger, RepairPolicy
@@ -40,6 +41,7 @@ def with_attribute(error, name, value):
     ],
 )
 def test_only_unexplained_crashes_cast_suspicion_on_the_store(tmp_path, error, is_suspected):
+    crashes.expect("MemoryError|IndexError")
     code = exit_code_after(error, Config(data_dir=str(tmp_path)), ActorRole.SNAPSHOT)
     assert code not in FATAL_EXIT_CODES
     policy = RepairPolicy(Ledger(), 0)

@@ -13,6 +13,7 @@ from pathlib import Path
 import psutil
 import pytest
 
+from tests import crashes
 from tests.waiting import wait_until
 from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerDied, SpawnerEvent
 
@@ -90,6 +91,7 @@ def test_a_stopped_spawner_continues_when_it_is_needed(spawner: Spawner) -> None
 
 
 def test_work_that_raises_ends_its_process_with_1(spawner: Spawner) -> None:
+    crashes.expect("on purpose")
     spawner.spawn("raise", 1)
     _, exited = events(spawner, 2)
     assert exited.value == 1
