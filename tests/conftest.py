@@ -20,6 +20,14 @@ settings.register_profile("ci", max_examples=200, **_SHARED)  # type: ignore[arg
 settings.register_profile("nightly", max_examples=5_000, **_SHARED)  # type: ignore[arg-type]
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "dev"))
 
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Let ``--hypothesis-seed`` override the fixed examples that Hypothesis uses when ``CI`` is set."""
+    if config.getoption("hypothesis_seed") is not None:
+        settings.register_profile("seeded", settings(), derandomize=False)
+        settings.load_profile("seeded")
+
+
 #: Maps each opt-in marker to the word that must appear in ``-m`` for its tests to run.
 _ONLY_IF_ASKED = {
     "built": "clients",
