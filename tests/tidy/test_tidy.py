@@ -62,13 +62,31 @@ def is_core(path: Path) -> bool:
 # --- size --------------------------------------------------------------------------------------
 
 
+def long_functions(parent: ast.AST) -> Iterator[tuple[ast.FunctionDef | ast.AsyncFunctionDef, int]]:
+    """Yield each function that is too long, and its length. Nodes too short to contain one are not searched."""
+    for node in ast.iter_child_nodes(parent):
+        lines = getattr(node, "end_lineno", 0) - getattr(node, "lineno", 0) + 1
+        # A case has no line numbers of its own.
+        if lines > FUNCTION_LINES_MAX or isinstance(node, ast.match_case):
+            if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
+                yield node, lines
+            yield from long_functions(node)
+
+
+@pytest.mark.parametrize("outer", ["class A:", "match a:\n case 1:", "try: a\nexcept E:"])
+@pytest.mark.parametrize("excess", [0, 1])
+def test_a_nested_function_is_reported_only_above_the_limit(outer: str, excess: int) -> None:
+    length = FUNCTION_LINES_MAX + excess
+    tree = ast.parse(f"{outer}\n  async def f():" + "\n   pass" * (length - 1))
+    assert [lines for _, lines in long_functions(tree)] == [length] * excess
+
+
 def test_no_function_is_longer_than_its_limit() -> None:
+    # The trees are not cached, because the garbage collector would scan millions of nodes again and again.
     too_long = [
         f"{relative(path)}:{node.lineno} {node.name} has {lines} lines"
         for path in ALL_PYTHON
-        for node in ast.walk(tree_of(path))
-        if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef))
-        and (lines := (node.end_lineno or 0) - node.lineno + 1) > FUNCTION_LINES_MAX
+        for node, lines in long_functions(ast.parse(path.read_text(), filename=str(path)))
     ]
     assert not too_long, "\n".join(too_long)
 
