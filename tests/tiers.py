@@ -68,6 +68,10 @@ STORIES = {
 _ROUND = "tests/robustness/test_rounds.py::test_every_promise_holds_when"
 _MEMORY = f"{_REAL}/test_store_in_memory.py"
 _UPGRADE = "tests/compatibility/test_rolling_upgrade.py::test_a_rolling_upgrade_loses_nothing"
+_ALTERNATION = (
+    "tests/compatibility/test_store_in_memory.py"
+    "::test_each_release_uses_the_newest_store_and_never_a_stale_one"
+)
 _SEEDS = "tests/simulation/test_simulation.py::test_promises_hold"
 _LIFECYCLE = "tests/lifecycle/test_lifecycle.py::test_a_lifecycle_keeps_every_promise"
 _CASE = "tests/surroundings/test_cases.py::test_that"
@@ -92,8 +96,10 @@ OVERLAPPING = {
     ),
     f"{_MEMORY}::test_a_store_is_in_memory_after_a_snapshot": "tests/unit/actors/apply/test_store_moves.py",
     "tests/manual/test_own_authority.py": "tests/manual/test_manual.py",
-    "tests/manual/test_roll_back.py": f"{_UPGRADE}[0.5.0]",
-    f"{_UPGRADE}[0.4.0]": f"{_UPGRADE}[0.5.0]",
+    "tests/manual/test_roll_back.py": f"{_UPGRADE}[0.6.0]",
+    f"{_UPGRADE}[0.5.0]": f"{_UPGRADE}[0.6.0]",
+    f"{_UPGRADE}[0.4.0]": f"{_UPGRADE}[0.6.0]",
+    f"{_ALTERNATION}[0.5.0]": f"{_ALTERNATION}[0.6.0]",
     f"{_UPGRADE}[0.2.0]": f"{_UPGRADE}[0.1.0]",
     f"{_ROUND}[kill -9 the leader]": f"{_REAL}/test_cluster_faults.py",
     f"{_ROUND}[kill -9 all members]": f"{_ROUND}[power loss of all members]",

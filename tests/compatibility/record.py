@@ -21,6 +21,7 @@ RELEASES: Final = {
     "0.3.0": "09eadafa",
     "0.4.0": "0b99ca0e",
     "0.5.0": "1ea72b9d",
+    "0.6.0": "a80cd185",
 }
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
 #: The releases that reject the current data formats.
@@ -37,6 +38,15 @@ RECORDED: Final = {
     "0.3.0": ("session", "directories", "features", "surface", "operator_record"),
     "0.4.0": ("session", "directories", "features", "surface", "operator_record"),
     "0.5.0": ("session", "directories", "features", "surface", "operator_record", "setup_files"),
+    "0.6.0": (
+        "session",
+        "directories",
+        "features",
+        "surface",
+        "operator_record",
+        "setup_files",
+        "spare_segments",
+    ),
 }
 
 

@@ -1,4 +1,4 @@
-"""Tests that everything that could be imported from 0.4.0 or 0.5.0 can still be imported."""
+"""Tests that everything that could be imported from 0.4.0 or a later release can still be imported."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ DELETED = Path(__file__).parents[1] / "testdata/released/deleted-names.txt"
 def released_names():
     """Map each released module to the names that it defined or listed in ``__all__``."""
     found = {}
-    for release in ("0.4.0", "0.5.0"):
+    for release in ("0.4.0", "0.5.0", "0.6.0"):
         for module, names in names_of(release).items():
             found.setdefault(module, set()).update(names)
     return found

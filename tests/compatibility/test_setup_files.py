@@ -1,4 +1,4 @@
-"""Tests that the join secret, the recovery file and the archived keys of 0.5.0 can still be used."""
+"""Tests that the files that the setup commands of 0.5.0 and 0.6.0 wrote can still be used."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from tests.compatibility.directories import unpack
 from tests.compatibility.record import recorded
-from tests.compatibility.setup_files import VALUES
+from tests.compatibility.setup_files import SELECTION, VALUES
 from tests.integration.test_setup import Site
 from zetcd.errors import PermissionDenied
 from zetcd.setup import recovery
@@ -18,9 +18,9 @@ from zetcd.setup.secret import Stage, read_secret
 JOIN_SECRET, RECOVERY_FILE = Path("a/join.secret"), Path("a/recovery.secret")
 
 
-@pytest.fixture(autouse=True)
-def expected(tmp_path, monkeypatch):
-    found = unpack(recorded("0.5.0", "setup_files"), "site", tmp_path)
+@pytest.fixture(autouse=True, params=["0.5.0", "0.6.0"])
+def expected(request, tmp_path, monkeypatch):
+    found = unpack(recorded(request.param, "setup_files"), "site", tmp_path)
     monkeypatch.chdir(tmp_path / "site")
     return found
 
@@ -37,7 +37,9 @@ def test_a_join_secret_is_read_whole_and_written_back_unchanged():
 
 def test_a_recovery_file_names_the_archive_and_decrypts_its_keys_and_endpoints(expected):
     secret = read_secret(JOIN_SECRET)
-    assert recovery.archive_named_in(RECOVERY_FILE) == secret.archive.url
+    first_name = "old-archive" if Path("old-archive").exists() else "archive"
+    first_url = secret.archive.url.removesuffix("archive") + first_name
+    assert recovery.archive_named_in(RECOVERY_FILE) == first_url
     store = recovery.open_archive(recovery.access_from_environment("archive"))
     first, last = (
         recovery.read_archived_secret(store, e, RECOVERY_FILE)
@@ -60,3 +62,19 @@ def test_a_recovery_file_restores_the_data_and_the_access_of_an_application():
                 shop.get(b"/other")
     finally:
         site.stop("c")
+
+
+@pytest.mark.parametrize("expected", ["0.6.0"], indirect=True)
+def test_a_moved_archive_refuses_a_restore_and_names_its_new_place():
+    advice = f"--archive {read_secret(JOIN_SECRET).archive.url}"
+    Site(Path.cwd()).type("c", f"init --restore {RECOVERY_FILE} --archive old-archive", advice)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("expected", ["0.6.0"], indirect=True)
+def test_a_restore_may_be_repeated_only_with_its_recorded_options():
+    site, restore = Site(Path.cwd()), f"init --restore {RECOVERY_FILE} --archive archive"
+    site.type("c", restore)
+    Path("restored-with").replace("c/restored-with")
+    site.type("c", f"{restore} {SELECTION}")
+    site.type("c", restore, refusal=SELECTION)

@@ -1,6 +1,6 @@
 """Tests alternating between the current version and an earlier release on the same data directory.
 
-Version 0.4.0 only supports on-disk stores, so it rebuilds a store that was left in memory. Version 0.5.0 reuses it.
+Version 0.4.0 only supports on-disk stores, so it rebuilds a store that was left in memory. Later versions reuse it.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def test_a_recorded_marker_whose_memory_is_gone_trusts_no_store(tmp_path: Path) 
 
 @pytest.mark.integration
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("release", ["0.4.0", "0.5.0"])
+@pytest.mark.parametrize("release", ["0.4.0", "0.5.0", "0.6.0"])
 def test_each_release_uses_the_newest_store_and_never_a_stale_one(
     release: str, tmp_path: Path
 ) -> None:

@@ -145,7 +145,7 @@ def test_every_reader_finds_a_segment_whose_rename_was_lost(device):
 
 @pytest.mark.skipif(not is_in_history(RELEASES["0.5.0"]), reason="needs the git history")
 @pytest.mark.parametrize("is_rename_lost", [False, True])
-def test_the_previous_release_opens_a_log_with_spare_segments(device, is_rename_lost):
+def test_release_0_5_0_opens_a_log_with_spare_segments(device, is_rename_lost):
     with opened(device) as log:
         append(log)
         fill_spare(log)

@@ -28,7 +28,7 @@ def limit_memory(namespace, release):
     namespace.kubectl("create", "quota", "limits", hard)
 
 
-@pytest.mark.parametrize("release", ["0.3.0", "0.4.0", "0.5.0"])
+@pytest.mark.parametrize("release", ["0.3.0", "0.4.0", "0.5.0", "0.6.0"])
 def test_chart_and_members_go_up_and_back(namespace, image, released, release, writer):
     shared_claim(namespace)
     limit_memory(namespace, release)

@@ -1,6 +1,7 @@
 """Builds an /opt/zetcd for simulated machines from the checkout, without a wheel or a package index.
 
-It contains this release and, if asked, the previous one. Each machine selects its release with a symbolic link.
+It contains this release and, if asked, 0.5.0, whose units and files differ from those of later releases. Each machine
+selects its release with a symbolic link.
 """
 
 from __future__ import annotations

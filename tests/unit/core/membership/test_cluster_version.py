@@ -66,6 +66,7 @@ def test_a_late_upgrade_does_not_cancel_a_downgrade_but_must_be_dropped() -> Non
         (DowngradeRequest(DowngradeAction.VALIDATE, "0.3.1"), table(RAISED, 4, 4, 4), None),
         (DowngradeRequest(DowngradeAction.ENABLE, "0.4"), table(RAISED, 4, 4, 4), None),
         (DowngradeRequest(DowngradeAction.ENABLE, "0.5"), table(RAISED, 4, 4, 4), None),
+        (DowngradeRequest(DowngradeAction.ENABLE, "0.6"), table(RAISED, 4, 4, 4), None),
     ],
 )
 def test_what_a_request_proposes(request_, given, proposal) -> None:

@@ -1,0 +1,25 @@
+"""Tests that the logs with spare segments that 0.6.0 wrote can be read and continued."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+import pytest
+
+from tests.compatibility.directories import unpack
+from tests.compatibility.record import recorded
+from tests.compatibility.spare_segments import OPTIONS, RENAME_LOST, WAITING, append
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.log_storage import open_log
+
+
+@pytest.mark.parametrize("name", [WAITING, RENAME_LOST])
+def test_a_log_with_a_spare_segment_keeps_its_entries_and_takes_more(name, tmp_path):
+    expected = unpack(recorded("0.6.0", "spare_segments"), name, tmp_path)
+    wal = tmp_path / name / "data/wal"
+    assert any((wal / "next.tmp").read_bytes()) == (name == RENAME_LOST)
+    with closing(open_log(OSFileSystem(), str(wal), OPTIONS)) as log:
+        append(log, "after the upgrade")
+    with closing(open_log(OSFileSystem(), str(wal), OPTIONS)) as log:
+        found = [each.data.decode() for each in log.read(1, log.last_index + 1, 1 << 20)]
+    assert found == [*expected["entries"], "after the upgrade"]
