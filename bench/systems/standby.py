@@ -9,6 +9,7 @@ import contextlib
 import subprocess
 import sys
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -17,7 +18,7 @@ from bench.peers.build import build_program
 from bench.systems.cluster import Cluster, ClusterFailed
 from bench.systems.member import Member, MemberPlan
 from bench.systems.zetcd import ZetcdCluster, zetcd_cluster
-from zetcd.config import load_config
+from zetcd.config import Config, load_config
 
 _PATIENCE_SECONDS: Final = 300.0
 
@@ -45,7 +46,8 @@ class Standby:
             directory.path / each.plan.name / "config.toml" for each in self.cluster.members
         ]
         for file, endpoint in zip(self._files, etcd.endpoints, strict=True):
-            text = file.read_text()
+            # A cutover requires the origins that etcd allows, but a local cluster allows only its own.
+            text = replace(load_config(file), cors=Config().cors).to_toml()
             file.write_text(f'{text}\n[standby]\npass-to = "{endpoint}"\n')
 
     def seed(self) -> None:
@@ -86,9 +88,13 @@ class Standby:
 
     def wait_ready(self) -> None:
         """Wait until the standby is ready for a cutover."""
-        self.cluster.wait(
-            lambda: not self.cut_over("--check").returncode, "ready for a cutover", 60.0
-        )
+        try:
+            self.cluster.wait(
+                lambda: not self.cut_over("--check").returncode, "ready for a cutover", 60.0
+            )
+        except ClusterFailed as error:
+            error.add_note(self.cut_over("--check").stdout)
+            raise
 
     def cut_over(self, *flags: str) -> subprocess.CompletedProcess[str]:
         """Run ``zetcd standby cutover`` once."""

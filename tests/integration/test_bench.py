@@ -15,11 +15,13 @@ import pytest
 from bench.__main__ import parser
 from bench.curve import measure_point
 from bench.drivers import ask_members
-from bench.guard import leftovers
+from bench.guard import Directory, leftovers
 from bench.histogram import bucket_of
 from bench.peers.build import BuildUnavailable, build_program
 from bench.results import CurvePoint, from_json
 from bench.session import Options, start_cluster
+from bench.systems import etcd_cluster
+from bench.systems.standby import Standby
 from tests.integration.cluster import wait_until
 from tests.integration.devices import require_devices
 from tests.ports import free_base_port, free_ports
@@ -153,3 +155,15 @@ def test_the_command_line_knows_its_parts() -> None:
         ["clean"],
     ):
         assert callable(parser().parse_args(part).run)
+
+
+@pytest.mark.timeout(2000)
+def test_the_benchmarks_standby_becomes_ready_for_a_cutover(tmp_path: Path) -> None:
+    program("etcdctl")
+    program("loadgen")
+    own, theirs = (free_base_port(_PORTS_OF_A_CLUSTER) for _ in range(2))
+    with etcd_cluster(program("etcd"), Directory("etcd", tmp_path), theirs, own) as etcd:
+        standby = Standby(etcd, Directory("zetcd", tmp_path), own)
+        standby.seed()
+        with standby.cluster, standby.replicators():
+            standby.wait_ready()
