@@ -148,7 +148,7 @@ def results(options: argparse.Namespace, system: str, keys: int) -> Iterator[tup
 
 def arguments() -> argparse.Namespace:
     """Parse the command-line arguments."""
-    parser = argparse.ArgumentParser(prog="python -m bench large_requests", description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--keys", type=int, nargs="+", default=[500_000, 5_000_000])
     parser.add_argument("--calls", nargs="+", choices=[each.name for each in CALLS], metavar="CALL")
     parser.add_argument("--etcd", type=Path, help="the program etcd, to measure it too")

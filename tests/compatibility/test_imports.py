@@ -8,20 +8,23 @@ import subprocess
 import sys
 from functools import cache
 from importlib import import_module
+from importlib.util import module_from_spec
 from pathlib import Path
 
 import pytest
 
+from bench import experiments
 from tests.compatibility import released
-from tests.compatibility.record import RELEASES
+from tests.compatibility.record import OLDER_FORMATS, RELEASES
 from zetcd import __version__
+from zetcd.compat.alias import split_spec
 from zetcd.compat.imports import current_name
 
 pytestmark = pytest.mark.skipif(not released.is_in_history(), reason="needs the git history")
 
 #: The public modules listed in docs/python-modules.md.
 PUBLIC = ("zetcd.client", "zetcd.messages", "zetcd.errors", "zetcd.curve_keys")
-#: Internal names that were removed along with the feature they implemented.
+#: Internal names that were removed in 0.5.0 along with the feature they implemented. No name may be added.
 DELETED = Path(__file__).parents[1] / "testdata/released/deleted-names.txt"
 
 
@@ -29,7 +32,7 @@ DELETED = Path(__file__).parents[1] / "testdata/released/deleted-names.txt"
 def released_names():
     """Map each released module to the names that it defined or listed in ``__all__``."""
     found = {}
-    for release in ("0.4.0", "0.5.0", "0.6.0"):
+    for release in RELEASES.keys() - OLDER_FORMATS:
         for module, names in names_of(release).items():
             found.setdefault(module, set()).update(names)
     return found
@@ -58,9 +61,12 @@ def names_in(tree):
                 | ast.FunctionDef(name)
                 | ast.AsyncFunctionDef(name)
                 | ast.AnnAssign(ast.Name(name))
-                | ast.Assign([ast.Name(name)])
             ) if not name.startswith("_"):
                 yield name
+            case ast.Assign(targets):
+                parts = (part for each in targets for part in getattr(each, "elts", [each]))
+                names = (each.id for each in parts if isinstance(each, ast.Name))
+                yield from (each for each in names if not each.startswith("_"))
 
 
 def test_every_old_path_gives_todays_module():
@@ -71,17 +77,36 @@ def test_every_old_path_gives_todays_module():
         assert module.__spec__.name == current_name(name)
 
 
-def test_every_name_is_still_in_its_module(rewrite):
+def test_every_name_is_still_in_its_module():
     missing = sorted(
         f"{module}.{name}"
         for module, names in released_names().items()
         for name in names
         if not hasattr(import_module(module), name)
     )
-    if rewrite:
-        DELETED.write_text("".join(f"{each}\n" for each in missing))
     assert missing == DELETED.read_text().split(), "add the name to SPLIT or RENAMED"
     assert [each for each in missing if each.startswith(PUBLIC)] == []
+
+
+def test_the_list_of_deleted_names_has_not_grown():
+    path = f"tests/testdata/released/{DELETED.name}"
+    with released.open_archive(path, revision=RELEASES["0.5.0"]) as archive:
+        assert set(DELETED.read_bytes().split()) <= set(archive.extractfile(path).read().split())
+
+
+def test_split_spec_gives_a_module_the_names_of_its_heirs(tmp_path, monkeypatch):
+    (tmp_path / "emptied.py").touch()
+    spec = split_spec("emptied", [str(tmp_path)], ["pathlib"])
+    monkeypatch.setitem(sys.modules, "emptied", module := module_from_spec(spec))
+    spec.loader.exec_module(module)
+    assert module.Path is Path
+
+
+@pytest.mark.parametrize("release", list(RELEASES)[2:])
+def test_every_released_benchmark_command_still_exists(release):
+    with released.open_archive("bench/experiments", revision=RELEASES[release]) as archive:
+        names = {Path(each).stem for each in archive.getnames() if each.endswith(".py")}
+    assert names - {"__init__"} <= set(experiments.summaries())
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,17 @@ def _find_without_import(name: str) -> ModuleSpec | None:
     return PathFinder.find_spec(name, path) if path else None
 
 
-def call_after_import(spec: ModuleSpec, callback: Callable[[], None]) -> None:
+def split_spec(name: str, path: Sequence[str] | None, heirs: Sequence[str]) -> ModuleSpec | None:
+    """Return a spec whose module looks up missing attributes in ``heirs``. Only programs for 0.5.0 call this."""
+    spec = PathFinder.find_spec(name, path)
+    if spec:
+        call_after_import(
+            spec, lambda: name in sys.modules and add_old_names(sys.modules[name], heirs, "")
+        )
+    return spec
+
+
+def call_after_import(spec: ModuleSpec, callback: Callable[[], object]) -> None:
     """Patch a module's loader so that it calls ``callback`` after executing the module."""
     loader: Any = spec.loader
     execute = loader.exec_module

@@ -79,6 +79,8 @@ SPLIT = {
     "zetcd.runtime.files.log_storage": ("zetcd.runtime.files.log_options",),
     "zetcd.runtime.lmdb.defragmentation": ("zetcd.runtime.lmdb.placement",),
     "zetcd.runtime.lmdb.pages": ("zetcd.compat.page_copy",),
+    "zetcd.setup.rotate": ("zetcd.compat.archive_setup",),
+    "zetcd.setup.units": ("zetcd.compat.archive_setup",),
 }
 
 
