@@ -108,7 +108,9 @@ def _check_delete_range(request: Message) -> None:
 
 
 def _check_lease(request: Message) -> None:
-    check_lease_id(cast(LeaseRevokeRequest, request).id)
+    check_lease_id(
+        cast("LeaseRevokeRequest | LeaseKeepAliveRequest | LeaseTimeToLiveRequest", request).id
+    )
 
 
 def _check_watch_create(request: Message) -> None:

@@ -57,7 +57,7 @@ class Timeouts:
                 later = now + _COMPACTING_SECONDS
                 pending.deadline = min(later, pending.client_deadline or later)
             if pending in behind and isinstance(pending.owner, RangeStreamRecipient):
-                # As in etcd, only the client's deadline limits the wait for the store.
+                # The client would not retry, so the list waits for the store until the client's own deadline.
                 pending.deadline = max(pending.deadline, pending.client_deadline or 0.0)
             if pending.deadline <= now:
                 self._replies.fail(pending, self._timeout_of(pending, pending in behind))

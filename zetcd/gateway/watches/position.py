@@ -30,7 +30,7 @@ class Watcher:
     __slots__ = (
         "auth_version",
         "caller",
-        "first_revision",
+        "first_live_revision",
         "is_canceling",
         "is_mid_revision",
         "is_revoked",
@@ -47,7 +47,8 @@ class Watcher:
         self.caller = caller
         #: The value of the permission change counter when the watcher was last authorized.
         self.auth_version = auth_version
-        self.first_revision: Revision = 0
+        #: The revisions before this one are history, whose responses can have a header far beyond their last event.
+        self.first_live_revision: Revision = 0
         self.next_revision: Revision = 0
         #: The stream's ``progress_count`` when the watcher was created. Only later progress notifications apply to it.
         self.progress_count = 0
@@ -159,7 +160,7 @@ class StreamPosition:
         revision = max(revision, self.revision)
         return not self.notified_revision and any(
             not each.request.progress_notify
-            and each.next_revision <= max(revision, each.first_revision)
+            and each.next_revision <= max(revision, each.first_live_revision)
             for each in self.watchers.values()
         )
 
@@ -179,7 +180,9 @@ class StreamPosition:
             if self._next_revision(each) > each.next_revision
             and not each.is_revoked
             and (
-                is_asking or each.request.progress_notify or each.next_revision <= compact_revision
+                is_asking
+                or each.request.progress_notify
+                or (compact_revision > 0 and each.next_revision <= compact_revision + 1)
             )
         ]
         if is_asking and ids and len(ids) == len(self.watchers):
@@ -195,7 +198,7 @@ class StreamPosition:
         assert isinstance(watcher, Watcher)
         if not body.canceled:
             watcher.next_revision = watcher.request.start_revision or body.header.revision + 1
-            watcher.first_revision = watcher.next_revision
+            watcher.first_live_revision = max(watcher.next_revision, body.header.revision + 1)
             watcher.progress_count = self.progress_count
             self.watchers[body.watch_id] = watcher
         while unanswered and isinstance(first := unanswered[0], WatchCancelRequest):

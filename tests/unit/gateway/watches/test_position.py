@@ -63,3 +63,19 @@ def test_a_client_that_asks_for_progress_is_notified_in_the_same_form(stream):
     deliver(stream, 55, WHOLE_STREAM)
     stream.record_progress(60)
     assert notified(stream, compact_revision=0) == [(WHOLE_STREAM, 60)]
+
+
+def test_a_watcher_that_has_received_only_history_is_quiet():
+    stream = StreamPosition(1)
+    create(stream, start_revision=1)
+    deliver(stream, 10, 0)
+    assert stream.has_quiet_watcher(10)
+    deliver(stream, 11, 0)
+    assert not stream.has_quiet_watcher(11)
+
+
+def test_a_watcher_from_the_first_revision_is_not_notified_before_a_compaction():
+    stream = StreamPosition(1)
+    create(stream, start_revision=1)
+    stream.record_progress(50)
+    assert notified(stream, compact_revision=0) == []
