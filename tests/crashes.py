@@ -18,7 +18,8 @@ from pathlib import Path
 from zetcd.runtime.processes.crash_log import CRASH_LOG_VARIABLE
 
 _LOGGED = re.compile(
-    r"actor crashed|after an unexpected error|Fatal Python error|actor died.*SIG(SEGV|BUS|ABRT|ILL|FPE)"
+    r"actor crashed|after an unexpected error|peer connection failed|checking files for changes failed|"
+    r"Fatal Python error|actor died.*SIG(SEGV|BUS|ABRT|ILL|FPE)"
 )
 #: Tests and the supervisor end actors with these signals.
 _KILLED = r"died of SIG(KILL|TERM|INT|HUP)"

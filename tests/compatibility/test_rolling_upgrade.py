@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Final
 
 import pytest
 
 from tests.compatibility import released
 from tests.compatibility.record import DOWNGRADE_TARGET, OLDER_FORMATS, RELEASES
+from tests.environment import CURRENT_BUILD
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import Stage
 from tests.robustness.faults.snapshots import NeedsSnapshot, events
 from tests.robustness.round import Verdict, run_round
-
-#: A command prefix that runs the current version in an environment that defaults to the released one.
-TODAY: Final = ["env", "-u", "PYTHONPATH"]
 
 
 class RollingUpgrade(NeedsSnapshot):
@@ -47,12 +44,12 @@ class RollingUpgrade(NeedsSnapshot):
         """
         first, second = stage.arena.arena_followers()
         third = stage.arena.arena_leader()
-        self._catch_up(stage, first, TODAY)
+        self._catch_up(stage, first, CURRENT_BUILD)
         stage.arena.move_leader(first)
         self._catch_up(stage, second, [])
-        steps = [(second, TODAY), (third, TODAY)]
+        steps = [(second, CURRENT_BUILD), (third, CURRENT_BUILD)]
         if self._release == DOWNGRADE_TARGET:
-            steps = [(first, []), (first, TODAY), *steps]
+            steps = [(first, []), (first, CURRENT_BUILD), *steps]
         elif self._release not in OLDER_FORMATS:
             steps += [(first, []), (second, []), (third, [])]
         for node, prefix in steps:

@@ -15,6 +15,8 @@ from typing import Final, Generic, TypeVar
 
 import structlog
 
+from zetcd.runtime.processes.crash_log import report_crash
+
 T = TypeVar("T")
 
 #: How often certificates and keys are checked for changes.
@@ -58,7 +60,8 @@ def poll_in_background(check: Callable[[], None]) -> None:
             time.sleep(POLL_SECONDS)
             try:
                 check()
-            except Exception:  # noqa: BLE001 - the next check must still happen
+            except Exception as error:  # noqa: BLE001 - the next check must still happen
+                report_crash("checking files for changes failed", error)
                 structlog.get_logger().exception("checking files for changes failed")
 
     threading.Thread(target=run, daemon=True).start()
