@@ -23,11 +23,14 @@ NAME = "node0"
 
 @contextlib.contextmanager
 def started_etcd(
-    directory: Path, machine: Machine | None = None, authority: Authority | None = None
+    directory: Path,
+    machine: Machine | None = None,
+    authority: Authority | None = None,
+    ports: list[int] | None = None,
 ) -> Iterator[str]:
     """Start etcd and yield its address once it is serving. Use TLS if ``authority`` is given."""
     program = build_program("etcd")
-    client, peer = free_ports(2)
+    client, peer = ports or free_ports(2)
     host = machine.address if machine else "127.0.0.1"
     target, peer_url = f"{host}:{client}", f"http://127.0.0.1:{peer}"
     client_url = f"{'https' if authority else 'http'}://{target}"
@@ -90,8 +93,8 @@ def _wait_serving(target: str, authority: Authority | None) -> None:
 def _serves(peer: Peer) -> bool:
     try:
         peer.client.call("KV.Range", pb.RangeRequest(key=b"k"), pb.RangeResponse, timeout=5)
-    except grpc.RpcError:
-        return False
+    except grpc.RpcError as error:
+        return "user name is empty" in str(error)
     finally:
         peer.close()
     return True

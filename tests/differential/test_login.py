@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
-from tests.differential.servers import started_etcd
+from tests.differential.servers import NAME, started_etcd
+from tests.ports import free_ports
 from zetcd.client import AsyncClient, Client, prefix_end
 from zetcd.errors import AuthFailed, InvalidAuthToken, PermissionDenied, UserEmpty
 from zetcd.messages.auth import PermissionType
@@ -106,3 +108,26 @@ def test_what_is_asked_about_users_and_roles(url: str) -> None:
         root.role_delete("r")
         root.user_delete("al")
         assert root.user_list().users == ("cn", "root")
+
+
+def test_a_client_with_a_password_reconnects_after_a_restore(url, tmp_path):
+    def restored(directory):
+        peer = f"http://127.0.0.1:{ports[1]}"
+        command = [build_program("etcdutl"), "snapshot", "restore", snapshot, "--name", NAME]
+        command += ["--initial-cluster", f"{NAME}={peer}", "--initial-advertise-peer-urls", peer]
+        subprocess.run([*command, "--data-dir", directory / "data"], check=True)
+        return started_etcd(directory, ports=ports)
+
+    snapshot, ports = tmp_path / "snapshot.db", free_ports(2)
+    with Client(url, user="root", password="pw", timeout=30) as root:
+        root.put(b"/r/1", b"saved")
+        with snapshot.open("wb") as file:
+            root.save_snapshot(file.write)
+    with Client(f"http://127.0.0.1:{ports[0]}", user="al", password="secret", timeout=30) as al:
+        with restored(tmp_path / "first"):
+            # The next token names a log index that the second cluster does not reach.
+            for _ in range(50):
+                al.put(b"/r/1", b"later")
+            al.authenticate("al", "secret")
+        with restored(tmp_path / "second"):
+            assert al.get(b"/r/1").kvs[0].value == b"saved"

@@ -17,6 +17,7 @@ from typing import Final, TypeVar
 
 import zmq
 
+from zetcd.client.key_files import KeyFiles
 from zetcd.client.ports import CLEAR, ENCRYPTED, address_of, is_encrypted
 from zetcd.client.web import TlsOptions
 from zetcd.common.keys.curve import KeyPair, UnusableKeys, read_pair, read_public
@@ -29,6 +30,8 @@ _FAILED: Final = int(zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL)
 #: The number of consecutive unexplained handshake failures after which the keys are assumed to be wrong. A member
 #: shutdown causes only a single failure.
 _FAILURES_MAX: Final = 3
+_OWN_KEYS: Final = KeyFiles[KeyPair]()
+_SERVER_KEYS: Final = KeyFiles[list[bytes]]()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -81,14 +84,21 @@ class Keyring:
         self._keys_count = 0
         #: The most recently used key pair. No pair is generated when encryption is disabled, because ZeroMQ may have
         #: been built without encryption support.
-        self._own = self._read_own() if self.is_needed else None
-        self._read_servers()
+        self._own = self._load()[0] if self.is_needed else None
         self._files = with_absolute_paths(options)
 
     @property
     def is_needed(self) -> bool:
         """Whether connections are encrypted."""
         return bool(self._options.server_keys_file)
+
+    def _load(self) -> tuple[KeyPair, list[bytes]]:
+        """Return the client's key pair and the members' keys, and keep both for a later change of user."""
+        files = with_absolute_paths(self._files)
+        own = _OWN_KEYS.load(files, self._read_own)
+        servers = _SERVER_KEYS.load(files, self._read_servers)
+        self._loaded, self._keys_count = (own, servers), len(servers.keys)
+        return own.keys, servers.keys
 
     def _read_own(self) -> KeyPair:
         options = self._files
@@ -108,8 +118,6 @@ class Keyring:
         )
 
     def _read_servers(self) -> list[bytes]:
-        if not self.is_needed:
-            return []
         try:
             keys = list(read_public(self._files.server_keys_file))
         except UnusableKeys as error:
@@ -119,7 +127,6 @@ class Keyring:
             raise InvalidArgument(
                 f"cacert {file}: contains no keys; add the contents of the members' .pub files"
             )
-        self._keys_count = len(keys)
         return keys
 
     def prepare(self, socket: zmq.Socket[bytes], endpoint: str) -> None:
@@ -130,8 +137,8 @@ class Keyring:
         """
         if not self.is_needed:
             return
-        servers = self._read_servers()
-        self._own = own = self._read_own()
+        own, servers = self._load()
+        self._own = own
         position = self._positions.get(endpoint, 0)
         socket.setsockopt(zmq.CURVE_SERVERKEY, servers[position % len(servers)])
         socket.setsockopt(zmq.CURVE_PUBLICKEY, own.public)

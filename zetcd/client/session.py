@@ -376,7 +376,7 @@ class ClientSession:
     def _on_response(self, header: FrameHeader, body: memoryview, now: float) -> None:
         call = self._inflight.pop(header.request_id, None)
         if call is None:
-            if header.request_id == self._login.request_id:
+            if header.request_id in (0, self._login.request_id):  # The handshake's login has id 0.
                 self._on_token(decode_response(body), now)
             return  # The call has since been canceled.
         try:

@@ -2,14 +2,20 @@
 
 import asyncio
 import multiprocessing
+import os
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.certificates import Authority
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
-from zetcd.client import AsyncClient, Client, LeaseSession, Lock
+from tests.integration.cluster import Cluster as NodeCluster
+from zetcd.client import AsyncClient, Client, ClientOptions, LeaseSession, Lock
+from zetcd.client.curve import CurveOptions
+from zetcd.client.web import TlsOptions
+from zetcd.common.keys.curve import write_keys
 from zetcd.errors import (
     Canceled,
     DeadlineExceeded,
@@ -164,6 +170,57 @@ def test_a_cache_is_current_at_its_first_read_in_a_child(client):
         wait_until(lambda: not cache, "the child's cache follows")
 
     with client.cache_prefix("c/") as cache:
+        in_children(child)
+
+
+@pytest.fixture(scope="module")
+def encrypted(tmp_path_factory):
+    """Yield the client options for each protocol of a member. Only their owner can read the key files."""
+    keys = tmp_path_factory.mktemp("encrypted")
+    authority = Authority(keys)
+    issued = authority.issue("member", addresses=("127.0.0.1",))
+    for name in ("member", "worker"):
+        write_keys(keys, name)
+    extra = f"""
+native-key-file = "{keys}/member.key"
+native-client-keys-file = "{keys}/worker.pub"
+[client-transport-security]
+cert-file = "{issued.certificate}"
+key-file = "{issued.key}"
+"""
+    (node,) = NodeCluster(keys, 1, extra).nodes
+    node.config_path.write_text(node.config_path.read_text().replace("http://", "https://"))
+    curve = CurveOptions(server_keys_file=f"{keys}/member.pub", key_file=f"{keys}/worker.key")
+    tls = TlsOptions(ca_file=str(authority.file))
+    node.start()
+    yield {
+        "native": ClientOptions(endpoints=(node.endpoint,), curve=curve),
+        "grpc": ClientOptions(endpoints=(f"https://127.0.0.1:{node.client_port}",), tls=tls),
+    }
+    node.stop()
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can be another user")
+@pytest.mark.parametrize("protocol", ["native", "grpc"])
+def test_a_child_that_changes_its_user_keeps_its_parents_keys(encrypted, protocol):
+    def child(_):
+        os.setuid(65534)
+        assert not os.access(options.curve.key_file or options.tls.ca_file, os.R_OK)
+        assert not cache
+        with LeaseSession(client) as session, Lock(session, protocol):
+            wait_until(lambda: len(cache) == 1, "the child's cache shows the lock")
+        # A lease session renews its lease through a second client like this one.
+        with Client(options=client.options) as second:
+            assert second.get_prefix(protocol).count == 0
+
+    options = encrypted[protocol]
+    with (
+        Client(options=options, timeout=PATIENCE_SECONDS) as client,
+        client.cache_prefix(protocol) as cache,
+    ):
+        # This imports all that the child needs, because Python's own files may be private too.
+        with LeaseSession(client) as session, Lock(session, "parent"):
+            pass
         in_children(child)
 
 

@@ -227,3 +227,14 @@ def test_a_log_in_without_an_answer_names_the_member_that_was_reached(scheme) ->
     dialogue.wait(6)
     assert "log-in" in call.error.text
     assert call.error.detail.startswith(f"{scheme}://a:1")
+
+
+def test_a_token_from_a_handshake_replaces_the_token_of_an_earlier_login():
+    dialogue, call = logged_in()
+    assert answered(dialogue, call)
+    dialogue.lose()
+    dialogue.call(PUT)
+    dialogue.feed(FrameType.RES, 0, AuthenticateResponse(HEADER, "two"))
+    dialogue.lose()
+    dialogue.wait(1.0)
+    assert dialogue.sent()[-1].body.token == "two"

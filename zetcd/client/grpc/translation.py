@@ -22,6 +22,7 @@ Invariants
 
 from __future__ import annotations
 
+import re
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
@@ -176,6 +177,8 @@ class _SnapshotMessage(Message, frozen=True):
     version: str = ""
 
 
+#: The format of etcd's simple tokens.
+_ETCD_TOKEN: Final = re.compile(r"[A-Za-z]{16}\.(?P<index>\d{1,20})")
 #: Errors returned to an unauthenticated client. "permission denied" is returned when the client certificate does not
 #: identify a user.
 _NO_USER: Final = tuple(
@@ -229,8 +232,12 @@ class _Snapshot:
 class GrpcAdapter:
     """Adapts an etcd API connection for use by a single native protocol session."""
 
-    def __init__(self, connection: Connection, *, user: str = "", password: str = "") -> None:
+    def __init__(
+        self, connection: Connection, *, user: str = "", password: str = "", stale_token: str = ""
+    ) -> None:
         self._connection = connection
+        #: A token that the handshake replaces by logging in, if it has a password.
+        self._stale_token = stale_token
         #: The user to log in as during the session handshake. Subsequent logins are handled by the session.
         self._user = user
         self._password = password
@@ -278,7 +285,7 @@ class GrpcAdapter:
         """
         if token:
             self._metadata = {"token": token}
-        if self._user and not token:
+        if self._user and token in ("", self._stale_token):
             self._authenticate()
         else:
             self._start_handshake_call(STATUS)
@@ -371,6 +378,12 @@ class GrpcAdapter:
         return next(iter(self._calls.values()), None) == _HandshakeCall(AUTHENTICATE)
 
     @property
+    def unanswered_token(self) -> str:
+        """The token that the session handshake is waiting for the server to accept, or "" if there is none."""
+        is_waiting = next(iter(self._calls.values()), None) == _HandshakeCall(STATUS)
+        return self._metadata.get("token", "") if is_waiting else ""
+
+    @property
     def has_frames(self) -> bool:
         """Whether any frames are available from `take_frames`."""
         return bool(self._frames)
@@ -426,8 +439,18 @@ class GrpcAdapter:
             self._user = ""
             self._respond(0, decode(AuthenticateResponse, call.response))
             self._start_handshake_call(STATUS)
+        elif self._user and self._is_token_ahead(decode(StatusResponse, call.response)):
+            self._authenticate()
         else:
             self._welcome(call.response)
+
+    def _is_token_ahead(self, status: StatusResponse) -> bool:
+        """Return whether the token was issued at a log index that the server has not reached, as after a restore.
+
+        Earlier versions of etcd report their status without checking the token, but other calls wait for that index.
+        """
+        match = _ETCD_TOKEN.fullmatch(self._metadata.get("token", ""))
+        return match is not None and int(match["index"]) > status.raft_index
 
     def _on_handshake_error(self, call: _HandshakeCall, error: ErrorBody) -> None:
         if call.path == AUTHENTICATE and error.number == AuthNotEnabled.number:

@@ -9,9 +9,11 @@ from typing import Final
 
 from zetcd import __version__
 from zetcd.api.http2.codes import ConnectionFault
+from zetcd.client.curve import with_absolute_paths
 from zetcd.client.grpc.carrier import Relay
 from zetcd.client.grpc.connection import Connection
 from zetcd.client.grpc.translation import GrpcAdapter
+from zetcd.client.key_files import KeyFiles
 from zetcd.client.options import ClientOptions
 from zetcd.client.transport import not_connected
 from zetcd.client.web import TlsOptions, parse_web_address
@@ -19,6 +21,7 @@ from zetcd.errors import InvalidArgument
 from zetcd.messages.client import FrameType, pack_frame
 
 _READ_BYTES: Final = 1024 * 1024
+_TLS_FILES: Final = KeyFiles[ssl.SSLContext]()
 
 
 class GrpcTransport:
@@ -34,7 +37,7 @@ class GrpcTransport:
         """
         self.options = options
         has_tls = any(each.startswith("https:") for each in options.endpoints)
-        self._tls = (tls or tls_context(options.tls)) if has_tls else None
+        self._tls = (tls or self._load_tls(options.tls)) if has_tls else None
         self.number = 0
         self._endpoint = ""
         self._relay: Relay | None = None
@@ -45,6 +48,14 @@ class GrpcTransport:
         #: pending.
         self._wakeup: tuple[socket.socket, ...] = ()
         self._is_woken = False
+        #: The token that each endpoint neither accepted nor rejected during its latest handshake. A restored etcd
+        #: treats earlier tokens this way, because it waits for the log index at which they were issued.
+        self._unanswered_tokens: dict[str, str] = {}
+
+    def _load_tls(self, files: TlsOptions) -> ssl.SSLContext:
+        """Return the TLS context, and keep it for a later change of user."""
+        self._loaded = _TLS_FILES.load(with_absolute_paths(files), lambda: tls_context(files))
+        return self._loaded.keys
 
     def for_child(self, options: ClientOptions, frames_owed: Callable[[], int]) -> GrpcTransport:
         """Return a new transport for a forked child.
@@ -66,7 +77,12 @@ class GrpcTransport:
             scheme=address.scheme,
             agent=f"{options.client}/{__version__}",
         )
-        self._adapter = GrpcAdapter(self._connection, user=options.user, password=options.password)
+        self._adapter = GrpcAdapter(
+            self._connection,
+            user=options.user,
+            password=options.password,
+            stale_token=self._unanswered_tokens.get(endpoint, ""),
+        )
         self.number, self._endpoint, self._fault = number, endpoint, ""
 
     @property
@@ -112,6 +128,8 @@ class GrpcTransport:
             self._fault = f"the server violated the HTTP/2 protocol: {error.reason}"
             return []
         self._flush()
+        if data:
+            self._unanswered_tokens[self._endpoint] = self._adapter.unanswered_token
         if data and self._adapter.is_logging_in:
             # Synthesize a PONG, so that the session does not assume that the server is down while a login is waiting
             # for a quorum.

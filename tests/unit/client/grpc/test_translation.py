@@ -181,6 +181,14 @@ def test_a_token_of_before_spares_the_password_as_long_as_it_is_good() -> None:
     assert member.heard(ErrorBody, FrameType.ERR).number == InvalidAuthToken.number
 
 
+@pytest.mark.parametrize(("raft_index", "last_call"), [(49, AUTHENTICATE), (50, STATUS)])
+def test_a_token_from_beyond_the_servers_log_is_replaced(raft_index, last_call):
+    member = Member(user="root", password="pw")
+    member.say(FrameType.HELLO, 0, ClientHello(token="abcdefghABCDEFGH.50"))
+    member.answer(pb.StatusResponse(header=HEADER, raftIndex=raft_index))
+    assert member.call().head.method.path == last_call
+
+
 def test_who_is_nobody_may_log_in_later() -> None:
     member = Member()
     member.say(FrameType.HELLO, 0, ClientHello())
