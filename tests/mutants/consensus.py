@@ -44,6 +44,10 @@ CONSENSUS: Final = (
                 "    is_up_to_date = r.log.is_up_to_date(m.last_index, m.last_term)\n",
             ),
         ),
+        NamedTests(
+            ("tests/unit/core/raft/test_paper.py::test_5_2_one_vote_per_term",),
+            "two candidates rarely pass the pre-vote for the same term",
+        ),
     ),
     Mutant(
         "vote for a worse log",
@@ -114,6 +118,10 @@ CONSENSUS: Final = (
                 "",
             ),
         ),
+        NamedTests(
+            ("tests/unit/core/raft/test_election.py::test_a_vote_in_the_current_term_is_written",),
+            "a vote nearly always comes with a new term, which is written anyway",
+        ),
     ),
     Mutant(
         "old term committed by counting",
@@ -176,6 +184,10 @@ CONSENSUS: Final = (
                 "if self.term_at(entry.index) is None:",
             ),
         ),
+        NamedTests(
+            ("tests/unit/core/raft/test_log.py::test_merge_replaces_a_conflicting_suffix",),
+            "few runs leave a follower with conflicting entries",
+        ),
     ),
     Mutant(
         "previous entry not compared",
@@ -187,7 +199,10 @@ CONSENSUS: Final = (
                 "if self.term_at(prev_index) is None:",
             ),
         ),
-        Seeds(count=300),
+        NamedTests(
+            ("tests/unit/core/raft/test_log.py::test_merge_refuses_what_does_not_follow",),
+            "few runs send an append that follows a conflicting entry",
+        ),
     ),
     Mutant(
         "commit beyond what agrees",
@@ -198,6 +213,12 @@ CONSENSUS: Final = (
                 "log.commit_to(min(m.commit, last_new))",
                 "log.commit_to(min(m.commit, log.last_index))",
             ),
+        ),
+        NamedTests(
+            (
+                "tests/unit/core/raft/test_follower.py::test_commit_does_not_reach_beyond_what_matches",
+            ),
+            "few runs send an append that ends before a conflicting entry",
         ),
     ),
     Mutant(
@@ -219,6 +240,12 @@ CONSENSUS: Final = (
                 "    r.log.commit_to(m.commit)\n",
                 "    r.log.commit_to(min(m.commit, r.log.last_index))\n",
             ),
+        ),
+        NamedTests(
+            (
+                "tests/unit/core/raft/test_follower.py::test_heartbeat_beyond_the_log_commits_nothing",
+            ),
+            "few runs send a heartbeat whose commit index is beyond the follower's log",
         ),
     ),
     Mutant(

@@ -73,6 +73,12 @@ DURABILITY: Final = (
                 "                pass\n",
             ),
         ),
+        NamedTests(
+            (
+                "tests/unit/runtime/files/test_log_storage.py::test_recovery_reads_the_last_segment_from_the_disk",
+            ),
+            "few runs lose a page that recovery has read from the cache",
+        ),
     ),
     Mutant(
         "new segment not synced",
@@ -94,6 +100,10 @@ DURABILITY: Final = (
                 "            self._sync_directory()\n        else:",
                 "            pass\n        else:",
             ),
+        ),
+        NamedTests(
+            ("tests/unit/runtime/files/test_log_storage.py::test_a_new_log_is_pristine_and_empty",),
+            "the power must fail before anything else syncs the directory",
         ),
     ),
     Mutant(
@@ -139,7 +149,7 @@ DURABILITY: Final = (
             ),
         ),
         NamedTests(
-            ("tests/unit/runtime/files/test_log_storage.py", "tests/property/test_wal_recovery.py"),
+            ("tests/unit/runtime/files/test_log_storage.py::test_recovery_wipes_a_torn_batch",),
             "takes a torn batch, a shorter one in its place, and another crash",
         ),
     ),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from tests.mutants.mutant import Edit, Mutant, Seeds
+from tests.mutants.mutant import Edit, Mutant, NamedTests
 
 _LOCK: Final = "zetcd/gateway/etcd/lock.py"
 
@@ -18,7 +18,15 @@ LOCKS: Final = (
         "waiter trusts its place",
         "a waiter becomes the owner when the older keys are gone, although its own is gone too",
         (Edit(_LOCK, "    if _has(own, place):\n", "    if own.header.revision:\n"),),
-        Seeds(count=150),
+        NamedTests(
+            (
+                (
+                    "tests/unit/gateway/etcd/test_lock.py"
+                    "::test_of_two_calls_with_one_lease_the_remaining_one_queues_again"
+                ),
+            ),
+            "few runs delete the key of a call that is still waiting",
+        ),
     ),
     Mutant(
         "server renews a waiter's lease",

@@ -78,6 +78,15 @@ LOST_DISKS: Final = (
                 "        r.recovery_responses.recovering_voter in others\n",
             ),
         ),
+        NamedTests(
+            (
+                (
+                    "tests/unit/core/raft/test_recovery.py"
+                    "::test_of_three_members_two_votes_are_needed_whoever_is_recovering"
+                ),
+            ),
+            "few runs hold such an election while a member is recovering",
+        ),
     ),
     Mutant(
         "start not checked",

@@ -37,9 +37,12 @@ class Edit:
 
 @dataclass(frozen=True, slots=True)
 class Seeds:
-    """Specifies that the simulator must catch the mutant within ``count`` seeds."""
+    """Specifies that the simulator must catch the mutant within ``count`` seeds.
 
-    count: int = 60
+    Any change to the code changes what a seed does, so ``count`` must be far more than the mutant usually needs.
+    """
+
+    count: int = 150
     first: int = 1
     #: Extra simulator arguments that select the type of run.
     options: tuple[str, ...] = ()

@@ -169,7 +169,12 @@ READS: Final = (
                 "",
             ),
         ),
-        Seeds(count=200),
+        NamedTests(
+            (
+                "tests/unit/core/apply/test_lease_queries.py::test_a_query_of_another_term_is_refused",
+            ),
+            "the leader must be deposed while a keep-alive is waiting",
+        ),
     ),
     Mutant(
         "old leader ends leases",

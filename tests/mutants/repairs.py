@@ -47,7 +47,10 @@ REPAIRS: Final = (
                 "(members[key].is_intact, _reach(members[key], committed))",
             ),
         ),
-        _ACCIDENTS,
+        NamedTests(
+            ("tests/unit/health/test_survivor.py::test_members_are_ranked",),
+            "the intact member must also be behind the damaged ones",
+        ),
     ),
     Mutant(
         "repair: a lost end passes for a torn write",

@@ -33,7 +33,12 @@ SERVING: Final = (
                 "and False",
             ),
         ),
-        Seeds(count=150),
+        NamedTests(
+            (
+                "tests/unit/gateway/test_gate.py::test_a_read_keeps_its_index_while_the_store_is_rebuilt",
+            ),
+            "the store must be rebuilt while a read is waiting",
+        ),
     ),
     Mutant(
         "snapshot forgets its index",

@@ -100,7 +100,10 @@ SNAPSHOTS: Final = (
                 "        r.conf_index = snapshot.index\n",
             ),
         ),
-        Seeds(count=150),
+        NamedTests(
+            ("tests/unit/core/raft/test_follower.py::test_snapshot_replaces_the_log",),
+            "the snapshot must cover a change of members that the follower has missed",
+        ),
     ),
     Mutant(
         "consistent index taken after the copy",

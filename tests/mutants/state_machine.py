@@ -33,6 +33,12 @@ STATE_MACHINE: Final = (
                 "        output.counts.entries",
             ),
         ),
+        NamedTests(
+            (
+                "tests/unit/core/apply/test_applier.py::test_no_transaction_stores_a_write_without_its_index",
+            ),
+            "the process must die between the two transactions",
+        ),
     ),
     Mutant(
         "entries applied twice after a restart",

@@ -11,7 +11,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import Enum
@@ -27,13 +27,10 @@ _FILES: Final = ("pyproject.toml",)
 #: caught.
 TRIAL_CPU_SECONDS_MAX: Final = 300
 TRIAL_SECONDS_MAX: Final = 1_200.0
-#: These errors mean that the edit produced invalid code, so the failure says nothing about the quality of the checks.
-_NONSENSE: Final = (
-    "SyntaxError",
-    "NameError",
-    "ImportError",
-    "ModuleNotFoundError",
-    "UnboundLocal",
+#: These errors mean that the edit no longer fits the code around it, so the failure says nothing about the checks.
+#: They count wherever they are printed, because an actor or the simulator may report one inside another failure.
+_NONSENSE: Final = re.compile(
+    r"\b(?:Syntax|Indentation|Name|UnboundLocal|Import|ModuleNotFound|Attribute|Type)Error(?:: \S|\(['\"]).*"
 )
 _FAILED_SEED: Final = re.compile(r"^seed (\d+): (.*)$", re.MULTILINE)
 _FAILED_TEST: Final = re.compile(r"^(?:FAILED|ERROR) (\S+)", re.MULTILINE)
@@ -44,7 +41,7 @@ class Verdict(Enum):
 
     CAUGHT = "caught"
     SURVIVED = "SURVIVED"
-    #: The edit could not be applied, produced invalid code, or caused a hang.
+    #: The edit could not be applied, produced invalid code or caused a hang, or a test was skipped.
     VOID = "VOID"
 
 
@@ -71,14 +68,8 @@ class Workshop:
     """A copy of the code into which bugs are injected one at a time."""
 
     def __init__(self, root: Path) -> None:
-        """Copy the required files to ``root``."""
+        """Use the copy in ``root``."""
         self.root = root
-        for folder in _FOLDERS:
-            shutil.copytree(
-                ROOT / folder, root / folder, ignore=shutil.ignore_patterns("__pycache__")
-            )
-        for name in _FILES:
-            shutil.copy(ROOT / name, root / name)
 
     @contextmanager
     def planted(self, mutant: Mutant) -> Iterator[None]:
@@ -89,10 +80,12 @@ class Workshop:
         }
         try:
             mutant.apply(self.root)
+            _remove_bytecode(sound)
             yield
         finally:
             for path, text in sound.items():
                 path.write_text(text)
+            _remove_bytecode(sound)
 
     def run(self, arguments: tuple[str, ...]) -> tuple[int, str]:
         """Run Python in the copy, and return the exit code and output.
@@ -103,9 +96,8 @@ class Workshop:
         with subprocess.Popen(
             [sys.executable, *arguments],
             cwd=self.root,
-            # Import the copy instead of the installed package. Disable bytecode caching, because its one-second
-            # timestamps could hide an edit.
-            env={**os.environ, "PYTHONPATH": str(self.root), "PYTHONDONTWRITEBYTECODE": "1"},
+            # Import the copy instead of the installed package, and let the trials share its bytecode.
+            env={**os.environ, "PYTHONPATH": str(self.root), "PYTHONDONTWRITEBYTECODE": ""},
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
@@ -122,11 +114,26 @@ class Workshop:
         return process.returncode, output
 
 
+def _remove_bytecode(sources: Iterable[Path]) -> None:
+    """Remove the cached bytecode of edited files, because its one-second timestamps could hide an edit."""
+    for source in sources:
+        for cached in source.parent.glob(f"__pycache__/{source.stem}.*.pyc"):
+            cached.unlink()
+
+
 @contextmanager
 def workshop() -> Iterator[Workshop]:
     """Yield a temporary copy of the code."""
     with tempfile.TemporaryDirectory(prefix="zetcd-mutants-") as folder:
         made = Workshop(Path(folder))
+        for name in _FOLDERS:
+            shutil.copytree(
+                ROOT / name, made.root / name, ignore=shutil.ignore_patterns("__pycache__")
+            )
+        for name in _FILES:
+            shutil.copy(ROOT / name, made.root / name)
+        # Some tests extract earlier releases from the history.
+        (made.root / ".git").symlink_to(ROOT / ".git")
         code, output = made.run(("-c", "import zetcd; print(zetcd.__file__)"))
         assert code == 0, output
         assert Path(output.strip()).is_relative_to(made.root), f"the copy is not used: {output}"
@@ -149,6 +156,8 @@ def try_mutant(mutant: Mutant, place: Workshop) -> Outcome:
         return outcome(Verdict.VOID, f"hangs: no end after {TRIAL_SECONDS_MAX:.0f} s")
     if code in (-signal.SIGXCPU, -signal.SIGKILL):
         return outcome(Verdict.VOID, f"hangs: no end after {TRIAL_CPU_SECONDS_MAX} s of CPU")
+    if code and (nonsense := _NONSENSE.search(output)):
+        return outcome(Verdict.VOID, nonsense[0])
     if isinstance(mutant.caught_by, Seeds):
         return _judge_seeds(mutant.caught_by, code, output, outcome)
     return _judge_tests(code, output, outcome)
@@ -161,22 +170,16 @@ def _judge_seeds(seeds: Seeds, code: int, output: str, outcome: _Maker) -> Outco
     if failed is None:
         return outcome(Verdict.VOID, _last_line(output))
     count = int(failed[1]) - seeds.first + 1
-    return outcome(_sense_of(output), _first_words(failed[2]), count)
+    return outcome(Verdict.CAUGHT, _first_words(failed[2]), count)
 
 
 def _judge_tests(code: int, output: str, outcome: _Maker) -> Outcome:
     failed = _FAILED_TEST.search(output)
-    if code == 0:
+    if code == 0 and "skipped" not in _last_line(output):
         return outcome(Verdict.SURVIVED, "nobody")
     if code != 1 or failed is None:
         return outcome(Verdict.VOID, _last_line(output))
-    return outcome(_sense_of(output), failed[1].removeprefix("tests/"))
-
-
-def _sense_of(output: str) -> Verdict:
-    """Classify a failure as a caught mutant, or as a void trial if the edit produced invalid code."""
-    is_nonsense = re.search(rf"^(?:E +)?({'|'.join(_NONSENSE)})\b.*:", output, re.MULTILINE)
-    return Verdict.VOID if is_nonsense else Verdict.CAUGHT
+    return outcome(Verdict.CAUGHT, failed[1].removeprefix("tests/"))
 
 
 def _first_words(text: str) -> str:

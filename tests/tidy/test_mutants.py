@@ -11,6 +11,7 @@ import pytest
 
 from tests.mutants.catalogue import MUTANTS
 from tests.mutants.mutant import ROOT, Edit, Mutant, NamedTests, Seeds, StaleEdit
+from tests.mutants.trial import Verdict, Workshop, try_mutant
 
 MUTANTS_MIN = 40
 
@@ -58,3 +59,34 @@ def test_a_stale_edit_is_an_error(text: str, tmp_path: Path) -> None:
     (tmp_path / "file.py").write_text(text)
     with pytest.raises(StaleEdit):
         Edit("file.py", "two", "three").apply(tmp_path)
+
+
+_SIMULATOR = """
+import sys, subject
+try:
+    assert subject.value() == 1, "wrong value"
+except Exception as error:
+    sys.exit(f"seed 1: {type(error).__name__}: {error}")
+"""
+
+
+@pytest.mark.parametrize(
+    ("new", "verdict"),
+    [
+        ("2", Verdict.CAUGHT),
+        ("2 - 1", Verdict.SURVIVED),
+        ("value.renamed", Verdict.VOID),
+        ("value(1)", Verdict.VOID),
+        ("renamed", Verdict.VOID),
+        ("late; late = 1", Verdict.VOID),
+    ],
+)
+def test_a_trial_tells_a_bug_from_an_edit_that_does_not_run(new, verdict, tmp_path: Path) -> None:
+    (tmp_path / "subject.py").write_text("def value(): return 1")
+    (tmp_path / "simulator.py").write_text(_SIMULATOR)
+    place, seeds = Workshop(tmp_path), Seeds(simulator="simulator")
+    mutant = Mutant("name", "story", (Edit("subject.py", "1", new),), seeds)
+    # The runs before and after show that cached bytecode neither hides nor preserves the edit.
+    assert place.run(seeds.command()) == (0, "")
+    assert try_mutant(mutant, place).verdict is verdict
+    assert place.run(seeds.command()) == (0, "")

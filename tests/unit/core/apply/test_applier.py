@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 import msgspec
 import pytest
 
@@ -132,6 +134,31 @@ def test_a_restart_goes_on_where_the_tables_are(machine: Machine) -> None:
         kv = View(transaction).get(b"a")
     assert kv is not None
     assert kv.version == 2
+
+
+class DyingBackend(MemoryBackend):
+    """A store whose process dies after ``writes_left`` more write transactions, unless that is negative."""
+
+    writes_left = -1
+
+    def write(self):
+        if self.writes_left == 0:
+            raise SystemExit
+        self.writes_left -= 1
+        return super().write()
+
+
+def test_no_transaction_stores_a_write_without_its_index() -> None:
+    backend = DyingBackend()
+    machine = Machine(backend)
+    backend.writes_left = 1
+    with suppress(SystemExit):
+        machine.ask(PUT)
+    backend.writes_left = -1
+    machine.restart()
+    with backend.read() as transaction:
+        assert View(transaction).get(PUT.key) is not None
+    assert machine.applier.state.consistent_index == machine.index
 
 
 def test_a_defect_leaves_nothing_of_its_transaction(machine: Machine) -> None:

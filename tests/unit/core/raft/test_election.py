@@ -128,6 +128,16 @@ def test_vote(term: int, vote: int, last: tuple[int, int], is_granted: bool) -> 
     assert answer == VoteResp(1, 2, term, rejected=not is_granted)
 
 
+def test_a_vote_in_the_current_term_is_written() -> None:
+    node = node_of(start_of(1, 2, 2, term=3))
+    persist(node)
+    node.step(Vote(2, 1, 3, 3, 2))
+    append = node.ready().append
+    assert append is not None
+    assert append.hard_state is not None
+    assert (append.hard_state.term, append.hard_state.vote) == (3, 2)
+
+
 def test_granting_a_vote_resets_the_timeout() -> None:
     """Resetting the timeout gives the candidate time to win."""
     node = node_of()

@@ -574,6 +574,17 @@ def test_recovery_syncs_what_only_the_page_cache_held(disk: MemoryFileSystem) ->
     assert killed.unsynced_pages() == []
 
 
+def test_recovery_wipes_a_torn_batch(disk: MemoryFileSystem) -> None:
+    """Otherwise, the rest of the torn batch would remain behind a shorter batch that takes its place."""
+    opened(disk, segment_bytes=16 * SMALL).write([appended(1, 1, data=b"torn" * SMALL)])
+    lost = max(disk.unsynced_pages())
+    after = disk.crash(lambda *page: page != lost)
+    path = f"{DIRECTORY}/{segments(after)[0]}"
+    assert b"torn" in after.content_of(path)
+    assert opened(after, segment_bytes=16 * SMALL).last_index == 0
+    assert after.content_of(path).count(b"torn") == 0
+
+
 def test_recovery_reads_the_last_segment_from_the_disk(disk: MemoryFileSystem) -> None:
     """Only clean pages can be dropped from the cache, so recovery must sync, drop and read in that order."""
     opened(disk).close()
