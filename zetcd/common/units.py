@@ -8,8 +8,15 @@ from __future__ import annotations
 import re
 from typing import Final
 
-_UNIT_BYTES: Final = {"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40}
-_SIZE: Final = re.compile(r"(\d{1,18})|(\d{1,12}(?:\.\d{1,12})?) ?([KMGT]iB)", re.ASCII)
+_UNIT_BYTES: Final = {
+    prefix + ending: base**power
+    for power, prefix in enumerate("kmgt", 1)
+    for ending, base in (("", 1000), ("b", 1000), ("i", 1024), ("ib", 1024))
+}
+#: A lone ``m``, ``g`` or ``t`` is ambiguous: Docker and Java read it as binary, and Kubernetes reads ``m`` as milli.
+_SIZE: Final = re.compile(
+    r"(\d{1,18}) *[Bb]?|(\d{1,18}(?:\.\d+)?) *([kKMGT]|(?i:[kmgt](?:ib|i|b)))", re.ASCII
+)
 _UNIT_SECONDS: Final = {
     name: seconds
     for names, seconds in (
@@ -26,11 +33,14 @@ _AMOUNT: Final = re.compile(r"(\d{1,12}(?:\.\d+)?) *([a-z]+) *", re.ASCII)
 
 
 def bytes_in(text: str) -> int | None:
-    """Convert a size such as ``4096``, ``64MiB`` or ``1.5 GiB`` to bytes, or return None if it is invalid."""
-    found = _SIZE.fullmatch(text)
+    """Convert a size such as ``4096``, ``8Gi`` or ``1.5 GB`` to bytes, or return None if it is invalid.
+
+    A unit with an ``i`` is binary, and any other is decimal.
+    """
+    found = _SIZE.fullmatch(" ".join(text.split()))
     if found is None:
         return None
-    return int(found[1]) if found[1] else int(float(found[2]) * _UNIT_BYTES[found[3]])
+    return int(found[1]) if found[1] else int(float(found[2]) * _UNIT_BYTES[found[3].lower()])
 
 
 def seconds_in(text: str) -> float | None:

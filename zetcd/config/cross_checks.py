@@ -43,6 +43,8 @@ _URL_LISTS: Final = (
     ("advertise_native_client_urls", ("tcp",), False),
     ("advertise_client_urls", CLIENT_SCHEMES, False),
 )
+#: The port that advice suggests for each kind of URL.
+_USUAL_PORTS: Final = {CLIENT_SCHEMES: 2379, PEER_SCHEMES: 2380, ("tcp",): 2382}
 #: URL lists that are allowed to be empty.
 _OPTIONAL_URL_LISTS: Final = (
     "listen_client_http_urls",
@@ -135,12 +137,13 @@ def _check_urls(config: Config) -> Iterator[Problem]:
     for attribute, schemes, is_listening in _URL_LISTS:
         urls: tuple[str, ...] = attrgetter(attribute)(config)
         key = key_of(attribute)
+        port = 2381 if attribute == "listen_metrics_urls" else _USUAL_PORTS[schemes]
         if not urls and attribute not in (*_OPTIONAL_URL_LISTS, "join"):
             yield Problem(
                 key,
                 "[]",
                 "must contain at least one URL",
-                f'for example "{schemes[0]}://127.0.0.1:2380"',
+                f'for example "{schemes[0]}://127.0.0.1:{port}"',
             )
         for url in sorted({each for each in urls if urls.count(each) > 1}):
             yield Problem(
@@ -150,7 +153,7 @@ def _check_urls(config: Config) -> Iterator[Problem]:
             reason = _url_problem(url, schemes, is_listening=is_listening)
             if reason:
                 yield Problem(
-                    key, format_value(url), reason, f'write it as "{schemes[0]}://10.0.0.1:2380"'
+                    key, format_value(url), reason, f'write it as "{schemes[0]}://10.0.0.1:{port}"'
                 )
 
 

@@ -252,7 +252,7 @@ def _convert_amount(text: str, unit: str, *, is_integer: bool) -> float:
     wanted = f"must be {'an integer' if is_integer else 'a'} number of {unit}"
     if unit == BYTES:
         if (size := bytes_in(text)) is None:
-            raise ValueError(f'{wanted}, or a size in KiB, MiB, GiB or TiB such as "64MiB"')
+            raise ValueError(f'{wanted}, or a size such as "64MiB", "8GiB" or "8GB"')
         return size
     try:
         amount = round(parse_time(text) / _TIME_UNITS[unit], 9)

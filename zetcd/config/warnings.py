@@ -1,15 +1,18 @@
-"""Warns about settings that are valid but probably unintended. Performs no I/O."""
+"""Warns about settings that are valid but probably unintended. Reads no files."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
+from dataclasses import fields
+from pathlib import Path
 from typing import Final
 
 from zetcd.config.auth_token import parse_auth_token
 from zetcd.config.cipher_suites import OBSOLETE_NAMES, openssl_ciphers
-from zetcd.config.rules import format_value, key_of
-from zetcd.config.sections import MIB
-from zetcd.config.tree import Config
+from zetcd.config.rules import BYTES, Section, format_value, key_of, unit_of
+from zetcd.config.sections import KIB, MIB
+from zetcd.config.tree import SECTIONS, Config
 from zetcd.config.urls import CLIENT_SCHEMES, PEER_SCHEMES, HostPort, is_unix_socket, parse_url
 from zetcd.errors import Problem
 
@@ -26,6 +29,10 @@ _PAIRS: Final = (
     ("advertise-client-urls", "listen-client-urls", CLIENT_SCHEMES, "clients"),
     ("advertise-native-client-urls", "listen-native-client-urls", ("tcp",), "native clients"),
 )
+#: The endings of the keys whose values are paths.
+_PATH_KEYS: Final = ("-dir", "file", "log-outputs", "store-location")
+#: The parts of a path that a shell would have replaced: a home directory or a variable.
+_SHELL_SYNTAX: Final = re.compile(r"(?<=/)~[^/]*|\$[{(]?[A-Za-z_]\w*[})]?")
 
 
 def config_warnings(config: Config) -> Iterator[Problem]:
@@ -47,6 +54,8 @@ def config_warnings(config: Config) -> Iterator[Problem]:
             "large requests delay heartbeats and may trigger elections",
             f"the recommended maximum is {_REQUEST_BYTES_RECOMMENDED}",
         )
+    yield from _unexpanded_paths(config)
+    yield from _tiny_sizes(config)
     yield from _slowed_disk(config)
     yield from _cipher_suites(config)
     tokens = parse_auth_token(config.auth_token)
@@ -54,6 +63,46 @@ def config_warnings(config: Config) -> Iterator[Problem]:
         yield Problem(
             "auth-token", name, "is not a recognized token option and will be ignored", "remove it"
         )
+
+
+def _settings(config: Config) -> Iterator[tuple[str, object, str]]:
+    """Yield the key, value and unit of every setting, with one item for each element of a list."""
+    sections: dict[str, Section] = {"": config}
+    sections |= {f"{name}.": getattr(config, name) for name in SECTIONS}
+    for prefix, section in sections.items():
+        for declared in fields(section):
+            if "rule" in declared.metadata:
+                value = getattr(section, declared.name)
+                for each in value if isinstance(value, tuple) else (value,):
+                    yield key_of(prefix + declared.name), each, unit_of(declared)
+
+
+def _unexpanded_paths(config: Config) -> Iterator[Problem]:
+    """Warn about ``~`` and ``$NAME`` in paths. Expanding them would start an existing member without its data."""
+    for key, value, _ in _settings(config):
+        if not key.endswith(_PATH_KEYS):
+            continue
+        # The warning about the data directory also covers the paths inside it.
+        found = _SHELL_SYNTAX.search("/" + str(value).removeprefix(f"{config.data_dir}/"))
+        if found:
+            yield Problem(
+                key,
+                format_value(value),
+                f'"{found[0]}" is not expanded, so the path is {Path(str(value)).absolute()}',
+                "write the full path that you meant, and move any existing files there while the member is stopped",
+            )
+
+
+def _tiny_sizes(config: Config) -> Iterator[Problem]:
+    for key, value, unit in _settings(config):
+        plausible = MIB if key == "quota-backend-bytes" else KIB
+        if unit == BYTES and isinstance(value, int) and 0 < value < plausible:
+            yield Problem(
+                key,
+                str(value),
+                f"is only {value} bytes",
+                'if you meant more, write the size with a unit, such as "64MiB" or "8GiB"',
+            )
 
 
 def _cipher_suites(config: Config) -> Iterator[Problem]:

@@ -13,11 +13,11 @@ from typing import Any, Final, Literal
 import msgspec
 from msgspec import field
 
+from zetcd.common.units import bytes_in
+
 #: A Kubernetes object, or a part of one, as JSON.
 Json = dict[str, Any]
 
-_UNITS: Final = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "T": 10**12}
-_BINARY_UNITS: Final = {"Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40}
 _QUOTA_MAX: Final = 8 << 30
 
 
@@ -251,8 +251,9 @@ def digest_of(content: bytes) -> str:
 
 def bytes_of(quantity: str) -> int:
     """Convert a Kubernetes quantity such as ``48Gi`` to bytes. Return 0 if the format is not recognized."""
-    found = re.fullmatch(r"(\d+(?:\.\d+)?)([a-zA-Z]*)", quantity)
-    return int(float(found[1]) * (_UNITS | _BINARY_UNITS).get(found[2], 0)) if found else 0
+    # The API server rewrites a size that is not a whole number of bytes, such as 2.1Gi, in thousandths.
+    scale = 1000 if quantity.endswith("m") else 1
+    return (bytes_in(quantity.removesuffix("m")) or 0) // scale
 
 
 def versions_among(marks: Iterable[str]) -> list[str]:

@@ -13,12 +13,16 @@ from zetcd.config.auth_token import parse_auth_token
 from zetcd.config.auto_compaction import parse_retention
 from zetcd.config.rules import key_of, unit_of
 from zetcd.config.tree import SECTIONS
+from zetcd.operator.spec import bytes_of
 
 
 @pytest.mark.parametrize(
     ("key", "text", "number"),
     [
         ("quota-backend-bytes", "8GiB", 8 << 30),
+        *(("quota-backend-bytes", each, 8 << 30) for each in ("8Gi", "8gib", " 8\xa0GIB ")),
+        *(("quota-backend-bytes", each, 8 * 10**9) for each in ("8GB", "8gb", "8G")),
+        ("max-request-bytes", "4096 B", 4096),
         ("max-request-bytes", "2.5 MiB", 5 << 19),
         ("snapshot.send-bytes-per-second", "16MiB", 16 << 20),
         ("election-timeout", "1.1s", 1100),
@@ -40,7 +44,9 @@ def test_a_unit_is_converted_and_written_back_without_loss(key, text, number):
 @pytest.mark.parametrize(
     ("key", "text", "words"),
     [
-        ("quota-backend-bytes", "8GB", ["bytes", "GiB"]),
+        ("quota-backend-bytes", "8g", ["bytes", "GiB"]),
+        ("quota-backend-bytes", "1,5GB", ["bytes", "GiB"]),
+        ("quota-backend-bytes", "5m", ["bytes", "GiB"]),
         ("quota-backend-bytes", "5s", ["bytes", "GiB"]),
         ("quota-backend-bytes", "9" * 400 + "GiB", ["bytes", "GiB"]),
         ("max-request-bytes", "1GiB", ["1GiB", "33554432"]),
@@ -77,3 +83,9 @@ def test_every_number_that_the_reference_gives_a_unit_takes_units():
     units = {(key_of(each.name), unit_of(each)) for each in declared if "rule" in each.metadata}
     assert described
     assert not described - units
+
+
+def test_the_operator_reads_quantities_as_the_api_server_writes_them():
+    sizes = {"48Gi": 48 << 30, "1.5G": 15 * 10**8, "500k": 500_000, "4096": 4096, "": 0, "8x": 0}
+    assert {each: bytes_of(each) for each in sizes} == sizes
+    assert bytes_of("2254857830400m") == bytes_of("2.1Gi") == 21 * 2**30 // 10
