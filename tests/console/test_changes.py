@@ -81,7 +81,7 @@ def test_a_console_that_only_reads_gives_the_command_instead(page, cluster, clie
     words = shlex.split(page.locator("dialog code").text_content())
     assert words == ["zetcdctl", "put", "--", "read/it's", "-a 'b'\n$c"]
     press(page, "Close")
-    for name in ("Edit", "Delete", "New key", "Read only"):
+    for name in ("Edit", "Delete", "New key", "Asks before changes"):
         expect(page.get_by_role("button", name=name)).to_have_count(0)
 
 
@@ -151,7 +151,7 @@ def test_undoing_a_deletion_gives_the_lease_back_if_it_exists(page, node, client
     lease = client.lease_grant(600).id
     client.put(b"deleted", b"1", lease=lease)
     page.goto(url_of(node, "keys?key=deleted"))
-    for name in ("Read only", "Delete"):
+    for name in ("Asks before changes", "Delete"):
         press(page, name)
     expect(page.get_by_role("button", name="Keep it")).to_be_focused()
     press(page, "Delete")
@@ -193,13 +193,13 @@ def test_a_save_whose_answer_is_lost_is_not_repeated(page, node, client):
     assert client.get(b"lost").kvs[0].version == 2
 
 
-def test_the_page_becomes_read_only_again_without_input(page, node):
+def test_the_page_asks_again_without_input(page, node):
     page.clock.install()
     page.goto(url_of(node, "watch"))
-    press(page, "Read only")
+    press(page, "Asks before changes")
     expect(page.get_by_role("button", name="Changes allowed")).to_be_visible()
     page.clock.fast_forward("15:30")
-    expect(page.get_by_role("button", name="Read only")).to_be_visible()
+    expect(page.get_by_role("button", name="Asks before changes")).to_be_visible()
 
 
 def test_put_back_restores_the_lease_of_then_and_undo_the_one_of_now(page, node, client):
@@ -207,7 +207,7 @@ def test_put_back_restores_the_lease_of_then_and_undo_the_one_of_now(page, node,
     client.put(b"permanent", b"1")
     client.put(b"permanent", b"2", lease=lease)
     page.goto(url_of(node, "keys?key=permanent"))
-    for name in ("Read only", "Put back the value before"):
+    for name in ("Asks before changes", "Put back the value before"):
         press(page, name)
     expect(page.get_by_role("dialog")).to_contain_text("and not expire")
     press(page, "Put back")
@@ -218,7 +218,7 @@ def test_put_back_restores_the_lease_of_then_and_undo_the_one_of_now(page, node,
     assert client.get(b"permanent").kvs[0].lease == lease
     client.lease_revoke(lease)
     page.reload()
-    for name in ("Read only", "Put back the value before"):
+    for name in ("Asks before changes", "Put back the value before"):
         press(page, name)
     expect(page.get_by_role("dialog")).to_contain_text("will have no lease and never expire")
 

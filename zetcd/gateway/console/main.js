@@ -41,7 +41,7 @@ function mode() {
   if (session.mode !== "edit") {
     return h("span.soft", { title: 'The console setting is "read".' }, "Read only");
   }
-  const label = session.isEditing ? "Changes allowed" : "Read only";
+  const label = session.isEditing ? "Changes allowed" : "Asks before changes";
   return button(label, () => setEditing(!session.isEditing));
 }
 

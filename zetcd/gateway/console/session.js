@@ -32,10 +32,10 @@ export function setEditing(isEditing) {
   announce("session");
 }
 
-/** Returns whether this tab may modify keys. If the tab is read-only, first asks the user whether to enable editing. */
+/** Returns whether this tab may modify keys. If changes are not allowed yet, first asks the user. */
 export async function allowChanges() {
   if (session.isEditing) return true;
-  const text = "This tab is read-only. If you allow changes, it becomes read-only again after 15 idle minutes.";
+  const text = "If you allow changes, this tab can modify keys. It asks again after 15 idle minutes.";
   if (await confirmed("Allow changes?", h("p", text), "Allow changes")) setEditing(true);
   return session.isEditing;
 }
