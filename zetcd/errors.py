@@ -189,6 +189,16 @@ def exit_code_of(error: BaseException) -> ExitCode:
     return error.exit_code if isinstance(error, ZetcdError) else ExitCode.FAILED
 
 
+def cause_of(error: BaseException) -> str:
+    """Return the line that a command prints for ``error``.
+
+    Some errors cover more causes than their released text describes, so only their detail is printed.
+    """
+    if isinstance(error, DataDirMismatch | ArchiveMismatch | NotArchived) and error.detail:
+        return error.detail
+    return str(error)
+
+
 def require_asserts() -> None:
     """Exit if assertions are disabled (``python -O``), because zetcd relies on them to protect data."""
     if not __debug__:

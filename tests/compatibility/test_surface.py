@@ -45,6 +45,10 @@ CORRECTED: Final[dict[str, str]] = {
         f"zetcd.commands.backup.commands.{name}.parameters.key is gone": "only the code's name for KEY changed"
         for name in ("get", "log", "revert")
     },
+    **{
+        f"zetcdctl.commands.{name}.parameters.--ttl.type was 'number', is 'seconds'": "a unit may follow the number"
+        for name in ("lock", "put")
+    },
     "zetcd.commands.grant.parameters.--prefix.required is gone": "--admin may stand for it",
     "zetcd.commands.backup.commands.run.parameters.config_file.required is gone": "--data-dir may stand for the file",
     **{

@@ -468,3 +468,18 @@ def test_the_quick_get_leaves_everything_else_to_the_usual_client(cluster, capfd
 def test_the_entry_point_loads_no_library():
     program = "import sys, zetcd.commands.zetcdctl.main; print({'click', 'zmq', 'msgspec'} & set(sys.modules))"
     assert subprocess.check_output([sys.executable, "-c", program]) == b"set()\n"
+
+
+def test_a_ttl_takes_a_unit(ctl):
+    granted = json.loads(ctl("--json", "lease", "grant", "5m"))
+    stored = json.loads(ctl("put", "--ttl", "1h", "timed", "v", "--json"))
+    for lease in (granted["ID"], stored["ID"]):
+        ctl("lease", "revoke", f"{lease:x}")
+    assert (granted["TTL"], stored["TTL"]) == (300, 3600)
+
+
+def test_the_etcd_port_needs_no_scheme(cluster, monkeypatch, capsys):
+    monkeypatch.setattr("zetcd.client.ports._SILENCE_SECONDS", PATIENCE_SECONDS)
+    address = f"127.0.0.1:{cluster.nodes[0].client_port}"
+    assert run(["--endpoints", address, "--dial-timeout=1m", "endpoint", "status"]) == 0
+    assert capsys.readouterr().out.startswith(f"http://{address}")

@@ -20,7 +20,7 @@ import zmq
 from zetcd.actors.actor import Actor
 from zetcd.actors.apply.store_failures import store_failed
 from zetcd.config import Config, SupervisorConfig
-from zetcd.errors import ExitCode, WalCorruption, ZetcdError, exit_code_of
+from zetcd.errors import ExitCode, WalCorruption, ZetcdError, cause_of, exit_code_of
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import ActorRole
 from zetcd.runtime.clock import Clock, SystemClock
@@ -184,7 +184,7 @@ def exit_code_after(error: Exception, config: Config, role: ActorRole) -> ExitCo
 def _log_error(error: Exception, config: Config, role: ActorRole) -> ExitCode:
     log: structlog.stdlib.BoundLogger = structlog.get_logger()
     if isinstance(error, ZetcdError):
-        log.error("actor stopped", error=error.text, detail=str(error))
+        log.error("actor stopped", error=error.text, detail=cause_of(error))
         # Outside the wal actor, `WalCorruption` means that the history file is damaged. The wal actor repairs that
         # file, so a restart can succeed.
         may_restart = isinstance(error, WalCorruption) and role is not ActorRole.WAL

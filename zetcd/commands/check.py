@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from zetcd.commands.json_option import json_option
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.errors import ConfigError, DataDirMismatch, ExitCode, MissingEncryptionKey
 
@@ -29,7 +30,7 @@ _STYLES: Final = {"ok": "green", "corrupt": "bold red", "skipped": "yellow"}
 @click.option(
     "--data-dir", type=_DIRECTORY, help="Data directory to check. Use this instead of CONFIG_FILE."
 )
-@click.option("--json", "is_json", is_flag=True, help="Print the report as a JSON object.")
+@json_option("Print the report as a JSON object.")
 @click.option(
     "--from",
     "base",

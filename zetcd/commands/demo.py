@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import time
 from collections.abc import Callable, Sequence
 
@@ -47,10 +48,10 @@ def run_demo(endpoints: Sequence[str], report: Callable[[str], None]) -> None:
 
 def next_steps(endpoints: Sequence[str]) -> list[str]:
     """Return suggested commands for the user to try in another terminal."""
-    control = sibling_command("zetcdctl")
+    control = shlex.quote(sibling_command("zetcdctl"))
     return [
         "try these commands in another terminal:",
-        f"  export ETCDCTL_ENDPOINTS={','.join(endpoints)}",
+        f"  export ETCDCTL_ENDPOINTS={shlex.quote(','.join(endpoints))}",
         f"  {control} put key value",
         f"  {control} get key",
         f"  {control} watch key",

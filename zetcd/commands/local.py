@@ -20,6 +20,7 @@ import contextlib
 import dataclasses
 import os
 import select
+import shlex
 import shutil
 import signal
 import sys
@@ -131,7 +132,7 @@ class LocalNode:
 
     def start_command(self) -> str:
         """Return the command that restarts the node."""
-        return f"{sibling_command('zetcd')} supervise {self.file}"
+        return shlex.join([sibling_command("zetcd"), "supervise", str(self.file)])
 
 
 def node_config(number: int, options: LocalOptions, directory: Path) -> Config:
@@ -266,14 +267,17 @@ class LocalCluster:
             self._view.print_line(f"  console {console_url}")
         directory = self._nodes[0].file.parent.parent
         if self._logs_to_files:
-            self._view.print_line(f"  logs {directory}/{'node*' if count > 1 else 'node0'}/log")
+            self._view.print_line(
+                f"  logs {shlex.quote(str(directory))}/{'node*' if count > 1 else 'node0'}/log"
+            )
         if self._options.demo is not None:
             try:
                 self._options.demo(urls, self._view.print_line)
             except ZetcdError as error:
                 self._view.print_line(f"the demo failed: {error}")
                 return ExitCode.FAILED
-        self._view.print_line(f"  {sibling_command('zetcd')} status --dir {directory}")
+        status = [sibling_command("zetcd"), "status", "--dir", str(directory)]
+        self._view.print_line(f"  {shlex.join(status)}")
         self._view.print_line("Press Ctrl-C to stop the cluster.")
         return ExitCode.OK
 

@@ -10,10 +10,10 @@ from zetcd.errors import ExitCode
 
 
 def _seconds(_context: click.Context, _option: click.Parameter, text: str) -> float:
-    from zetcd.common.durations import parse_duration  # noqa: PLC0415 - `zetcd --help` must answer at once
+    from zetcd.config.rules import parse_time  # noqa: PLC0415 - `zetcd --help` must answer at once
 
     try:
-        seconds = parse_duration(text)
+        seconds = parse_time(text)
     except ValueError:
         seconds = 0
     if seconds < 1:

@@ -12,7 +12,7 @@ import click
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.commands.setup import DIR_OPTION, on_host
 from zetcd.commands.survivor import config_of, default_source
-from zetcd.errors import DataDirMismatch, ExitCode, ZetcdError
+from zetcd.errors import ExitCode, ZetcdError, cause_of
 
 # The modules that read a member's files are imported lazily, because `zetcd --help` loads this module.
 if TYPE_CHECKING:
@@ -83,8 +83,7 @@ def recover_command(  # noqa: PLR0913 - one for each option
             config, RecoveryChoice(history, survivor, min_index), bump_revision, is_confirmed=yes
         )
     except (ZetcdError, OSError) as error:
-        cause = error.detail if isinstance(error, DataDirMismatch) else error
-        click.echo(f"Error: {cause}", err=True)
+        click.echo(f"Error: {cause_of(error)}", err=True)
         sys.exit((isinstance(error, ZetcdError) and error.exit_code) or ExitCode.FAILED)
 
 

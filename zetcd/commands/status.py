@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 import click
 import msgspec
 
+from zetcd.commands.json_option import json_option
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.core.archive.times import time_text
 from zetcd.errors import ConfigError, ExitCode
@@ -51,9 +52,7 @@ _FILE: Final = click.Path(path_type=Path, dir_okay=False)
     type=click.Path(path_type=Path, file_okay=False),
     help="Directory containing a local cluster.",
 )
-@click.option(
-    "-w", "--write-out", default="table", show_default=True, type=click.Choice(["table", "json"])
-)
+@json_option("Print the report as JSON.")
 @click.option(
     "--check",
     is_flag=True,
@@ -66,7 +65,7 @@ def status_command(
     config_file: Path | None,
     data_dir: str | None,
     directory: Path | None,
-    write_out: str,
+    is_json: bool,
     check: bool,
 ) -> None:
     """Show node processes and cluster health.
@@ -83,7 +82,7 @@ def status_command(
         click.echo(str(error), err=True)
         sys.exit(ExitCode.CONFIG)
     verdicts = _verdicts(replies)
-    if write_out == "json":
+    if is_json:
         click.echo(to_json(replies))
     else:
         _show(replies, verdicts)

@@ -32,7 +32,7 @@ from zetcd.config import Config
 from zetcd.config.loading import contains_log, fallback_runtime_dir
 from zetcd.config.native_urls import all_urls
 from zetcd.config.warnings import config_warnings
-from zetcd.errors import ExitCode, Problem, ZetcdError, exit_code_of, require_asserts
+from zetcd.errors import ExitCode, Problem, ZetcdError, cause_of, exit_code_of, require_asserts
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.overwritten import roll_back_to_copy
 from zetcd.runtime.clock import SystemClock
@@ -173,7 +173,7 @@ def run_node(
             ending = _supervise(config, program, signals, began, notify_socket)
     except ZetcdError as error:
         ending = NodeExit(exit_code_of(error), None)
-        log.error("cannot start", error=str(error), exit_code=int(ending.code))
+        log.error("cannot start", error=cause_of(error), exit_code=int(ending.code))
     except SpawnerDied as error:
         log.error("the spawner died; all actors were terminated", error=str(error))
     except OSError as error:

@@ -15,9 +15,10 @@ from typing import TYPE_CHECKING, Final
 import click
 import msgspec
 
+from zetcd.commands.json_option import json_option
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.config import Config, config_from_table, load_config
-from zetcd.errors import ExitCode, InvalidArgument, ZetcdError
+from zetcd.errors import ExitCode, InvalidArgument, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
 
 # The modules that read a member's files are imported lazily, because `zetcd --help` loads this module.
@@ -35,10 +36,8 @@ _COLUMNS: Final = ("MEMBER", "STATE", "LAST ENTRY", "TERM", "RECOVERED FROM")
     type=click.Path(exists=True, file_okay=False),
     help="Path to the write-ahead log directory, if it is outside the data directory.",
 )
-@click.option(
-    "-w", "--write-out", default="table", show_default=True, type=click.Choice(["table", "json"])
-)
-def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, write_out: str) -> None:
+@json_option("Print the report as JSON.")
+def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, *, is_json: bool) -> None:
     """Find the best member to use for recovery after quorum is lost.
 
     Run this command before you stop any members. It does not modify anything. SOURCES can include configuration files,
@@ -57,9 +56,9 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, write_out: 
         with ProgressBars() as bars:
             found = merge_candidates([_read(each, wal_dir, bars) for each in sources])
     except (ZetcdError, OSError) as error:
-        click.echo(f"Error: {error}", err=True)
+        click.echo(f"Error: {cause_of(error)}", err=True)
         sys.exit((isinstance(error, ZetcdError) and error.exit_code) or ExitCode.FAILED)
-    if write_out == "json":
+    if is_json:
         click.echo(msgspec.json.format(msgspec.json.encode(found), indent=2))
     else:
         lines = (*_table(found), "", *_conclusion(found, sources))

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from zetcd.commands.json_option import json_option
 from zetcd.errors import ExitCode, WalCorruption
 
 if TYPE_CHECKING:
@@ -60,7 +61,7 @@ def wal_group() -> None:
 
 @wal_group.command(name="dump")
 @click.argument("directory", type=click.Path(exists=True, file_okay=False))
-@click.option("--json", "is_json", is_flag=True, help="Print one JSON object per line.")
+@json_option("Print one JSON object per line.")
 @click.option(
     "--entries", "with_entries", is_flag=True, help="Also print one line for each log entry."
 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 
 import pytest
@@ -21,6 +22,8 @@ def test_names_every_endpoint(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_command_beside_this_one_is_named_with_its_path(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    (tmp_path / "zetcdctl").touch()
-    monkeypatch.setattr("sys.argv", [str(tmp_path / "zetcd")])
-    assert next_steps(["tcp://a:1"])[2] == f"  {tmp_path}/zetcdctl put key value"
+    directory = tmp_path / "Ada's files"
+    directory.mkdir()
+    (directory / "zetcdctl").touch()
+    monkeypatch.setattr("sys.argv", [str(directory / "zetcd")])
+    assert shlex.split(next_steps(["tcp://a:1"])[2])[:2] == [f"{directory}/zetcdctl", "put"]

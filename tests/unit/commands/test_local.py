@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pty
+import shlex
 import signal
 import socket
 import subprocess
@@ -350,3 +351,9 @@ def test_a_resized_terminal_is_cleared_and_drawn_again(
         view.show([NodeReply("node0", None)], 1.0)
         drawn = capsys.readouterr().out.partition(clear)[2]
     assert drawn.index("a line above") < drawn.index("node0")
+
+
+def test_the_command_that_restarts_a_node_quotes_its_path(tmp_path):
+    directory = tmp_path / "Ada's cluster"
+    (node,) = prepare(LocalOptions(1, directory, 5000), directory)
+    assert shlex.split(node.start_command())[1:] == ["supervise", str(node.file)]

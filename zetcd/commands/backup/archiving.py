@@ -25,6 +25,7 @@ from zetcd.commands.backup.options import (
     TO_TIME,
     ArchiveSource,
     ConnectedCommand,
+    SecondsRange,
     duration_of,
     exit_on_error,
     for_each,
@@ -70,9 +71,9 @@ _WAL_DIR: Final = click.option(
     "--every",
     default=10.0,
     show_default=True,
-    type=click.FloatRange(1, 3600),
+    type=SecondsRange(1, 3600),
     metavar="SECONDS",
-    help="Archive each change within this many seconds. Values below 4 are treated as 4.",
+    help="Archive each change within this time, such as 10 or 5m. Values below 4 seconds are treated as 4.",
 )
 @click.option(
     "--once",

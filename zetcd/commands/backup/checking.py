@@ -21,6 +21,7 @@ from zetcd.commands.backup.options import (
     show_progress,
     with_archive_options,
 )
+from zetcd.commands.json_option import json_option
 from zetcd.errors import CorruptArchive, MissingEncryptionKey, NotArchived
 
 if TYPE_CHECKING:
@@ -34,7 +35,7 @@ _HASH_SECONDS: Final = 600.0
 
 @click.command("list")
 @click.argument("url")
-@click.option("--json", "is_json", is_flag=True, help="Print the output as a JSON array.")
+@json_option("Print the output as a JSON array.")
 @METADATA
 def list_command(url: str, *, is_json: bool, may_ask_metadata: bool) -> None:
     """List the archives at URL.

@@ -15,13 +15,14 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import click
 
+from zetcd.common.units import seconds_in
 from zetcd.errors import (
-    ArchiveMismatch,
     CorruptArchive,
     ExitCode,
     InvalidArgument,
     NotArchived,
     ZetcdError,
+    cause_of,
     exit_code_of,
 )
 
@@ -215,7 +216,7 @@ def for_each(archives: list[NamedArchive], work: Callable[[str, StoredArchive], 
         try:
             work(f"cluster {name}: ", archive)
         except ZetcdError as error:
-            click.echo(f"Error: cluster {name}: {error}", err=True)
+            click.echo(f"Error: cluster {name}: {cause_of(error)}", err=True)
             code = code if code == ExitCode.CORRUPTION else exit_code_of(error)
     if code:
         sys.exit(code)
@@ -259,8 +260,7 @@ def exit_on_error() -> Iterator[None]:
         with _cleaning_up_on_sigterm():
             yield
     except ZetcdError as error:
-        is_plain = isinstance(error, NotArchived | ArchiveMismatch)
-        click.echo(f"Error: {error.detail if is_plain else error}", err=True)
+        click.echo(f"Error: {cause_of(error)}", err=True)
         sys.exit(ExitCode.USAGE if isinstance(error, InvalidArgument) else exit_code_of(error))
     except BrokenPipeError:
         # The process reading the output, such as `head`, has closed the pipe. Discard any remaining output.
@@ -295,6 +295,22 @@ def running_cluster() -> Iterator[Client]:
         yield cli.client
     finally:
         cli.close()
+
+
+class SecondsRange(click.FloatRange):
+    """A bounded number of seconds that may also be written with a unit."""
+
+    def convert(
+        self, value: object, param: click.Parameter | None, ctx: click.Context | None
+    ) -> float:
+        try:
+            seconds = seconds_in(str(value))
+            seconds = float(str(value)) if seconds is None else seconds
+        except ValueError:
+            self.fail(
+                f"{value!r} must be a number of seconds, or a duration such as 5m", param, ctx
+            )
+        return float(super().convert(seconds, param, ctx))
 
 
 class ConnectedCommand(click.Command):

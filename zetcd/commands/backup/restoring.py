@@ -26,6 +26,7 @@ from zetcd.commands.backup.options import (
     target_of,
     with_archive_options,
 )
+from zetcd.commands.json_option import json_option
 from zetcd.commands.zetcdutl.new_member import (
     bump_of,
     member_of,
@@ -54,9 +55,7 @@ _Points = dict[str, int | str | None]
 @TO_REVISION
 @TO_TIME
 @TO_MARK
-@click.option(
-    "--json", "is_json", is_flag=True, help="Print each change as JSON, including the value."
-)
+@json_option("Print each change as JSON, including the value.")
 @with_archive_options
 def log_command(
     source: ArchiveSource, wanted: str, *, prefix: bool, is_json: bool, **points: int | str | None
@@ -86,7 +85,7 @@ def log_command(
 @TO_REVISION
 @TO_TIME
 @TO_MARK
-@click.option("--json", "is_json", is_flag=True, help="Print a JSON object for each key.")
+@json_option("Print a JSON object for each key.")
 @click.option(
     "--txn",
     "is_txn",

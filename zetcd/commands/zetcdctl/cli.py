@@ -26,7 +26,9 @@ from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
 from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_profile
 from zetcd.commands.zetcdctl.password import prompt
 from zetcd.commands.zetcdctl.printer import Origin, Printable, renderer_of
+from zetcd.commands.zetcdctl.probing import probed_scheme
 from zetcd.common.go_text import parse_duration, parse_int, quote, text_bytes
+from zetcd.common.units import seconds_in
 from zetcd.errors import NotConnected
 
 _PREFIX: Final = "ETCDCTL_"
@@ -41,7 +43,25 @@ _TRAILING_ARGS: Final = "zetcd.rest"
 
 def duration(value: str | float) -> float:
     """Parse a duration flag such as ``1.5s``, and return it in seconds."""
-    return value if isinstance(value, float) else parse_duration(str(value))
+    try:
+        return value if isinstance(value, float) else parse_duration(str(value))
+    except ValueError as error:
+        if (found := seconds_in(str(value))) is None:
+            raise ValueError(f"{error}: write a number with a unit, such as 30s or 5m") from None
+        return found
+
+
+def seconds(value: str | int) -> int:
+    """Parse a TTL, which is either a number of seconds or a duration such as ``5m``."""
+    text = str(value)
+    found = seconds_in(text)
+    is_whole = found is not None and round(found, 6).is_integer()
+    try:
+        return parse_int(f"{found:.0f}" if is_whole else text)
+    except ValueError:
+        raise ValueError(
+            f"{quote(text)} must be a whole number of seconds that fits in 64 bits, such as 300, 90s or 5m"
+        ) from None
 
 
 def raw_bytes(value: str | bytes) -> bytes:
@@ -51,7 +71,10 @@ def raw_bytes(value: str | bytes) -> bytes:
 
 def number(value: str | int) -> int:
     """Parse the value of a numeric flag such as ``--rev``."""
-    return value if isinstance(value, int) else parse_int(value)
+    try:
+        return value if isinstance(value, int) else parse_int(value)
+    except ValueError:
+        raise ValueError(f"{quote(str(value))} must be a 64-bit integer") from None
 
 
 def lease_id(value: str | int) -> int:
@@ -172,6 +195,8 @@ class Cli:
     _clients: list[Client] = field(default_factory=list)
     #: The cached user name and password.
     _credentials: tuple[str, str] | None = None
+    #: The cached result of probing the endpoints.
+    _scheme: str | None = None
 
     def check(self) -> None:
         """Reject unsupported flags instead of silently ignoring them.
@@ -201,7 +226,7 @@ class Cli:
         if not own or self.given.intersection(_TLS):
             return flags
         endpoints = flags.endpoints if "endpoints" in self.given else own["endpoints"]
-        if not endpoints.startswith("https://"):
+        if not endpoints.startswith("https://") and self._probed_scheme() != "https":
             return flags
         return replace(
             flags, endpoints=endpoints, cacert=own["cacert"], cert=own["cert"], key=own["key"]
@@ -209,19 +234,29 @@ class Cli:
 
     @property
     def endpoints(self) -> tuple[str, ...]:
-        """The endpoints as full URLs. Endpoints without a scheme use TLS if any flag enables it."""
+        """The endpoints as full URLs. A missing scheme is chosen from the flags, or else by probing."""
         flags = self._connection_flags()
         given = tuple(each.strip() for each in flags.endpoints.split(",") if each.strip())
         is_etcdctl = is_named_etcdctl() and not any(map(is_native_key, (flags.cacert, flags.key)))
         if is_etcdctl and flags is self.flags and "endpoints" not in self.given:
             given = (ETCD_ENDPOINT,)
         if any(getattr(flags, name) for name in _TLS) or not flags.insecure_transport:
-            scheme = "https"
+            is_native = is_native_key(flags.cacert) and self._probed_scheme() == "tcp"
+            scheme = "tcp" if is_native else "https"
         elif is_etcdctl and is_for_etcd_api(given):
             scheme = "http"
         else:
-            return parse_endpoints(flags.endpoints)
+            scheme = self._probed_scheme()
+            has_login = flags.user or flags.password or flags.auth_jwt_token
+            # An answer from the network must never be the reason that a secret is sent unencrypted.
+            if not scheme or (scheme == "http" and has_login):
+                return parse_endpoints(flags.endpoints)
         return parse_endpoints(each if "://" in each else f"{scheme}://{each}" for each in given)
+
+    def _probed_scheme(self) -> str:
+        if self._scheme is None:
+            self._scheme = probed_scheme(self.flags.endpoints, self.flags.dial_timeout)
+        return self._scheme
 
     @property
     def is_web(self) -> bool:
@@ -306,6 +341,8 @@ class Cli:
         if all(each.startswith("tcp://") for each in options.endpoints):
             has_keys = bool(options.curve.server_keys_file)
             reason = diagnose_endpoints(options.endpoints, has_keys=has_keys)
+            if "http://" in reason and (options.user or options.token):
+                reason += ", which sends your credentials unencrypted"
             if reason:
                 raise NotConnected(reason)
         return Client(options=options)
@@ -373,7 +410,20 @@ def global_options(*, with_environment: bool) -> list[click.Option]:
                 **settings,
             )
         )
-    return options
+    as_json = click.Option(
+        ["--json"],
+        is_flag=True,
+        expose_value=False,
+        hidden=not with_environment,
+        callback=_record_json,
+        help="same as --write-out=json",
+    )
+    return [*options, as_json]
+
+
+def _record_json(context: click.Context, _option: click.Parameter, is_given: object) -> None:
+    if is_given:
+        _record_flag(context, click.Option(["--write-out"]), "json")
 
 
 def _record_flag(context: click.Context, option: click.Parameter, value: object) -> None:

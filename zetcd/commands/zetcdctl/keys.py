@@ -16,6 +16,7 @@ from zetcd.commands.zetcdctl.cli import (
     number,
     raw_bytes,
     read_stdin,
+    seconds,
 )
 from zetcd.commands.zetcdctl.exits import bad_arguments
 from zetcd.commands.zetcdctl.simple import render_values
@@ -92,7 +93,9 @@ def put_request(stdin: bytes | None, **flags: Unpack[PutFlags]) -> PutRequest:
 @click.option("--ignore-value", is_flag=True, help="update the key using its current value")
 @click.option("--ignore-lease", is_flag=True, help="update the key using its current lease")
 @click.option(
-    "--ttl", type=number, help="expire the key after this many seconds, unless it is written again"
+    "--ttl",
+    type=seconds,
+    help="expire the key after this time (such as 300 or 5m), unless it is written again",
 )
 @click.pass_obj
 def put(cli: Cli, *, ttl: int | None, **flags: Unpack[PutFlags]) -> None:

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import click
 
-from zetcd.commands.zetcdctl.cli import Cli, command, emit, parse_lease
+from zetcd.commands.zetcdctl.cli import Cli, command, emit, parse_lease, seconds
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
 from zetcd.commands.zetcdctl.groups import CtlGroup
 from zetcd.commands.zetcdctl.printer import LeaseRevoked, TimeToLive
-from zetcd.common.go_text import parse_int
 from zetcd.errors import LeaseNotFound, NotConnected, ZetcdError
 
 
@@ -34,12 +33,12 @@ def _only(arguments: tuple[str, ...], name: str) -> str:
 @click.argument("arguments", nargs=-1, metavar="TTL")
 @click.pass_obj
 def grant(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Create a lease with the given TTL, in seconds."""
+    """Create a lease with the given TTL, in seconds or with a unit such as 5m."""
     cli.check()
     if len(arguments) != 1:
         raise bad_arguments("lease grant command needs TTL argument")
     try:
-        ttl = parse_int(arguments[0])
+        ttl = seconds(arguments[0])
     except ValueError as error:
         raise bad_arguments(f"bad TTL ({error})") from None
     try:

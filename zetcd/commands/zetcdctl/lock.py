@@ -14,7 +14,7 @@ import click
 
 from zetcd.client import Election, LeaseSession, Lock
 from zetcd.client.lock import observe
-from zetcd.commands.zetcdctl.cli import Cli, command, number, trailing_args
+from zetcd.commands.zetcdctl.cli import Cli, command, seconds, trailing_args
 from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
 from zetcd.common.go_text import text_bytes
 from zetcd.messages.kv import RangeResponse, ResponseHeader
@@ -50,7 +50,7 @@ def _stoppable() -> Iterator[None]:
 @click.argument(
     "arguments", nargs=-1, metavar="NAME [PROGRAM ARGUMENTS ...]", type=click.UNPROCESSED
 )
-@click.option("--ttl", type=number, default=10, help="session timeout in seconds")
+@click.option("--ttl", type=seconds, default=10, help="session timeout (such as 300 or 5m)")
 @click.pass_obj
 def lock(cli: Cli, arguments: tuple[str, ...], *, ttl: int) -> int:
     """Hold a lock while a program runs, or until interrupted.

@@ -171,7 +171,7 @@ def make_mirror(cli: Cli, destination: tuple[str, ...], **flags: Unpack[MirrorFl
         raise bad_arguments("--max-txn-ops must be at least 1")
     prefix = flags["prefix"]
     kept = b"" if flags["no_dest_prefix"] else prefix
-    target = Cli(_flags_of_target(cli.flags, destination[0], flags), profile={})
+    target = Cli(_flags_of_target(cli.flags, destination[0], flags), {"endpoints"}, profile={})
     try:
         mirror = Mirror(
             cli.client, target.client, prefix, flags["dest_prefix"] or kept, flags["max_txn_ops"]

@@ -26,7 +26,7 @@ from zetcd.commands.zetcdutl.new_member import (
 from zetcd.common.go_text import duration_text, os_error_text, size_text
 from zetcd.common.keys.encryption import EXPORT_NOTE, keys_of_environment
 from zetcd.core.etcd_snapshot import ImportOptions, hash_kv, status_of
-from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError
+from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError, cause_of
 from zetcd.messages.raft import HistoryOrigin
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.etcd_source import default_wal_dir, has_log, missing_members, missing_writes
@@ -42,6 +42,7 @@ _FORMATS: Final = ("simple", "fields", "json", "table")
 _WRITE_OUT: Final = click.option(
     "-w", "--write-out", default="simple", type=click.Choice(_FORMATS), help="Output format."
 )
+_JSON: Final = click.option("--json", "is_json", is_flag=True, help="Same as --write-out=json.")
 _FURTHER_OPTIONS: Final = (
     click.option("--initial-cluster-token", default=DEFAULT_TOKEN, show_default=True),
     click.option(
@@ -151,7 +152,8 @@ def _show(
 @snapshot.command("status")
 @click.argument("file", type=_FILE)
 @_WRITE_OUT
-def status(file: Path, write_out: str) -> None:
+@_JSON
+def status(file: Path, write_out: str, *, is_json: bool) -> None:
     """Show information about a snapshot file.
 
     The output includes the hash, revision, key count, size and version of FILE.
@@ -159,7 +161,7 @@ def status(file: Path, write_out: str) -> None:
     with open_snapshot(file, verifies=True, is_looked_up=True) as reader:
         found = status_of(reader)
     _show(
-        write_out,
+        "json" if is_json else write_out,
         ("hash", "revision", "total keys", "total size", "version"),
         (
             f"{found.hash:x}",
@@ -183,7 +185,8 @@ def status(file: Path, write_out: str) -> None:
 @click.argument("file", type=_FILE)
 @click.option("--rev", "revision", default=0, type=click.IntRange(0, 2**63 - 1))
 @_WRITE_OUT
-def hashkv(file: Path, revision: int, write_out: str) -> None:
+@_JSON
+def hashkv(file: Path, revision: int, write_out: str, *, is_json: bool) -> None:
     """Compute etcd's HashKV for FILE, up to a given revision.
 
     The result differs from the hash that zetcd members compute for the same key history.
@@ -191,7 +194,7 @@ def hashkv(file: Path, revision: int, write_out: str) -> None:
     with open_snapshot(file, verifies=False, is_looked_up=True) as reader:
         found = hash_kv(reader, revision)
     _show(
-        write_out,
+        "json" if is_json else write_out,
         ("hash", "hash revision", "compact revision"),
         tuple(map(str, found)),
         {
@@ -504,7 +507,7 @@ def run(arguments: list[str]) -> int:
     try:
         root.main(normalize_arguments(root, arguments), prog_name="zetcdutl", standalone_mode=False)
     except ZetcdError as error:
-        sys.stderr.write(f"Error: {error}\n")
+        sys.stderr.write(f"Error: {cause_of(error)}\n")
         return int(error.exit_code or ExitCode.FAILED)
     except click.exceptions.NoArgsIsHelpError as error:
         sys.stdout.write(f"{error.format_message()}\n")

@@ -8,6 +8,7 @@ member, access for other users is revoked automatically. Otherwise, a warning sh
 from __future__ import annotations
 
 import os
+import shlex
 import stat
 from collections.abc import Iterator
 from contextlib import suppress
@@ -46,7 +47,7 @@ def prepare_directory(path: Path, key: str) -> None:
     except OSError as error:
         raise DataDirMismatch(
             f"{key} {path} cannot be created: {error.strerror}; specify a different directory, or run: mkdir -p "
-            f"{path} && chown {os.geteuid()} {path}"
+            f"{shlex.quote(str(path))} && chown {os.geteuid()} {shlex.quote(str(path))}"
         ) from error
 
 
@@ -56,7 +57,7 @@ def _check_kind(path: Path, key: str) -> None:
     if path.is_symlink() and not path.exists():
         raise DataDirMismatch(
             f"{key} {path} is a symlink to {path.readlink()}, which does not exist; mount the target disk, or "
-            f"run: mkdir -p {path.resolve()}"
+            f"run: mkdir -p {shlex.quote(str(path.resolve()))}"
         )
     raise DataDirMismatch(f"{key} {path} is not a directory; specify a different path")
 
@@ -71,7 +72,7 @@ def _check_access(path: Path, key: str) -> None:
         raise DataDirMismatch(
             f"{key} {path}: user {user} cannot write to {each}, which is owned by user {found.st_uid} and has "
             f"mode {stat.S_IMODE(found.st_mode):04o}; start zetcd as the owner, or run: chown -R {user} "
-            f"{path.resolve()}"
+            f"{shlex.quote(str(path.resolve()))}"
         )
 
 
@@ -108,7 +109,7 @@ def _restrict_permissions(path: Path, key: str) -> None:
         directory=str(path),
         mode=f"{mode:04o}",
         owner=found.st_uid,
-        mend=f"chmod 700 {path.resolve()}",
+        mend=f"chmod 700 {shlex.quote(str(path.resolve()))}",
     )
 
 

@@ -20,6 +20,7 @@ import contextlib
 import errno
 import fcntl
 import os
+import shlex
 import socket
 import stat
 import time
@@ -136,12 +137,13 @@ def _verify_private(path: Path, key: str) -> None:
     if found.st_uid != os.geteuid():
         raise DataDirMismatch(
             f"{key} {path} is owned by user {found.st_uid}, not user {os.geteuid()}; start zetcd as the owner, "
-            f"or run: chown -R {os.geteuid()} {path}"
+            f"or run: chown -R {os.geteuid()} {shlex.quote(str(path))}"
         )
     mode = stat.S_IMODE(found.st_mode)
     if mode & 0o077:
         raise DataDirMismatch(
-            f"{key} {path} has mode {mode:04o} and is accessible to other users; run: chmod 700 {path}"
+            f"{key} {path} has mode {mode:04o} and is accessible to other users; "
+            f"run: chmod 700 {shlex.quote(str(path))}"
         )
 
 

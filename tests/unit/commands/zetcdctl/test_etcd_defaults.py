@@ -55,4 +55,4 @@ def test_the_profile_of_a_member_outranks_the_name():
 def test_zetcdctl_keeps_the_native_protocol(monkeypatch):
     monkeypatch.setattr(sys, "argv", ["zetcdctl"])
     assert endpoints() == "tcp://127.0.0.1:2382"
-    assert endpoints(endpoints="localhost:2379") == "tcp://localhost:2379"
+    assert endpoints(endpoints="localhost") == "tcp://localhost:2382"

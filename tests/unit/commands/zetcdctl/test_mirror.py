@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.unit.client.scripted_server import ScriptedServer
 from zetcd.client.requests import delete, put
 from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.main import run
@@ -25,3 +26,11 @@ def test_a_command_line_that_cannot_work(
 ) -> None:
     assert run(["make-mirror", *arguments]) == Exit.BAD_ARGUMENTS
     assert capsys.readouterr().err.startswith("Error: ")
+
+
+def test_the_destination_is_used_under_the_name_etcdctl(monkeypatch, capsys):
+    monkeypatch.setattr("sys.argv", ["etcdctl"])
+    monkeypatch.setattr("zetcd.commands.zetcdctl.cli.ETCD_ENDPOINT", "invalid default")
+    with ScriptedServer() as source:
+        assert run(["--endpoints", source.endpoint, "make-mirror", "invalid target"]) == Exit.ERROR
+    assert "invalid target" in capsys.readouterr().err

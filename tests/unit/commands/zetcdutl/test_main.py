@@ -63,6 +63,8 @@ def test_status_in_etcdutls_formats(file: Path, capsys: pytest.CaptureFixture[st
     for write_out in ("simple", "fields", "json", "table"):
         assert run(["snapshot", "status", str(file), "-w", write_out]) == 0
         shown[write_out] = capsys.readouterr().out
+    assert run(["snapshot", "status", str(file), "--json"]) == 0
+    assert capsys.readouterr().out == shown["json"]
     value, revision, keys, size, version = shown["simple"].strip().split(", ")
     number = int(value, 16)
     assert shown["fields"] == (
