@@ -56,7 +56,7 @@ class Machine:
         texts = []
         # A pod can be deleted at any time.
         with suppress(OSError):
-            for path in Path(f"/proc/{self.pid()}/root/var/log/pods").glob("*/*/*.log"):
+            for path in Path(f"/proc/{self.pid()}/root", "var/log/pods").glob("*/*/*.log"):
                 texts += [path.read_text(errors="replace")]
         return "".join(texts)
 
