@@ -143,6 +143,15 @@ static bool is_same(zetcd_bytes one, zetcd_bytes other)
     return one.size == other.size && (one.size == 0 || memcmp(one.data, other.data, one.size) == 0);
 }
 
+static int fail_taken(zetcd_error *error, bool is_lost)
+{
+    if (is_lost)
+        set_error(error, ZETCD_ERROR_MUTEX_SESSION_EXPIRED, CODE_UNKNOWN, "mutex: session is expired", "");
+    else
+        set_timed_out(error, "somebody else has it");
+    return error->number;
+}
+
 /** Create the contender's key if it does not exist. Store its state in key, and set is_first if it is the oldest. */
 static int enqueue(const contender *self, zetcd_bytes value, key_state *key, bool *is_first, zetcd_error *error)
 {
@@ -169,19 +178,10 @@ static int enqueue(const contender *self, zetcd_bytes value, key_state *key, boo
         key->revision = response->succeeded ? response->header.revision : found[0]->kvs[0].create_revision;
         *is_first = found[1]->kvs[0].create_revision == key->revision;
         bool is_said = response->succeeded || is_same(found[0]->kvs[0].value, value);
-        if (!is_said)
-            write_value(self, key->revision, value, error);
+        if (!is_said && !write_value(self, key->revision, value, error) && error->number == 0)
+            fail_taken(error, true);
     }
     zetcd_free(response);
-    return error->number;
-}
-
-static int fail_taken(zetcd_error *error, bool is_lost)
-{
-    if (is_lost)
-        set_error(error, ZETCD_ERROR_MUTEX_SESSION_EXPIRED, CODE_UNKNOWN, "mutex: session is expired", "");
-    else
-        set_timed_out(error, "somebody else has it");
     return error->number;
 }
 

@@ -3,6 +3,7 @@ package zetcd.client;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import zetcd.messages.Bytes;
 import zetcd.messages.KeyValue;
@@ -21,6 +22,11 @@ import zetcd.messages.WatchFilter;
  * <p>Each attempt waits only for the key immediately ahead of its own, so a release wakes just one contender.
  */
 final class Attempt {
+    /** How often a waiting attempt checks on the holder of the same object. */
+    private static final long CHECK_NANOS = TimeUnit.SECONDS.toNanos(1);
+    /** The age at which a hold whose job has ended is reported to a waiter. A younger one is probably still in use. */
+    private static final long FORGOTTEN_NANOS = TimeUnit.SECONDS.toNanos(10);
+
     /**
      * Completes on the client's thread with the fencing token, or with 0 if a non-blocking attempt finds that the lock
      * is taken.
@@ -40,6 +46,11 @@ final class Attempt {
     /** The application thread that started this attempt. */
     private final Thread caller;
     private Claim claim;
+    /** The most recent holder of the same object that this attempt found ahead of it, or null. */
+    private Attempt ahead;
+    /** Whether another thread's non-blocking attempt was refused because of this one. */
+    private boolean hasRefused;
+    private long heldSince;
     /** The operation that this attempt is currently waiting for. */
     private Future<?> step = CompletableFuture.completedFuture(null);
     private Watch watch;
@@ -70,7 +81,8 @@ final class Attempt {
         if (!waits) {
             step = client.loop.after(client.timeoutNanos(), () -> {
                 if (creation == null) {
-                    fail(ZetcdException.timedOut("an earlier key is not deleted yet"));
+                    fail(ZetcdException.timedOut(
+                            ahead == null ? "an earlier key is not deleted yet" : "the key is not confirmed yet"));
                 }
             });
         }
@@ -82,19 +94,82 @@ final class Attempt {
      * If this attempt does not need to wait for the one that is currently using the key, completes it and returns true.
      */
     boolean endsBehind(Attempt current) {
-        boolean isOwner = current.contest == contest && current.isHeld && current.caller == caller;
-        if (!isOwner && waits) {
+        boolean isShared = current.contest == contest && current.isHeld;
+        if (isShared && ahead != current) {
+            ahead = current;
+            if (waits && current.caller != caller) {
+                checkLater(current);
+            } else {
+                // The check changes the queue over which the claim is iterating, so it must not run here.
+                client.loop.after(0, () -> check(current));
+            }
+        }
+        if (isShared || waits) {
             return false;
         }
         step.cancel(false);
         cleanUp = CompletableFuture.completedFuture(null);
-        if (isOwner && contest.isElection) {
-            // A leader that campaigns again just updates its value.
-            current.say(value).whenComplete((done, error) -> settle(current.revision, error));
-        } else {
-            result.complete(isOwner ? current.revision : 0L);
-        }
+        result.complete(0L);
         return true;
+    }
+
+    private boolean isBehind(Attempt holder) {
+        return cleanUp == null && holder.cleanUp == null;
+    }
+
+    private void checkLater(Attempt holder) {
+        client.loop.after(CHECK_NANOS, () -> check(holder));
+    }
+
+    /** Asks the cluster for the key of the same object's holder, if that is this caller or a job that has ended. */
+    private void check(Attempt holder) {
+        if (!isBehind(holder)) {
+            return;
+        }
+        boolean isOwner = holder.caller == caller;
+        if (!isOwner && !Jobs.hasEnded(holder.caller)) {
+            stayBehind(holder);
+            return;
+        }
+        // A leader that campaigns again also updates its value.
+        CompletableFuture<Boolean> exists = isOwner && contest.isElection
+                ? holder.say(value).thenApply(TxnResponse::succeeded)
+                : client.ask(Requests.get(contest.key), RangeResponse.class).thenApply(holder::isOwnKey);
+        exists.whenComplete((found, error) -> client.loop.run(() -> checked(holder, found, error)));
+    }
+
+    private void checked(Attempt holder, Boolean exists, Throwable error) {
+        if (!isBehind(holder)) {
+            return;
+        }
+        if (error == null && !exists) {
+            claim.moveToFront(this);
+            holder.leave();
+        } else if (holder.caller != caller) {
+            if (!waits || System.nanoTime() - holder.heldSince > FORGOTTEN_NANOS) {
+                contest.warnOfKeptHold();
+            }
+            stayBehind(holder);
+        } else if (error != null || contest.lease.isLost()) {
+            fail(error == null ? Lease.expired() : error);
+        } else if (holder.isHeld) {
+            if (!waits && holder.hasRefused) {
+                // The job has returned to the holder's thread, in a pool whose idle threads cannot be recognized.
+                contest.warnOfKeptHold();
+            }
+            leave();
+            result.complete(holder.revision);
+        }
+    }
+
+    private void stayBehind(Attempt holder) {
+        if (waits) {
+            checkLater(holder);
+        } else {
+            holder.hasRefused = true;
+            leave();
+            result.complete(0L);
+        }
     }
 
     /** Creates the key, or reads it if a delayed request has already created it. */
@@ -116,7 +191,12 @@ final class Attempt {
         if (own == null || own.value().equals(value)) {
             next.run();
         } else {
-            then(say(value), done -> next.run());
+            then(say(value), written -> {
+                if (!written.succeeded()) {
+                    throw Lease.expired();
+                }
+                next.run();
+            });
         }
     }
 
@@ -170,8 +250,12 @@ final class Attempt {
         }
     }
 
+    private boolean isOwnKey(RangeResponse found) {
+        return !found.kvs().isEmpty() && found.kvs().get(0).createRevision() == revision;
+    }
+
     private void checkOwnKey(RangeResponse own) {
-        if (own.kvs().isEmpty() || own.kvs().get(0).createRevision() != revision) {
+        if (!isOwnKey(own)) {
             throw Lease.expired();
         }
         own();
@@ -182,6 +266,7 @@ final class Attempt {
             throw Lease.expired();
         }
         isHeld = true;
+        heldSince = System.nanoTime();
         contest.owner = this;
         result.complete(revision);
         claim.advance();

@@ -62,6 +62,12 @@ final class Claim {
         }
     }
 
+    /** Makes a waiting attempt the next one to use the key. */
+    void moveToFront(Attempt attempt) {
+        waiting.remove(attempt);
+        waiting.addFirst(attempt);
+    }
+
     /** Removes an attempt that is known not to have written anything. */
     void remove(Attempt attempt) {
         waiting.remove(attempt);

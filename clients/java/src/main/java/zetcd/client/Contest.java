@@ -30,6 +30,7 @@ final class Contest {
     final boolean isElection;
     /** The most recent attempt that acquired ownership, or null. Set before the caller is notified. */
     volatile Attempt owner;
+    private boolean hasWarned;
 
     Contest(ZetcdClient client, Lease lease, Bytes name, boolean isElection) {
         this.isElection = isElection;
@@ -128,6 +129,17 @@ final class Contest {
     /** Updates the key's value if the condition is true. Must be called on the client's thread. */
     CompletableFuture<TxnResponse> write(Compare condition, Bytes value) {
         return new Repetition(client, new TxnRequest(List.of(condition), List.of(put(value)), List.of())).result;
+    }
+
+    /** Explains once why a periodic job no longer runs. Must be called on the client's thread. */
+    void warnOfKeptHold() {
+        if (!hasWarned) {
+            hasWarned = true;
+            client.loop.log.warnVisibly("an earlier job still holds the lock, so other threads cannot acquire it",
+                    "name=" + name + "; in a periodic job whose runs never overlap, write `if ((lock.isHeld()"
+                    + " && await(client.get(lock.key())).count() > 0) || await(lock.tryAcquire()))`"
+                    + " (guard acquire or campaign with the same check)");
+        }
     }
 
     /** Forwards a result from the client's thread to the user's future. */

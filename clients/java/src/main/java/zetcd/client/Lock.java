@@ -7,9 +7,10 @@ import zetcd.messages.Compare;
 /**
  * A named distributed lock. Use {@link Lease#lock} to create an instance.
  *
- * <p>The holder is the thread that asked for the lock. If it asks again, it gets the same token, and other threads
- * wait. Acquisitions are not counted, and any thread can release the lock. A task that gives up its thread while it
- * holds the lock, such as a chain of futures, needs an instance of its own.
+ * <p>The holder is the thread that asked for the lock. If it asks again, it gets the same token if the cluster still
+ * has its key, and competes again otherwise. Other threads wait. Acquisitions are not counted, and any thread can
+ * release the lock. A task that gives up its thread while it holds the lock, such as a chain of futures, needs an
+ * instance of its own.
  */
 public final class Lock implements AutoCloseable {
     private final Contest contest;

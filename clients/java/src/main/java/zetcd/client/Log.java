@@ -12,6 +12,11 @@ record Log(System.Logger logger) {
         write(Level.WARNING, event, fields);
     }
 
+    /** Reports a mistake in the application, to the platform's logger if the user has set none. */
+    void warnVisibly(String event, String fields) {
+        (logger == null ? new Log(System.getLogger("zetcd")) : this).warn(event, fields);
+    }
+
     private void write(Level level, String event, String fields) {
         if (logger == null) {
             return;

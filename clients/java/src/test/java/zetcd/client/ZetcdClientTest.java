@@ -16,7 +16,6 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
-import java.util.ResourceBundle;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ForkJoinPool;
@@ -157,29 +156,7 @@ class ZetcdClientTest {
             NotConnectedException error = assertThrows(NotConnectedException.class, () -> await(client.get("a")));
             assertEquals(Optional.of(ConnectFailure.KEYS_REFUSED), error.connectFailure());
             assertFalse(error.canRetry());
-            assertTrue(log.lines.take().startsWith("WARNING connection failed: endpoint=" + gateway.endpoint));
-        }
-    }
-
-    private record Lines(BlockingQueue<String> lines) implements System.Logger {
-        @Override
-        public String getName() {
-            return "test";
-        }
-
-        @Override
-        public boolean isLoggable(Level level) {
-            return true;
-        }
-
-        @Override
-        public void log(Level level, ResourceBundle bundle, String text, Throwable error) {
-            lines.add(level + " " + text);
-        }
-
-        @Override
-        public void log(Level level, ResourceBundle bundle, String format, Object... arguments) {
-            lines.add(level + " " + format);
+            assertTrue(log.lines().take().startsWith("WARNING connection failed: endpoint=" + gateway.endpoint));
         }
     }
 

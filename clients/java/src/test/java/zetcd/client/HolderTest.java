@@ -1,0 +1,126 @@
+package zetcd.client;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static zetcd.client.ZetcdClient.await;
+
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Executors;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ScheduledExecutorService;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
+
+/** Tests repeated acquisitions and periodic jobs against a real cluster. */
+@EnabledIfSystemProperty(named = "zetcd.endpoints", matches = ".+")
+@Timeout(60)
+class HolderTest {
+    private static final String NAME = "java-test/holder";
+
+    private final Lines log = new Lines(new LinkedBlockingQueue<>());
+    private final ZetcdClient client = new ZetcdClient(
+            new ClientOptions(System.getProperty("zetcd.endpoints").split(","))
+                    .withTimeout(Duration.ofSeconds(30))
+                    .withLogger(log));
+    private final Lease lease = await(client.lease(Duration.ofMinutes(10)));
+    private final Lease other = await(client.lease(Duration.ofMinutes(10)));
+    private final Lock lock = lease.lock(NAME);
+    private final Lock rival = other.lock(NAME);
+    private final ScheduledExecutorService pool = Executors.newScheduledThreadPool(4);
+
+    @AfterEach
+    void close() {
+        pool.shutdownNow();
+        lease.close();
+        other.close();
+        client.close();
+    }
+
+    private List<String> warnings() {
+        return log.lines().stream().filter(line -> line.startsWith("WARNING") && line.contains(NAME)).toList();
+    }
+
+    /** Runs the job periodically until it returns true. */
+    private void repeatUntil(BooleanSupplier job) throws Exception {
+        CompletableFuture<Void> done = new CompletableFuture<>();
+        pool.scheduleWithFixedDelay(() -> {
+            if (!done.isDone() && job.getAsBoolean()) {
+                done.complete(null);
+            }
+        }, 0, 5, TimeUnit.MILLISECONDS);
+        done.get();
+    }
+
+    private boolean leads() {
+        if ((lock.isHeld() && await(client.get(lock.key())).count() > 0) || await(lock.tryAcquire())) {
+            return true;
+        }
+        return false;
+    }
+
+    @Test
+    void aHolderWhoseKeyWasDeletedCompetesAgain() {
+        await(lock.acquire());
+        await(client.deletePrefix(NAME));
+        long token = await(rival.acquire());
+        assertFalse(await(lock.tryAcquire()));
+        assertFalse(lock.isHeld());
+        await(client.deletePrefix(NAME));
+        assertTrue(await(rival.acquire()) > token);
+    }
+
+    @Test
+    void aLeaderWhoseKeyWasDeletedIsElectedAgain() throws Exception {
+        Election election = lease.election(NAME);
+        long token = pool.submit(() -> await(election.campaign("in the pool"))).get();
+        for (String value : List.of("on another thread", "on the same thread")) {
+            await(client.deletePrefix(NAME));
+            assertTrue(await(election.campaign(value)) > token);
+            assertEquals(value, await(election.leader()).orElseThrow().value().toString());
+            token = election.fencingToken();
+        }
+    }
+
+    @Test
+    void ordinaryContentionLogsNothing() throws Exception {
+        await(lock.acquire());
+        assertFalse(pool.submit(() -> await(lock.tryAcquire())).get());
+        assertFalse(await(rival.tryAcquire()));
+        assertEquals(List.of(), warnings());
+    }
+
+    @Test
+    void aRefusedPeriodicJobLogsOneWarningWithTheDocumentedLine() throws Exception {
+        repeatUntil(() -> !await(lock.tryAcquire()) && !warnings().isEmpty());
+        repeatUntil(() -> !await(lock.tryAcquire()));
+        assertEquals(1, warnings().size());
+        String line = warnings().get(0).split("`")[1];
+        for (String file : List.of("README.md", "src/test/java/zetcd/client/HolderTest.java")) {
+            assertTrue(Files.readString(Path.of(file)).contains(line), file);
+        }
+    }
+
+    @Test
+    void theDocumentedLineWorksOnEveryThreadUntilARivalLeads() throws Exception {
+        Set<Thread> workers = ConcurrentHashMap.newKeySet();
+        repeatUntil(() -> !leads() || workers.add(Thread.currentThread()) && workers.size() == 2);
+        assertEquals(2, workers.size());
+        assertEquals(List.of(), warnings());
+        await(client.deletePrefix(NAME));
+        await(rival.acquire());
+        assertFalse(pool.submit(this::leads).get());
+        rival.close();
+        repeatUntil(this::leads);
+    }
+}
