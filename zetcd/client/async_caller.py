@@ -2,6 +2,7 @@
 
 In Python 3.11, ``asyncio.wait_for(lock.acquire(), ...)`` runs the acquisition in a new task. That task runs no code of
 the application, and the calling task is suspended until it ends, so the calling task is the holder.
+The task in ``await asyncio.create_task(lock.acquire())`` is a caller of its own, but its result has a known receiver.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, TypeVar
 
-from zetcd.client.caller import Caller
+from zetcd.client.caller import Caller, is_done
 
 _Method = TypeVar("_Method", bound=Callable[..., object])
 
@@ -34,10 +35,15 @@ class AsyncCaller(Caller):
     def __init__(self) -> None:
         super().__init__()
         self._task = _acting_task()
+        self._receiver = _task_awaiting(self._task) if _only_acquires(self._task) else self._task
 
     @property
     def is_current(self) -> bool:
         return self._task is _acting_task()
+
+    @property
+    def receiver(self) -> object:
+        return None if is_done(self._receiver) else self._receiver
 
 
 def _acting_task() -> object:
@@ -45,9 +51,20 @@ def _acting_task() -> object:
         task = asyncio.current_task()
     except RuntimeError:  # A finalizer can end a block outside the event loop.
         return None
-    if task is not None and getattr(task.get_coro(), "cr_code", None) in _ACQUISITIONS:
+    if _only_acquires(task):
         return _task_in_wait_for(task) or task
     return task
+
+
+def _only_acquires(task: object) -> bool:
+    coroutine = task.get_coro() if hasattr(task, "get_coro") else None
+    return getattr(coroutine, "cr_code", None) in _ACQUISITIONS
+
+
+def _task_awaiting(task: object) -> object:
+    """Return the task that awaits ``task`` directly, unless anything else also waits for the result."""
+    waiting = [getattr(each, "__self__", None) for each in _callbacks(task)]
+    return waiting[0] if len(waiting) == 1 and isinstance(waiting[0], asyncio.Task) else None
 
 
 def _task_in_wait_for(task: object) -> object:

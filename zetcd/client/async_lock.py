@@ -23,7 +23,7 @@ from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseC
 from zetcd.client.log import logger
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.recipe import Contender, Ownership
-from zetcd.common.scalars import LeaseID
+from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import LeaseNotFound, ZetcdError
 from zetcd.messages.kv import KeyValue
 
@@ -157,6 +157,9 @@ class _AsyncContender(Holding[asyncio.Lock]):
     """Base class that implements acquiring and releasing for both locks and elections."""
 
     _new_caller = AsyncCaller
+    _periodic_line = (
+        "if (lock.is_held and (await client.get(lock.key)).count) or await lock.try_acquire():"
+    )
 
     def __init__(self, session: AsyncLeaseSession, name: bytes | str) -> None:
         """Create a contender for the lock or election called ``name``, using the lease from ``session``."""
@@ -166,9 +169,10 @@ class _AsyncContender(Holding[asyncio.Lock]):
     async def _acquire(self, value: bytes, *, waits: bool) -> bool:
         self._clock.check()
         caller = self._caller()
-        if self._nest(caller):
-            return True
-        if (claim := self._take_from(caller)) is None:
+        if self._is_in_block(caller):
+            return self._nest(caller, await self._find_key(), waits=waits)
+        if (claim := self._resume(caller, waits=waits)) is None:
+            await self._check_holder(waits=waits)
             if not waits and self._session._claims.is_in_use(self._name):
                 return False
             claim = await self._take_claim()
@@ -178,6 +182,18 @@ class _AsyncContender(Holding[asyncio.Lock]):
             return False
         self._hold(caller, claim, own)
         return True
+
+    async def _find_key(self) -> Revision:
+        return await self._session._client.run(recipe.find_own(self._contender))
+
+    async def _check_holder(self, *, waits: bool) -> None:
+        """End a hold whose caller has ended and whose key is gone. If the read fails, the hold remains."""
+        if ended := self._session._claims.ended_hold(self._name):
+            holding, own = ended
+            with contextlib.suppress(ZetcdError):
+                if claim := holding._take_if_lost(own, await self._find_key()):
+                    await finish(self._leave(claim))
+        self._record_refusal(waits=waits)
 
     async def _compete(
         self, claim: Claim[asyncio.Lock], value: bytes, *, waits: bool
@@ -212,6 +228,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
                         await claim.mutex.acquire()
                     return claim
                 self._clock.check()
+                await self._check_holder(waits=True)
         except BaseException:
             self._session._end(claim)
             raise
@@ -243,7 +260,7 @@ class AsyncLock(_AsyncContender):
         """Acquire the lock, waiting until it becomes available.
 
         Raises:
-            SessionExpired: the lease expired while waiting.
+            SessionExpired: the lease expired while waiting, or the key was deleted inside the caller's block.
         """
         await self._acquire(b"", waits=True)
 

@@ -5,6 +5,7 @@ Invariants
     - An acquisition attempt finishes any pending cleanup first, so it never reuses a key for which a delete request may
       still be in flight.
     - The claim's mutex is always held while one of its recipes runs.
+    - No acquisition succeeds without a response from the cluster that shows the key.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from zetcd.client import recipe
 from zetcd.client.caller import Caller
 from zetcd.client.fence import Fence
 from zetcd.client.forks import OwnerProcess
-from zetcd.client.log import logger
+from zetcd.client.log import logger, warn_visibly
 from zetcd.client.recipe import Contender, Ownership, Step, StepResult
 from zetcd.client.txn import create_revision
 from zetcd.common.scalars import LeaseID, Revision
@@ -30,6 +31,8 @@ from zetcd.messages.lease import LeaseTimeToLiveRequest, LeaseTimeToLiveResponse
 CLEAN_UP_SECONDS: Final = 1.0
 #: How long cleanup can delay a caller that was canceled or interrupted.
 GRACE_SECONDS: Final = 1.0
+#: The age at which a hold whose caller has ended is reported to a waiter. A younger one is probably still in use.
+_FORGOTTEN_SECONDS: Final = 10.0
 
 Mutex = TypeVar("Mutex")
 
@@ -95,6 +98,8 @@ class Claim(Generic[Mutex]):
         self.mutex = mutex
         #: The caller that holds the mutex for an acquisition attempt. Always None in the asyncio client.
         self.caller: Caller | None = None
+        #: The lock or election object through which the key is held.
+        self.holding: Holding[Mutex] | None = None
         #: The number of callers that currently hold or are waiting for this lock or leader role.
         self.attempts_count = 0
         self._clock = clock
@@ -235,6 +240,12 @@ class Claims(Generic[Mutex]):
         claim = self._by_name.get(name)
         return claim is not None and claim.attempts_count > 0
 
+    def ended_hold(self, name: bytes) -> tuple[Holding[Mutex], Ownership] | None:
+        """Return the hold on ``name`` if it is outside a block and its caller has ended."""
+        claim = self._by_name.get(name)
+        holding = claim.holding if claim else None
+        return (holding, own) if holding and (own := holding._ended_ownership()) else None
+
     def to_clean(self) -> list[Claim[Mutex]]:
         """Return the unused claims that need cleanup, and discard all other unused claims."""
         with self._guard:
@@ -265,8 +276,11 @@ class Holding(Generic[Mutex]):
     """
 
     _new_caller: type[Caller] = Caller
+    #: The condition with which a periodic job keeps its lock from one run to the next.
+    _periodic_line = "if (lock.is_held and client.get(lock.key).count) or lock.try_acquire():"
 
     def __init__(self, contender: Contender, clock: LeaseClock) -> None:
+        self._contender = contender
         self._name = contender.name
         self._key = contender.key
         self._clock = clock
@@ -279,6 +293,10 @@ class Holding(Generic[Mutex]):
         self._blocks: list[Caller] = []
         #: The number of ``acquire`` calls inside the holder's outermost block that have no matching ``release`` yet.
         self._inner_count = 0
+        self._held_since = 0.0
+        #: The fencing token of the last hold because of which ``try_acquire`` refused another caller.
+        self._refusing_token: Revision = 0
+        self._has_warned = False
         #: Protects these attributes. It is reentrant because a finalizer can end a block.
         self._guard = threading.RLock()
 
@@ -312,14 +330,67 @@ class Holding(Generic[Mutex]):
         """Record a successful acquisition."""
         with self._guard:
             self._holder, self._claim, self._own, self._inner_count = caller, claim, own, 0
+            claim.holding, self._held_since = self, time.monotonic()
 
-    def _nest(self, caller: Caller) -> bool:
-        """If ``caller`` holds the lock inside a block, record another acquisition and return true."""
+    def _is_in_block(self, caller: Caller) -> bool:
+        """Return whether ``caller`` holds the lock inside a block."""
         with self._guard:
-            if caller is not self._holder or caller not in self._blocks:
-                return False
-            self._inner_count += 1
-            return True
+            return caller is self._holder and caller in self._blocks
+
+    def _nest(self, caller: Caller, found: Revision, *, waits: bool) -> bool:
+        """Record an acquisition inside a block if ``found``, the key's create revision in the cluster, confirms it."""
+        self._clock.check()
+        with self._guard:
+            if caller is self._holder and found == self.fencing_token:
+                self._inner_count += 1
+                return True
+        if waits:
+            raise SessionExpired(f"the key {self._key!r} was deleted while the lock was held")
+        return False
+
+    def _resume(self, caller: Caller, *, waits: bool) -> Claim[Mutex] | None:
+        """If ``caller`` repeats an acquisition outside a block, return the claim with which it competes again."""
+        with self._guard:
+            holder, token = self._holder, self.fencing_token
+            is_receiver = holder and holder.receiver and holder.receiver is caller.receiver
+            claim = self._take_from(holder if is_receiver and self._ended_ownership() else caller)
+        if claim and not waits and token == self._refusing_token:
+            # The job has returned to the holder's thread, in a pool whose idle threads cannot be recognized.
+            self._warn()
+        return claim
+
+    def _ended_ownership(self) -> Ownership | None:
+        """Return the key if it is held outside a block by a caller that has ended."""
+        with self._guard:
+            holder = self._holder
+            return self._own if holder and holder not in self._blocks and holder.has_ended else None
+
+    def _take_if_lost(self, own: Ownership, found: Revision) -> Claim[Mutex] | None:
+        """End the hold ``own`` and return its claim, unless the create revision ``found`` confirms it."""
+        with self._guard:
+            is_lost = self._own is own and found != own.fencing_token
+            return self._take_from(self._holder) if is_lost else None
+
+    def _record_refusal(self, *, waits: bool) -> None:
+        """Record that a caller is refused or has to wait, and warn if no known caller is left to release the lock."""
+        if not waits:
+            self._refusing_token = self.fencing_token
+        elif time.monotonic() - self._held_since < _FORGOTTEN_SECONDS:
+            return
+        if (holder := self._holder) and not holder.receiver and self._ended_ownership():
+            self._warn()
+
+    def _warn(self) -> None:
+        with self._guard:
+            has_warned, self._has_warned = self._has_warned, True
+        if not has_warned:
+            warn_visibly(
+                "an earlier task or thread still holds %r, so other callers cannot acquire it; "
+                "in a periodic job whose runs never overlap, write `%s` "
+                "(guard acquire or campaign with the same check)",
+                self._name,
+                self._periodic_line,
+            )
 
     def _take_from(self, caller: Caller | None) -> Claim[Mutex] | None:
         """If ``caller`` is the holder, end its hold and return its claim, whose mutex is still locked."""
@@ -327,6 +398,8 @@ class Holding(Generic[Mutex]):
             if caller is not self._holder:
                 return None
             claim, self._claim, self._holder, self._inner_count = self._claim, None, None, 0
+            if claim is not None:
+                claim.holding = None
             return claim
 
     def _record_release(self) -> tuple[Claim[Mutex] | None, Ownership | None]:

@@ -25,7 +25,7 @@ from zetcd.client.forks import wait_in_process
 from zetcd.client.log import logger
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.recipe import Contender, Ownership
-from zetcd.common.scalars import LeaseID
+from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import DeadlineExceeded, InvalidArgument, LeaseNotFound, ZetcdError
 from zetcd.messages.kv import KeyValue
 
@@ -192,9 +192,9 @@ class _Contender(Holding[threading.Lock]):
         session, deadline = self._session, time.monotonic() + as_seconds(timeout)
         self._clock.check()
         caller = self._caller()
-        if self._nest(caller):
-            return True
-        claim = self._take_from(caller) or self._take_claim(caller, deadline, waits=waits)
+        if self._is_in_block(caller):
+            return self._nest(caller, self._find_key(), waits=waits)
+        claim = self._resume(caller, waits=waits) or self._take_claim(caller, deadline, waits=waits)
         if claim is None:
             return False
         left = deadline - time.monotonic()
@@ -212,6 +212,18 @@ class _Contender(Holding[threading.Lock]):
         self._hold(caller, claim, own)
         return True
 
+    def _find_key(self) -> Revision:
+        return self._session._client.run(recipe.find_own(self._contender))
+
+    def _check_holder(self, *, waits: bool) -> None:
+        """End a hold whose caller has ended and whose key is gone. If the read fails, the hold remains."""
+        if ended := self._session._claims.ended_hold(self._name):
+            holding, own = ended
+            with contextlib.suppress(ZetcdError):
+                if claim := holding._take_if_lost(own, self._find_key()):
+                    self._leave(claim)
+        self._record_refusal(waits=waits)
+
     def _take_claim(
         self, caller: Caller, deadline: float, *, waits: bool
     ) -> Claim[threading.Lock] | None:
@@ -222,7 +234,10 @@ class _Contender(Holding[threading.Lock]):
         claim = self._session._claims.begin(self._name)
         is_taken = False
         try:
-            while waits or claim.caller is None:
+            while True:
+                self._check_holder(waits=waits)
+                if not waits and claim.caller is not None:
+                    return None
                 self._refuse_deadlock(claim.caller)
                 left = max(deadline - time.monotonic(), 0)
                 if is_taken := claim.mutex.acquire(timeout=min(left, _CHECK_SECONDS)):
@@ -235,7 +250,6 @@ class _Contender(Holding[threading.Lock]):
                         if claim.caller is None
                         else "another caller is already holding or waiting for this lock or leader role"
                     )
-            return None
         finally:
             if not is_taken:
                 self._session._end(claim)
@@ -282,7 +296,7 @@ class Lock(_Contender):
         Raises:
             DeadlineExceeded: the lock did not become available in time.
             InvalidArgument: the caller already holds the lock through another object that uses the same lease.
-            SessionExpired: the lease expired while waiting.
+            SessionExpired: the lease expired while waiting, or the key was deleted inside the caller's block.
         """
         self._acquire(b"", timeout, waits=True)
 

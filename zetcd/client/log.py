@@ -1,6 +1,6 @@
 """Provides the client's standard library logger, ``zetcd.client``.
 
-Nothing is logged until the application adds a handler.
+Nothing is logged until the application adds a handler, except by `warn_visibly`.
 """
 
 from __future__ import annotations
@@ -20,3 +20,11 @@ def logger() -> Logger:
     found = logging.getLogger("zetcd.client")
     found.addHandler(logging.NullHandler())
     return found
+
+
+def warn_visibly(message: str, *arguments: object) -> None:
+    """Log a mistake in the application. If it has no log handler, Python prints the warning to standard error."""
+    found = logger()
+    parent = found.parent or found
+    is_configured = len(found.handlers) > 1 or found.level or parent.hasHandlers()
+    (found if is_configured else parent).warning(message, *arguments)

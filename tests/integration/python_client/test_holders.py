@@ -1,12 +1,14 @@
 """Tests who holds a lock or a leadership when threads, tasks and nested blocks share one object."""
 
 import asyncio
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 
 import pytest
 
-from tests.waiting import PATIENCE_SECONDS
+from tests.waiting import PATIENCE_SECONDS, wait_until
 from zetcd.client import (
     AsyncClient,
     AsyncElection,
@@ -15,8 +17,9 @@ from zetcd.client import (
     Election,
     LeaseSession,
     Lock,
+    claims,
 )
-from zetcd.errors import DeadlineExceeded, InvalidArgument
+from zetcd.errors import DeadlineExceeded, InvalidArgument, SessionExpired
 
 pytestmark = pytest.mark.integration
 
@@ -178,3 +181,155 @@ def test_wait_for_acquires_on_behalf_of_the_task_that_calls_it(client, endpoints
             assert (await election.leader()).value == b"again"
 
     asyncio.run(main())
+
+
+@pytest.fixture
+def in_loop(endpoints):
+    """Run a coroutine function, and pass it a lease session."""
+
+    async def main(function):
+        async with (
+            asyncio.timeout(PATIENCE_SECONDS),
+            AsyncClient(endpoints, timeout=PATIENCE_SECONDS) as own,
+            await AsyncLeaseSession.open(own, 600) as session,
+        ):
+            await function(session)
+
+    return lambda function: asyncio.run(main(function))
+
+
+def advice(caplog):
+    return [each for each in caplog.messages if "try_acquire" in each]
+
+
+def test_a_nested_acquisition_fails_without_writing_if_the_key_is_gone(client, lock):
+    with LeaseSession(client, 600) as other, lock:
+        client.delete(lock.key)
+        assert not lock.try_acquire()
+        Lock(other, "lock").acquire()
+        revision = client.put(lock.key, "has another create revision").header.revision
+        assert not lock.try_acquire()
+        with pytest.raises(SessionExpired):
+            lock.acquire()
+        assert client.get(lock.key).header.revision == revision
+
+
+def test_a_nested_acquisition_in_a_task_fails_if_the_key_is_gone(client, in_loop):
+    async def main(session):
+        async with AsyncLock(session, "lock") as lock:
+            revision = client.delete(lock.key).header.revision
+            assert not await lock.try_acquire()
+            with pytest.raises(SessionExpired):
+                await lock.acquire()
+            assert client.get(lock.key).header.revision == revision
+
+    in_loop(main)
+
+
+def test_an_ended_task_blocks_nobody_once_its_key_is_gone(client, in_loop):
+    async def main(session):
+        election = AsyncElection(session, "vote")
+        await asyncio.gather(election.campaign("first"))
+        for each in (election, AsyncElection(session, "vote")):
+            again = asyncio.create_task(each.campaign("again"))
+            assert not (await asyncio.wait([again], timeout=0.05))[0]
+            revision = client.delete(each.key).header.revision
+            await again
+            assert (await each.leader()).create_revision == each.fencing_token > revision
+        assert not election.is_held
+
+    in_loop(main)
+
+
+def test_an_ended_pool_job_blocks_nobody_once_its_key_is_gone(client, lock, in_pool):
+    in_pool(lock.acquire)
+    client.delete(lock.key)
+    assert in_pool(lock.try_acquire)
+    client.delete(lock.key)
+    assert lock.try_acquire()
+
+
+def test_a_running_holder_or_an_open_block_excludes_others_without_its_key(client, lock, in_pool):
+    for acquire in (lock.acquire, lambda: in_pool(lock.__enter__)):
+        acquire()
+        client.delete(lock.key)
+        assert not in_pool(lock.try_acquire)
+        lock.release()
+
+
+def test_a_block_does_not_release_what_its_child_task_acquired(client, in_loop):
+    async def main(session):
+        async with AsyncLock(session, "lock") as lock:
+            await lock.release()
+            await asyncio.create_task(lock.acquire())
+        assert is_locked(client)
+
+    in_loop(main)
+
+
+@pytest.mark.usefixtures("client")
+def test_only_the_task_that_awaited_an_acquisition_can_repeat_it(in_loop, caplog):
+    async def ask(lock):
+        return await asyncio.create_task(lock.try_acquire())
+
+    async def main(session):
+        lock = AsyncLock(session, "lock")
+        assert all([await ask(lock) for _ in range(3)])
+        assert not await asyncio.create_task(ask(lock))
+
+    in_loop(main)
+    assert not advice(caplog)
+
+
+def test_ordinary_contention_logs_nothing(client, lock, in_pool, caplog):
+    def hold():
+        assert lock.try_acquire()
+        assert not in_pool(lock.try_acquire)
+        with pytest.raises(DeadlineExceeded):
+            in_pool(lock.acquire, 0.01)
+
+    with ThreadPoolExecutor(1) as pool, LeaseSession(client, 600) as other:
+        pool.submit(hold).result()
+        assert not Lock(other, "lock").try_acquire()
+    assert not advice(caplog)
+
+
+def test_a_job_that_returns_to_the_holders_thread_reports_the_refused_run(lock, in_pool, caplog):
+    for _ in range(3):
+        assert lock.try_acquire()
+        assert not in_pool(lock.try_acquire)
+    assert len(advice(caplog)) == 1
+
+
+def test_a_wait_behind_a_forgotten_hold_is_reported(lock, in_pool, caplog, monkeypatch):
+    monkeypatch.setattr(claims, "_FORGOTTEN_SECONDS", 0)
+    in_pool(lock.acquire)
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(lock.acquire, PATIENCE_SECONDS)
+        wait_until(lambda: advice(caplog), "the waiter warns")
+        lock.release()
+
+
+_PERIODIC = """
+import asyncio, sys
+from zetcd.client import AsyncClient, AsyncLeaseSession, AsyncLock
+
+async def tick(lock):
+    print(await lock.try_acquire())
+
+async def main():
+    async with AsyncClient(sys.argv[1], timeout=60) as client, await AsyncLeaseSession.open(client) as session:
+        lock = AsyncLock(session, "lock")
+        for _ in range(3):
+            await asyncio.create_task(tick(lock))
+
+asyncio.run(main())
+"""
+
+
+@pytest.mark.usefixtures("client")
+def test_a_refused_periodic_job_warns_once_without_a_log_handler(endpoints):
+    command = [sys.executable, "-c", _PERIODIC, endpoints]
+    done = subprocess.run(command, check=True, capture_output=True, text=True)
+    assert done.stdout.split() == ["True", "False", "False"]
+    assert done.stderr.count("await lock.try_acquire()") == 1
