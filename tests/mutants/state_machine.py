@@ -169,7 +169,7 @@ STATE_MACHINE: Final = (
                 _HAND_OUT,
                 "        watcher.next_revision = hub.revision + 1\n"
                 "        hub.make_victim(watcher, chunks[sent:], now)",
-                "        watcher.next_revision = hub.revision + 1\n        hub.settle(watcher)",
+                "        watcher.next_revision = hub.revision + 1\n        hub.assign_group(watcher)",
             ),
         ),
         NamedTests(

@@ -94,7 +94,13 @@ def test_a_death_before_it_is_adopted_leaves_nothing_to_believe(config: Config) 
             "here",
             lambda directory: Dying(directory, map_bytes=MAP_BYTES),
         )
-    backend = open_store(config)
+    # Under any other token, the store would be discarded whatever the first process had left.
+    backend = open_tables_of(
+        config,
+        OSFileSystem(),
+        "here",
+        lambda directory: LmdbBackend(directory, map_bytes=MAP_BYTES),
+    )
     assert index_of(backend) == 7
     assert is_own(backend, config)
     backend.close()

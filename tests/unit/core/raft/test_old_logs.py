@@ -121,6 +121,7 @@ def test_older_logs_are_superseded_only_when_the_new_one_and_the_others_are_read
     sent = hear(node, HeartbeatResp(3, 1, 5, agreed_index=5, log_id=33), 0)
     assert node.history.known_logs.admitted == ((3, 5),)
     (append,) = [each for each in of_type(sent, Append) if each.to == 2]
+    assert append.known_logs is not None
     assert (append.entries, append.known_logs.admitted) == ((entry(6, 5),), ((3, 5),))
     hear(node, AppendResp(2, 1, 5, 6))
     node.propose([(NORMAL, b"a")])
