@@ -77,6 +77,7 @@ PROGRAMS: Final[dict[str, Program]] = {
     ),
     "stories": Program("tests/differential/load/driver"),
     "layouts": Program("tests/layouts/driver"),
+    "bystander": Program("tests/bystanders/driver"),
 }
 
 

@@ -1,4 +1,4 @@
-"""Compares this tree with etcd and with release 0.5.0 on slow disks, in layouts that seeds choose."""
+"""Compares this tree with etcd and with the previous release on slow disks, in layouts that seeds choose."""
 
 from __future__ import annotations
 
@@ -10,12 +10,22 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import replace
 from pathlib import Path
 
+import zetcd
 from bench.peers.build import BuildUnavailable
 from bench.systems.device import device_missing
 from tests.layouts import report
 from tests.layouts.comparison import compare, prepare
 from tests.layouts.layout import CASES, ROWS, Layout, draw
-from tests.layouts.verdict import ETCD, RULE, RUNS_MAX, SYSTEMS, Run, is_incomplete, worse_than
+from tests.layouts.verdict import (
+    ETCD,
+    RULE,
+    RUNS_MAX,
+    SYSTEMS,
+    TREE,
+    Run,
+    is_incomplete,
+    worse_than,
+)
 
 
 def _positive(text: str) -> int:
@@ -81,6 +91,7 @@ def main() -> int:
     if reason := device_missing():
         parser.error(reason)
     print(f"Comparing {', '.join(options.systems)}. A run takes about a minute.\n{RULE}")
+    print(f"The system {TREE} runs the package in {Path(zetcd.__file__).parent}.")
     print("Each cell shows a client's failed calls, and what the client lost.\n", flush=True)
     try:
         prepare(options.systems)

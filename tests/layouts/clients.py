@@ -46,13 +46,12 @@ class Event(msgspec.Struct):
 
 def specs_of(layout: Layout, cluster: Cluster) -> Iterator[Spec]:
     """Yield a client with one endpoint and a client with all endpoints for each protocol."""
-    first, calls = layout.impaired[0], layout.seconds * _CALLS_PER_SECOND
+    calls = layout.seconds * _CALLS_PER_SECOND
     http = [f"http://{each}" for each in cluster.endpoints]
     for protocol in PROTOCOLS:
         urls = cluster.native if protocol == "ZeroMQ" and cluster.native else http
-        yield Spec(f"{protocol}-one", protocol, [urls[first]], calls)
-        if layout.size > 1:
-            yield Spec(f"{protocol}-all", protocol, urls[first:] + urls[:first], calls)
+        for suffix, endpoints in layout.endpoint_choices(urls).items():
+            yield Spec(f"{protocol}-{suffix}", protocol, endpoints, calls)
 
 
 class ClientProcess:

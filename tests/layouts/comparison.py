@@ -23,6 +23,7 @@ _ISOLATED = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "
 def prepare(systems: Sequence[str]) -> None:
     """Build the programs that the runs share."""
     build_program("layouts")
+    build_program("bystander")
     if ETCD in systems:
         build_program("etcd")
     if RELEASE in systems:

@@ -48,12 +48,18 @@ class Layout:
         """Whether hiccups freeze the file system. Unlike a short stall, that always blocks a store on disk."""
         return self.fault == "hiccups" and self.seed % 2 == 0
 
+    def endpoint_choices(self, urls: list[str]) -> dict[str, list[str]]:
+        """Return the endpoints of a client that knows "one" member, and of a client that knows "all" of several."""
+        first = self.impaired[0]
+        several = {"all": urls[first:] + urls[:first]} if self.size > 1 else {}
+        return {"one": [urls[first]], **several}
+
     def __str__(self) -> str:
         rows = " ".join(f"{row}={getattr(self, row)}" for row in ROWS) + " (frozen)" * self.freezes
         return rows + (f" ({self.delay_seconds:g} s)" if self.fault == "slow" else "")
 
 
-#: Layouts in which release 0.5.0 is worse than etcd.
+#: Layouts in which an earlier release is worse than etcd.
 CASES = {
     "hiccups": Layout("three", "disk", "follower", "hiccups"),
     "stalled-follower": Layout("three", "disk", "follower", "stalled"),

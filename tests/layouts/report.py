@@ -24,7 +24,10 @@ def summary(results: dict[str, list[Run]], systems: list[str]) -> str:
     for title, runs in results.items():
         totals = [_totals([run[each] for run in runs if each in run]) for each in systems]
         rows.append([title, *totals, str(len(runs)), conclusion(runs)])
-    lines = ["Failed calls / lost leases / ended watches, in the first finished run:", _table(rows)]
+    lines = [
+        "Failed calls / lost leases / ended watches / surprised clients, in the first finished run:",
+        _table(rows),
+    ]
     for other in systems[1:]:
         found = {title: worse_than(runs, other) for title, runs in results.items()}
         better = [f"  {title}: {', '.join(ways)}" for title, ways in found.items() if ways]
@@ -45,7 +48,7 @@ def conclusion(runs: list[Run]) -> str:
 
 def _cell(counts: Counts) -> str:
     losses = " lease" * counts.lost_leases + " watch" * counts.ended_watches
-    return f"{counts.failed_calls}/{counts.calls}{losses}"
+    return f"{counts.failed_calls}/{counts.calls}{losses}" + " surprise" * counts.surprises
 
 
 def _totals(outcomes: list[Outcome]) -> str:

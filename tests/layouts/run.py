@@ -19,6 +19,7 @@ import msgspec
 from bench.guard import interruptible
 from bench.systems.cluster import ClusterLate
 from tests.layouts import faults
+from tests.layouts.bystanders import LayoutBystanders
 from tests.layouts.clients import ClientProcess, specs_of
 from tests.layouts.deployment import PATIENCE_SECONDS, Deployment
 from tests.layouts.layout import Layout
@@ -75,7 +76,9 @@ def compacting(cluster: Deployment) -> Iterator[None]:
         is_over.set()
 
 
-def count(cluster: Deployment, clients: list[ClientProcess]) -> Outcome:
+def count(
+    cluster: Deployment, clients: list[ClientProcess], bystanders: LayoutBystanders
+) -> Outcome:
     """Wait for the cluster to recover, and find out which leases and watches have survived."""
     cluster.wait(
         lambda: all(each.has_finished_calls() for each in clients), "calls return", PATIENCE_SECONDS
@@ -84,17 +87,22 @@ def count(cluster: Deployment, clients: list[ClientProcess]) -> Outcome:
     cluster.insist(0, "kv/put", key=b"quiet")
     with suppress(ClusterLate):
         cluster.wait(
-            lambda: all(each.events("watch") for each in clients), "events", _EVENT_SECONDS
+            lambda: (
+                all(each.events("watch") for each in clients) and bystanders.have_watch_results()
+            ),
+            "events",
+            _EVENT_SECONDS,
         )
     outcome = Outcome(stores=cluster.stores(), oom_kills=cluster.oom_kills())
     for client in clients:
         found = cluster.insist(0, "kv/range", key=f"lease/{client.spec.name}".encode())
         outcome.clients[client.spec.name] = client.counts(has_leased_key=bool(found.get("kvs")))
+    outcome.clients |= bystanders.finish()
     return outcome
 
 
 def log(text: str) -> None:
-    print(datetime.now(UTC).isoformat(), text, file=sys.stderr)
+    print(datetime.now(UTC).isoformat(), f"({time.monotonic():.1f})", text, file=sys.stderr)
 
 
 def main() -> None:
@@ -109,8 +117,9 @@ def main() -> None:
         if sys.stdin.readline():
             specs = specs_of(layout, cluster)
             clients = [stack.enter_context(ClientProcess(each, logs).running()) for each in specs]
+            bystanders = LayoutBystanders(cluster, logs, stack)
             measure(cluster, clients)
-            print(msgspec.json.encode(count(cluster, clients)).decode())
+            print(msgspec.json.encode(count(cluster, clients, bystanders)).decode())
     log("finished")
 
 

@@ -9,6 +9,7 @@ import pytest
 from bench.peers.build import BuildUnavailable
 from tests.integration.devices import require_devices
 from tests.layouts import report
+from tests.layouts.clients import PROTOCOLS
 from tests.layouts.comparison import compare, prepare
 from tests.layouts.layout import ROWS, Layout, draw
 from tests.layouts.verdict import (
@@ -42,8 +43,15 @@ def test_clients_fare_no_worse_than_on_etcd(name: str, tmp_path: Path) -> None:
     assert not is_incomplete(runs), [each.read_text() for each in tmp_path.glob("*/*/run.log")]
     assert not worse_than(runs, ETCD), report.details(runs)
     # Clients that worked on neither system would not differ either.
-    counts = [each for run in runs for each in run[TREE].clients.values()]
-    assert any(each.failed_calls + each.lost_leases + each.ended_watches == 0 for each in counts)
+    unharmed = {
+        name.partition("-")[0]
+        for run in runs
+        for name, each in run[TREE].clients.items()
+        if each.failed_calls + each.lost_leases + each.ended_watches == 0
+    }
+    assert unharmed.intersection(PROTOCOLS), report.details(runs)
+    probes = [run[TREE].clients["probes"] for run in runs if run[TREE].clients]
+    assert any(each.failed_calls < each.calls for each in probes), report.details(runs)
 
 
 def test_thirty_seeds_cover_every_value_and_every_fault_of_three_members() -> None:
@@ -65,6 +73,7 @@ def run_with(other: str = ETCD, **counts: int) -> Run:
         ([run_with(failed_calls=10)], "ok"),
         ([run_with(failed_calls=11), run_with(failed_calls=14)], "noise"),
         ([run_with(failed_calls=15)] * 2, "worse than etcd"),
+        ([run_with(surprises=1)] * 2, "worse than etcd"),
         ([run_with(lost_leases=1), run_with(), run_with()], "noise"),
         ([run_with(ended_watches=1), run_with(), run_with(ended_watches=1)], "worse than etcd"),
         ([run_with() | {TREE: Outcome()}, run_with()], "a run did not finish"),
@@ -85,4 +94,4 @@ def test_a_difference_is_repeated_until_it_is_decided(runs: list[Run], conclusio
 def test_the_summary_names_the_layouts_in_which_the_release_was_better() -> None:
     results = {"seed-1": [run_with(RELEASE)], "seed-2": [run_with(RELEASE, lost_leases=1)] * 2}
     listed = report.summary(results, [TREE, RELEASE]).splitlines()[-2:]
-    assert listed == ["0.5.0 was better in 1 of 2 layouts.", "  seed-2: JSON-one lost leases"]
+    assert listed == [f"{RELEASE} was better in 1 of 2 layouts.", "  seed-2: JSON-one lost leases"]

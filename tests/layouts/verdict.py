@@ -5,15 +5,18 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
-TREE, ETCD, RELEASE = "tree", "etcd", "0.5.0"
+from tests.compatibility.record import PREVIOUS_RELEASE
+
+TREE, ETCD, RELEASE = "tree", "etcd", PREVIOUS_RELEASE
 SYSTEMS = (TREE, ETCD, RELEASE)
 #: By how much one client's count may exceed that on another system. Four calls are two seconds of its load, which is
 #: the longest randomized election timeout.
-TOLERANCES = {"failed_calls": 4, "lost_leases": 0, "ended_watches": 0}
+TOLERANCES = {"failed_calls": 4, "lost_leases": 0, "ended_watches": 0, "surprises": 0}
 RUNS_MAX = 3
 RULE = (
     "The first system is worse than another if, in two of up to three runs, the same client fails over "
-    f"{TOLERANCES['failed_calls']} calls more, or loses a lease or a watch that it keeps there. The rest is noise."
+    f"{TOLERANCES['failed_calls']} calls more, loses a lease or a watch that it keeps there, "
+    "or is surprised by a response only here. The rest is noise."
 )
 
 
@@ -25,6 +28,8 @@ class Counts:
     failed_calls: int = 0
     lost_leases: int = 0
     ended_watches: int = 0
+    #: This is 1 if a watch response had no events, or if a list succeeded but was incomplete.
+    surprises: int = 0
     slowest_seconds: float = 0
 
 

@@ -38,6 +38,19 @@ def check_members(world: World, writers: Writers) -> None:
     assert len(hashes) == 1, f"the members differ at revision {revision}"
 
 
+def check_bystanders(world: World, writers: Writers) -> None:
+    """Check that no response surprised a bystander, and that no list has fewer keys than were acknowledged."""
+    wrong = list(world.bystanders.surprises())
+    revisions = writers.record.acknowledged.copy().values()
+    for name, seen in world.bystanders.lists():
+        expected = sum(each <= seen.revision for each in revisions)
+        if seen.began >= writers.record.history_began and seen.keys < expected:
+            wrong.append(
+                f"{name} listed {seen.keys} of {expected} keys at revision {seen.revision}"
+            )
+    assert not wrong, wrong[:10]
+
+
 def check_rules(world: World) -> None:
     """Check that authentication and limits are still enforced."""
 

@@ -6,6 +6,7 @@ import contextlib
 import hashlib
 import itertools
 import threading
+import time
 from collections.abc import Iterator
 from typing import Final
 
@@ -35,10 +36,13 @@ class Record:
         self.acknowledged: dict[bytes, int] = {}
         #: Keys that were sent but not acknowledged.
         self.unknown: set[bytes] = set()
+        #: The monotonic time since which the members have had the current history.
+        self.history_began = 0.0
 
     def go_back(self, revision: int) -> None:
         """Record that a new history starts at ``revision``. Later writes are rolled back and must not reappear."""
         self.acknowledged = {key: at for key, at in self.acknowledged.items() if at <= revision}
+        self.history_began = time.monotonic()
 
     def lost_in(self, found: Contents, revision: int) -> list[str]:
         """Return the acknowledged writes up to ``revision`` that are missing or different in ``found``."""

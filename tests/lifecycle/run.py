@@ -80,6 +80,7 @@ def run_lifecycle(
         world.stop_archiver()
         assert [each.stop() for each in world.members] == [0] * len(world.members)
         checks.check_disks(world)
+        checks.check_bystanders(world, writers)
         tell(f"{len(writers.record.acknowledged)} writes")
 
 
@@ -115,6 +116,8 @@ def _check(world: World, writers: Writers) -> None:
     world.keep_archiving()
     checks.check_verdict(world, writers)
     checks.check_members(world, writers)
+    checks.check_bystanders(world, writers)
+    world.start_bystanders()
 
 
 def _found(world: World) -> None:

@@ -109,7 +109,7 @@ def _restore(world: World, writers: Writers, revision: int, *command: str | Path
             world.run(str(command[0]), *command[1:], "--data-dir", member.data_dir, *own)
         world.start(*world.members)
         assert _revision(world) == revision
-        writers.record.go_back(revision)
+        _begin_history(world, writers, revision)
 
 
 def force(world: World, writers: Writers) -> None:
@@ -129,7 +129,7 @@ def force(world: World, writers: Writers) -> None:
         world.start(survivor)
         revision = _revision(world) - BUMP_REVISION
         assert revision >= seen, f"{survivor.name} had revision {seen}, and has {revision}"
-        writers.record.go_back(revision)
+        _begin_history(world, writers, revision)
     _grow_to_three(world, writers)
 
 
@@ -147,6 +147,7 @@ def roll_back(world: World, writers: Writers) -> None:
     world.wait(lambda: "are ready" in world.zetcdctl(*prepare), "the downgrade is ready")
     environment = released.environment_of(DOWNGRADE_TARGET)
     for member in world.rng.sample(world.members, world.rng.randint(1, len(world.members))):
+        world.bystanders.leave(member.name)
         member.environment = environment
         world.restart(member)
         writers.wait_writes(1)
@@ -208,6 +209,12 @@ def kill_actor(world: World, _writers: Writers) -> None:
 
 
 # --- helpers ----------------------------------------------------------------------------------------
+
+
+def _begin_history(world: World, writers: Writers, revision: int) -> None:
+    """Record a new history. The next check starts new bystanders, because old watches have positions in the old one."""
+    writers.record.go_back(revision)
+    world.bystanders.close()
 
 
 def _grow_to_three(world: World, writers: Writers) -> None:

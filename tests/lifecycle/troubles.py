@@ -35,6 +35,8 @@ def break_audit_log(world: World, writers: Writers) -> None:
 def use_up_connections(world: World, writers: Writers) -> None:
     setting = f"[gateway]\nconnections-max = {_CONNECTIONS_MAX}"
     with writers.stopped(), _reconfigured(world, setting) as member:
+        # A probe would free its connection again, and a new client could take it.
+        world.bystanders.leave(member.name)
         with contextlib.ExitStack() as clients:
 
             def is_full() -> bool:
@@ -49,6 +51,7 @@ def use_up_connections(world: World, writers: Writers) -> None:
             check_verdict(world, writers)
         member.trouble = ""
         check_verdict(world, writers)
+    world.start_bystanders()
 
 
 def stop_archiver(world: World, writers: Writers) -> None:

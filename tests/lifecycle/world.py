@@ -19,6 +19,7 @@ from typing import Final, TypeVar
 
 import psutil
 
+from tests.bystanders.process import Bystanders, Spec
 from tests.certificates import Authority, Issued
 from tests.logs import whole_lines
 from tests.peer_security import member_certificate, peer_security
@@ -98,6 +99,10 @@ class World:
         self.rng = rng
         self.authority = Authority(directory / "certificates")
         self.certificate = self.issue("member")
+        spec = Spec(
+            "app/", ["app/", "app/quiet"], str(self.authority.file), "app", PASSWORDS["app"]
+        )
+        self.bystanders = Bystanders(spec, directory)
         self.disk_keys = directory / "disk.keys"
         self.disk_keys.touch(mode=0o600)
         self.add_disk_key()
@@ -117,6 +122,7 @@ class World:
 
     def close(self) -> None:
         """Kill all processes."""
+        self.bystanders.close()
         if self._archiver is not None:
             self._archiver.kill()
             self._archiver.wait()
@@ -216,6 +222,11 @@ key-file = "{self.certificate.key}"
         self._archiver = self.archiving = None
 
     # --- clients and commands ---------------------------------------------------------------------
+
+    def start_bystanders(self) -> None:
+        """Give each member a bystander, unless it runs an earlier release, whose bugs cannot be fixed."""
+        current = (each for each in self.members if not each.is_rolled_back)
+        self.bystanders.attend({each.name: each.client_url for each in current})
 
     def client(self, members: Sequence[Member], user: str = "root", timeout: float = 10) -> Client:
         """Return an etcd API client that uses TLS. If ``user`` is empty, the client does not log in."""

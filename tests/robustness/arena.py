@@ -14,14 +14,19 @@ from urllib.parse import urlsplit
 
 import psutil
 
+from tests.bystanders.process import Bystanders, Spec
 from tests.integration.cluster import Cluster, Node
 from tests.ports import free_ports
 from tests.robustness.checkers.hygiene import Footprint
+from tests.robustness.history import PREFIX
 from tests.robustness.proxy import Network, Place
 from tests.robustness.snapshot_proxy import PROXY_HOST, SnapshotProxy
 from tests.surroundings.site import Site, SiteNode
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
+
+#: The bystanders watch a key that never changes, and one that the steady clients write.
+_BYSTANDERS = Spec(listed=PREFIX.decode(), watched=["quiet", f"{PREFIX.decode()}key/00"])
 
 
 @dataclass(slots=True)
@@ -132,6 +137,7 @@ class Arena(Cluster):
     def __init__(self, directory: Path, setting: ArenaSetting, seed: int) -> None:
         ports = free_ports(5 * setting.size)
         self.setting = setting
+        self.bystanders = Bystanders(_BYSTANDERS, directory)
         self.network: Network | None = None
         self.snapshot_proxies: dict[str, SnapshotProxy] = {}
         self.arena_nodes = [
@@ -168,7 +174,14 @@ class Arena(Cluster):
             ]
             self.network = Network(places, seed)
 
+    def start_bystanders(self) -> None:
+        """Give each member a bystander, unless the cluster runs an earlier release, whose bugs cannot be fixed."""
+        if "PYTHONPATH" not in self.setting.environment:
+            urls = {node.name: f"http://{node.host}:{node.client_port}" for node in self.nodes}
+            self.bystanders.attend(urls)
+
     def _end(self) -> None:
+        self.bystanders.close()
         super()._end()
         if self.network is not None:
             self.network.close()

@@ -19,6 +19,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Final
 
+from tests.bystanders.process import bystanders_missing
 from tests.robustness.arena import Arena
 from tests.robustness.changes import Changes, Timeline, changes_of
 from tests.robustness.checkers.cluster_facts import check_cluster_facts
@@ -31,6 +32,7 @@ from tests.robustness.checkers.monotonic_revisions import check_caught_up, check
 from tests.robustness.checkers.ownership import check_ownership
 from tests.robustness.checkers.replay import check_replay
 from tests.robustness.checkers.same_history import check_hashes
+from tests.robustness.checkers.streamed_lists import check_lists
 from tests.robustness.checkers.watch_guarantees import check_is_complete, check_options, check_watch
 from tests.robustness.faults.fault import Fault, Stage
 from tests.robustness.history import PREFIX, History, Outcome, WatchHistory, WatchRecord
@@ -110,7 +112,7 @@ def run_round(
     ``programs`` to the directory that contains its ``zetcd`` executable.
     """
     report = Report(fault.row, fault.name, seed)
-    report.reason = fault.missing()
+    report.reason = fault.missing() or bystanders_missing()
     if report.reason:
         report.verdict = Verdict.NOT_AVAILABLE
         return report
@@ -152,6 +154,7 @@ class _Round:
             return
         with Arena(directory, setting, self._report.seed) as arena:
             self._fault.prepare(arena)
+            arena.start_bystanders()
             load = Load(arena.members, self._report.seed, self._fault.slowdown)
             stage = Stage(arena, load, random.Random(self._report.seed), directory)
             try:
@@ -240,13 +243,19 @@ class _Round:
         self._check("leases", check_all_gone(*_wait_leases_gone(stage)))
         report.operations = history.count(Outcome.OK)
         report.unknown = history.count(Outcome.UNKNOWN)
+        # The lists are collected first, so that the history includes their revisions.
+        lists = [each for each in arena.bystanders.lists() if each[1].began >= stage.history_begins]
         changes, last = _whole_history(arena, history)
         self._check_history(history, changes, stage)
+        timeline = Timeline(history.operations, changes)
+        self._check("lists", check_lists(lists, timeline, stage.damaged_stores))
         self._check("hash", check_hashes(arena.hashes(last), last))
         for node in arena.nodes:
             if node.is_running:
                 code = node.stop()
                 stage.expect(code == 0, f"{node.name} ended with {code} on SIGTERM")
+        arena.bystanders.close()
+        self._check("bystanders", arena.bystanders.surprises(timeline.maybe_compacted))
         for node in arena.nodes:
             scratch = self._directory / "scratch"
             scratch.mkdir(exist_ok=True)

@@ -8,8 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.bystanders.process import Observation
 from tests.robustness.changes import Timeline
 from tests.robustness.checkers.damaged_reads import incomplete_reads
+from tests.robustness.checkers.streamed_lists import check_lists
 from tests.robustness.damage import run_seeds
 from tests.robustness.round import Verdict
 from tests.robustness.test_checkers import A, done, header, kv, written
@@ -21,6 +23,8 @@ from zetcd.messages.kv import RangeRequest, RangeResponse
 @pytest.mark.timeout(300)
 def test_a_flipped_bit_in_the_index_and_seeded_damage_are_repaired(tmp_path: Path) -> None:
     report = run_seeds([28, 29], tmp_path, print, begins_with_index=True)
+    if report.verdict is Verdict.NOT_AVAILABLE:
+        pytest.skip(report.reason)
     assert report.verdict is Verdict.PASSED, "\n".join([report.reason, *report.violations])
     assert report.strikes == 3
 
@@ -46,3 +50,14 @@ def test_damage_explains_missing_and_older_keys_but_no_wrong_value() -> None:
     changes = {2: (written(A, b"old", 2),), 3: (written(A, b"new", 3),)}
     timeline = Timeline(explained + others, changes)
     assert incomplete_reads(timeline, [("node0", 0.0, 2.0)]) == explained
+
+
+def test_a_streamed_list_may_miss_keys_only_while_its_store_is_damaged() -> None:
+    def violations(member="node0", at=3.0, revision=2, keys=0):
+        seen = Observation("list", at, at, revision=revision, keys=keys)
+        timeline = Timeline([], {2: (written(A, b"value", 2),)})
+        return list(check_lists([(member, seen)], timeline, [("node0", 0.0, 2.0)]))
+
+    assert violations(keys=1) == violations(revision=1) == violations(at=1.0) == []
+    assert violations() == ["node0 listed 0 of 1 keys at revision 2"]
+    assert violations(member="node1", at=1.0)

@@ -41,6 +41,8 @@ class _PowerLossWithoutSync(PowerLoss):
 
 def test_a_round_in_which_nothing_happens_is_void(tmp_path: Path) -> None:
     report = run_round(_Nothing(), 1, tmp_path)
+    if report.verdict is Verdict.NOT_AVAILABLE:
+        pytest.skip(f"not available: {report.reason}")
     assert (report.verdict, report.reason) == (Verdict.VOID, "the fault did not strike")
     assert not report.violations
 

@@ -140,6 +140,7 @@ class DeviceTrouble(OnDevices):
 
     def inject(self, stage: Stage) -> None:
         for incident in self._incidents:
+            stage.arena.start_bystanders()
             began = time.monotonic()
             if incident.trouble in _SPARE_TROUBLES:
                 self._interrupt_spare(stage, incident)
@@ -172,6 +173,7 @@ class DeviceTrouble(OnDevices):
     def _serve_with_previous_release(
         self, stage: Stage, node: ArenaNode, incident: Incident
     ) -> None:
+        stage.arena.bystanders.leave(node.name)
         node.prefix = ["env", *map("=".join, environment_of(PREVIOUS_RELEASE).items())]
         self.heal(stage)
         node.prefix = []

@@ -22,7 +22,7 @@ from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.messages.kv import CompactionRequest, TxnRequest
 
 #: A command prefix that runs the current code in a cluster that otherwise runs a released version.
-TODAY: Final = ["env", "-u", "PYTHONPATH"]
+TODAY: Final = ["env", f"PYTHONPATH={os.environ.get('PYTHONPATH', '')}"]
 _PATIENT: Final = "[supervisor]\nrestarts-max = 100\n"
 _CRASHES: Final = 3
 #: The number of transactions, of 100 puts each, that are written to make log replay slow.
