@@ -16,6 +16,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
 
+from tests import crashes
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
 from tests.robustness.arena import Arena, ArenaNode, ArenaSetting
 from tests.robustness.checkers.hygiene import SECRET
@@ -213,6 +214,8 @@ class BitRot(Fault):
         return facts.get("checksums") == "true" and is_encrypted and is_alone
 
     def inject(self, stage: Stage) -> None:
+        # LMDB trusts its file, so a damaged or truncated page can end any process that reads it.
+        crashes.expect("died of SIG(SEGV|BUS|ABRT|FPE)")
         if self._begins_with_index:
             found = self._round(stage, stage.arena.arena_leader(), "running", harm_index, 0)
             stage.expect(found == ["store"], f"a flipped bit in the index was found as {found}")

@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 from typing import Final
 
+from tests import crashes
 from tests.compatibility import released
 from tests.compatibility.record import RELEASES
 from tests.integration.cluster import Node, wait_until
@@ -62,6 +63,7 @@ class RebuiltStore(_StoreFault):
 
     def inject(self, stage: Stage) -> None:
         node = self.choose(stage)
+        crashes.expect(f"watch-0 of {node.name} died of SIGSEGV")
         # The gateways remember the latest revision that they served, so reads must not go back in time.
         stage.forgetful.clear()
         stage.load.focus(node.name, is_pressing=True)
