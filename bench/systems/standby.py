@@ -90,7 +90,9 @@ class Standby:
         """Wait until the standby is ready for a cutover."""
         try:
             self.cluster.wait(
-                lambda: not self.cut_over("--check").returncode, "ready for a cutover", 60.0
+                lambda: not self.cut_over("--check").returncode,
+                "ready for a cutover",
+                _PATIENCE_SECONDS,
             )
         except ClusterFailed as error:
             error.add_note(self.cut_over("--check").stdout)
