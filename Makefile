@@ -398,7 +398,7 @@ disk-faults: $(VENV)/.dev-stamp $(BUILD) ## slow, stall and fail real devices un
 	@exec $(RUN_SUITE) tests.robustness.disk_faults $(call seeds,50)
 
 .PHONY: layouts
-layouts: $(VENV)/.dev-stamp $(BUILD) ## compare deployments on slow disks with etcd and 0.5.0, as root (SEED=n COUNT=n JOBS=2 SYSTEMS="tree etcd" ROW="store=disk" CASE=hiccups KEEP=1)
+layouts: $(VENV)/.dev-stamp $(BUILD) ## compare deployments on slow disks with etcd and the previous release, as root (SEED=n COUNT=n JOBS=2 SYSTEMS="tree etcd" ROW="store=disk" CASE=hiccups KEEP=1)
 	@exec $(RUN_SUITE) tests.layouts $(call seeds,30) $(if $(JOBS),--jobs $(JOBS)) \
 	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(addprefix --,$(ROW)) $(if $(CASE),--case $(CASE)) $(if $(KEEP),--keep)
 

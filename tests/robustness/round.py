@@ -19,6 +19,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Final
 
+from tests import crashes
 from tests.bystanders.process import bystanders_missing
 from tests.robustness.arena import Arena
 from tests.robustness.changes import Changes, Timeline, changes_of
@@ -128,6 +129,9 @@ def run_round(
         fault.clean_up()
         remove_orphans(abandoned=directory)
         report.seconds = time.monotonic() - began
+    if crashed := crashes.take_unexpected():
+        report.verdict = Verdict.FAILED
+        report.violations += [f"crash: {each}" for each in crashed[:_SHOWN_MAX]]
     if report.violations and report.verdict is not Verdict.VOID:
         report.verdict = Verdict.FAILED
         report.reason = report.violations[0][:2000]

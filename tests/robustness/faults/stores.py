@@ -13,6 +13,7 @@ from typing import Final
 from tests import crashes
 from tests.compatibility import released
 from tests.compatibility.record import RELEASES
+from tests.environment import CURRENT_BUILD
 from tests.integration.cluster import Node, wait_until
 from tests.robustness.arena import Arena, ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import Fault, Stage
@@ -22,8 +23,6 @@ from zetcd.errors import ZetcdError
 from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.messages.kv import CompactionRequest, TxnRequest
 
-#: A command prefix that runs the current code in a cluster that otherwise runs a released version.
-TODAY: Final = ["env", f"PYTHONPATH={os.environ.get('PYTHONPATH', '')}"]
 _PATIENT: Final = "[supervisor]\nrestarts-max = 100\n"
 _CRASHES: Final = 3
 #: The number of transactions, of 100 puts each, that are written to make log replay slow.
@@ -113,7 +112,7 @@ class LongReplay(_StoreFault):
             return
         for node in arena.arena_nodes:
             assert node.stop() == 0, f"{node.name} did not stop cleanly"
-            node.prefix = TODAY
+            node.prefix = CURRENT_BUILD
         for node in arena.arena_nodes:
             node.start()
         arena.wait_serving()
