@@ -196,7 +196,7 @@ def _advice(scheme: str, host: str, port: int, service: PortService) -> str:
     if service is PortService.NATIVE and scheme != "tcp":
         return f"port {port} serves zetcd's native protocol: use tcp://{shown}"
     if service is PortService.ETCD and scheme != "http":
-        return f"port {port} serves the etcd API: use http://{shown}"
+        return f"port {port} serves the etcd API: use http://{shown} (unencrypted)"
     if service is PortService.ETCD_TLS and scheme != "https":
         return f"port {port} requires TLS: if it is a client port, use https://{shown}"
     if service is PortService.ETCD and _refuses_http2(host, port):

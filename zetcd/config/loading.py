@@ -247,8 +247,7 @@ def contains_log(wal_dir: str) -> bool:
             "wal-dir",
             format_value(wal_dir),
             f"cannot be read: {error.strerror or error}",
-            f"run as the directory's owner, or use chown or chmod to give user {os.geteuid()} access to the "
-            "directory and its parents",
+            f"run as the directory's owner, or use chown or chmod if the member runs as user {os.geteuid()}",
         )
         raise ConfigError(problems=[problem]) from error
 

@@ -21,7 +21,7 @@ def test_ports_of_a_member() -> None:
         assert service_at(HOST, etcd) is PortService.ETCD
         assert advice("http", HOST, native).endswith(f"use tcp://{HOST}:{native}")
         assert advice("tcp", HOST, native) == ""
-        assert advice("tcp", HOST, etcd).endswith(f"use http://{HOST}:{etcd}")
+        assert advice("tcp", HOST, etcd).endswith(f"use http://{HOST}:{etcd} (unencrypted)")
         assert "peer port" in advice("tcp", HOST, peers)
         urls = [f"tcp://{HOST}:{port}" for port in (etcd, peers)]
         assert all(url in diagnose_endpoints(urls) for url in urls)

@@ -58,9 +58,9 @@ def seconds(value: str | int) -> int:
     is_whole = found is not None and round(found, 6).is_integer()
     try:
         return parse_int(f"{found:.0f}" if is_whole else text)
-    except ValueError:
+    except ValueError as error:
         raise ValueError(
-            f"{quote(text)} must be a whole number of seconds that fits in 64 bits, such as 300, 90s or 5m"
+            f"{error}: write a whole number of seconds, such as 300, 90s or 5m"
         ) from None
 
 
@@ -73,8 +73,8 @@ def number(value: str | int) -> int:
     """Parse the value of a numeric flag such as ``--rev``."""
     try:
         return value if isinstance(value, int) else parse_int(value)
-    except ValueError:
-        raise ValueError(f"{quote(str(value))} must be a 64-bit integer") from None
+    except ValueError as error:
+        raise ValueError(f"{error}: write a 64-bit integer") from None
 
 
 def lease_id(value: str | int) -> int:
@@ -193,6 +193,8 @@ class Cli:
     #: The default connection flags when running as root on a member's host. In all other cases, this is empty.
     profile: dict[str, str] = field(default_factory=member_profile)
     _clients: list[Client] = field(default_factory=list)
+    #: Whether the command sends a new password, which needs the same protection as a login.
+    sends_password: bool = False
     #: The cached user name and password.
     _credentials: tuple[str, str] | None = None
     #: The cached result of probing the endpoints.
@@ -247,9 +249,9 @@ class Cli:
             scheme = "http"
         else:
             scheme = self._probed_scheme()
-            has_login = flags.user or flags.password or flags.auth_jwt_token
+            has_secret = self.sends_password or flags.user or flags.password or flags.auth_jwt_token
             # An answer from the network must never be the reason that a secret is sent unencrypted.
-            if not scheme or (scheme == "http" and has_login):
+            if not scheme or (scheme == "http" and has_secret):
                 return parse_endpoints(flags.endpoints)
         return parse_endpoints(each if "://" in each else f"{scheme}://{each}" for each in given)
 
@@ -341,8 +343,6 @@ class Cli:
         if all(each.startswith("tcp://") for each in options.endpoints):
             has_keys = bool(options.curve.server_keys_file)
             reason = diagnose_endpoints(options.endpoints, has_keys=has_keys)
-            if "http://" in reason and (options.user or options.token):
-                reason += ", which sends your credentials unencrypted"
             if reason:
                 raise NotConnected(reason)
         return Client(options=options)
@@ -441,7 +441,9 @@ class CtlCommand(click.Command):
         """Add the global flags."""
         super().__init__(*arguments, **settings)
         self.keeps_rest = keeps_rest
-        self.params.extend(global_options(with_environment=False))
+        options = global_options(with_environment=False)
+        # In `lock NAME PROGRAM --json`, the flag is meant for the program, so it must not be consumed.
+        self.params.extend(each for each in options if (self.name, each.name) != ("lock", "json"))
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Append a note that explains how to list the global flags."""

@@ -64,6 +64,7 @@ def add(
 ) -> None:
     """Create a user."""
     cli.check()
+    cli.sends_password = not no_password
     name, password = _name("add", arguments), new_user_password
     if no_password:
         password = ""
@@ -130,6 +131,7 @@ def list_users(cli: Cli, arguments: tuple[str, ...]) -> None:
 @click.pass_obj
 def passwd(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
     """Change a user's password."""
+    cli.sends_password = True
     cli.check()
     name = _name("passwd", arguments)
     password = prompt_new_password(name) if interactive else read_word()
