@@ -68,8 +68,7 @@ class Session:
         lock = await self._new_lock(key, ttl)
         try:
             async with asyncio.timeout(wait_ms and wait_ms / 1000):
-                # Each command is a task. The open block tells the client that the hold outlives this one.
-                await lock.__aenter__()
+                await lock.acquire()
         except TimeoutError:
             raise DeadlineExceeded from None
         self._locks[handle or key] = lock

@@ -50,7 +50,10 @@ class Counting:
 
 
 class Client(Counting, api.Client):
-    pass
+    def get(self, *arguments, timeout=None, **options):
+        """Count the read that confirms a nested acquisition, and let it wait for a slow member."""
+        self.steps += timeout is not None
+        return super().get(*arguments, **options)
 
 
 class AsyncClient(Counting, api.AsyncClient):

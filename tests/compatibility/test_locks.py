@@ -73,28 +73,18 @@ def is_blocked(seen, before):
     )
 
 
-def follows_lost_hold(step):
-    return step.acquires and step.holder in ("new", "job") and not step.before["is_owner"]
-
-
 def is_receiver(step):
     return step.style == "tasks" and step.holder == "job" and step.who in ("first", "job")
 
 
-_LOST_HOLD = {
-    "a hold without a caller and without a key blocked others": lambda step: (
-        follows_lost_hold(step) and is_blocked(step.old, step.before)
-    )
-}
 #: The wrong results of each release, and how to recognize them.
 CORRECTED = {
     "0.5.0": {
-        **_LOST_HOLD,
         "a second caller took over the hold of the first": lambda step: (
             step.acquires
             and step.holder
             and (step.who != step.holder or step.who not in LASTING)
-            and not (follows_lost_hold(step) or is_receiver(step))
+            and not is_receiver(step)
             and is_blocked(step.new, step.before)
         ),
         "a nested acquisition competed again, although its block had lost the lock": is_refused_in_block,
@@ -111,7 +101,6 @@ CORRECTED = {
         ),
     },
     "0.6.0": {
-        **_LOST_HOLD,
         "a nested acquisition succeeded without its key": is_refused_in_block,
         "a task was blocked by an acquisition that it had awaited itself": lambda step: (
             step.acquires and is_receiver(step) and step.new["result"] == "ok"

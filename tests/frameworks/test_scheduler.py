@@ -9,7 +9,15 @@ import pytest
 
 from tests.integration.python_client.programs import ROOT
 from tests.waiting import PATIENCE_SECONDS
-from zetcd.client import AsyncClient, AsyncLeaseSession, AsyncLock, Client, LeaseSession, Lock
+from zetcd.client import (
+    AsyncClient,
+    AsyncLeaseSession,
+    AsyncLock,
+    Client,
+    LeaseSession,
+    Lock,
+    claims,
+)
 from zetcd.testing import Cluster
 
 pytestmark = pytest.mark.frameworks
@@ -26,13 +34,17 @@ async def plain_task(_client, lock, report):
 
 
 def corrected(client, lock, report):
-    if (lock.is_held and client.get(lock.key).count) or lock.try_acquire():
+    if lock.is_held and not client.get(lock.key).count:
+        lock.release()
+    if lock.is_held or lock.try_acquire():
         return report(True)
     return report(False)
 
 
 async def corrected_task(client, lock, report):
-    if (lock.is_held and (await client.get(lock.key)).count) or await lock.try_acquire():
+    if lock.is_held and not (await client.get(lock.key)).count:
+        await lock.release()
+    if lock.is_held or await lock.try_acquire():
         return report(True)
     return report(False)
 
@@ -98,7 +110,11 @@ def warnings(caplog):
 
 
 @pytest.mark.parametrize(("job", "correction"), [(plain, corrected), (plain_task, corrected_task)])
-def test_a_refused_job_logs_one_warning_with_the_documented_line(cluster, caplog, job, correction):
+def test_a_refused_job_logs_one_warning_with_the_documented_line(
+    cluster, caplog, monkeypatch, job, correction
+):
+    monkeypatch.setattr(claims, "_FORGOTTEN_SECONDS", 0)
+
     async def main():
         async with scheduled(cluster, job) as next_runs:
             assert await next_runs(1) == [True]
@@ -107,10 +123,10 @@ def test_a_refused_job_logs_one_warning_with_the_documented_line(cluster, caplog
 
     asyncio.run(main())
     (warning,) = warnings(caplog)
-    line = warning.split("`")[1]
-    assert line in inspect.getsource(correction)
-    for page in ("clients.md", "upgrade.md"):
-        assert line in (ROOT / "docs" / page).read_text()
+    _, first, _, second, _ = warning.split("`")
+    pages = [(ROOT / "docs" / page).read_text() for page in ("clients.md", "upgrade.md")]
+    for text in (inspect.getsource(correction), *pages):
+        assert all(line in " ".join(text.split()) for line in (first, second))
 
 
 @pytest.mark.parametrize("job", [corrected, corrected_task])

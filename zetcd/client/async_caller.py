@@ -11,9 +11,10 @@ import asyncio
 import sys
 from collections.abc import Callable
 from functools import partial
+from types import FunctionType
 from typing import Final, TypeVar
 
-from zetcd.client.caller import Caller, is_done
+from zetcd.client.caller import Caller
 
 _Method = TypeVar("_Method", bound=Callable[..., object])
 
@@ -35,15 +36,20 @@ class AsyncCaller(Caller):
     def __init__(self) -> None:
         super().__init__()
         self._task = _acting_task()
-        self._receiver = _task_awaiting(self._task) if _only_acquires(self._task) else self._task
+        direct = _task_awaiting(self._task) if _only_acquires(self._task) else self._task
+        #: Whether the receiver awaits this acquisition and nothing else.
+        self.is_direct = direct is not None
+        #: The task that receives the result, or None if it is unknown.
+        self._receiver = direct or _task_in_wait(self._task)
 
     @property
     def is_current(self) -> bool:
         return self._task is _acting_task()
 
-    @property
-    def receiver(self) -> object:
-        return None if is_done(self._receiver) else self._receiver
+    def follows(self, earlier: AsyncCaller) -> bool:
+        """Return whether the task of ``earlier`` has ended, and its result went to this caller's receiver."""
+        has_ended = asyncio.isfuture(earlier._task) and earlier._task.done()
+        return has_ended and self._receiver is not None and self._receiver is earlier._receiver
 
 
 def _acting_task() -> object:
@@ -65,6 +71,18 @@ def _task_awaiting(task: object) -> object:
     """Return the task that awaits ``task`` directly, unless anything else also waits for the result."""
     waiting = [getattr(each, "__self__", None) for each in _callbacks(task)]
     return waiting[0] if len(waiting) == 1 and isinstance(waiting[0], asyncio.Task) else None
+
+
+def _task_in_wait(task: object) -> object:
+    """Return the task that awaits ``task`` in `asyncio.wait`. No public API reveals it."""
+    for callback in _callbacks(task):
+        if isinstance(callback, FunctionType) and callback.__module__ == "asyncio.tasks":
+            cells = dict(
+                zip(callback.__code__.co_freevars, callback.__closure__ or (), strict=True)
+            )
+            if "waiter" in cells:
+                return _task_awaiting(cells["waiter"].cell_contents)
+    return None
 
 
 def _task_in_wait_for(task: object) -> object:

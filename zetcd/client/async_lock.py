@@ -19,6 +19,7 @@ from zetcd.client.async_caller import AsyncCaller, acquisition
 from zetcd.client.async_calls import AsyncCalls
 from zetcd.client.async_clean_up import GracefulTask, clean_up, finish
 from zetcd.client.async_client import AsyncClient
+from zetcd.client.caller import Caller
 from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock
 from zetcd.client.log import logger
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
@@ -157,8 +158,9 @@ class _AsyncContender(Holding[asyncio.Lock]):
     """Base class that implements acquiring and releasing for both locks and elections."""
 
     _new_caller = AsyncCaller
-    _periodic_line = (
-        "if (lock.is_held and (await client.get(lock.key)).count) or await lock.try_acquire():"
+    _periodic_lines = (
+        "if lock.is_held and not (await client.get(lock.key)).count: await lock.release()",
+        "if lock.is_held or await lock.try_acquire():",
     )
 
     def __init__(self, session: AsyncLeaseSession, name: bytes | str) -> None:
@@ -171,8 +173,8 @@ class _AsyncContender(Holding[asyncio.Lock]):
         caller = self._caller()
         if self._is_in_block(caller):
             return self._nest(caller, await self._find_key(), waits=waits)
-        if (claim := self._resume(caller, waits=waits)) is None:
-            await self._check_holder(waits=waits)
+        if (claim := self._take_from(caller) or await self._resume(caller)) is None:
+            self._session._claims.record_refusal(self._name)
             if not waits and self._session._claims.is_in_use(self._name):
                 return False
             claim = await self._take_claim()
@@ -186,14 +188,17 @@ class _AsyncContender(Holding[asyncio.Lock]):
     async def _find_key(self) -> Revision:
         return await self._session._client.run(recipe.find_own(self._contender))
 
-    async def _check_holder(self, *, waits: bool) -> None:
-        """End a hold whose caller has ended and whose key is gone. If the read fails, the hold remains."""
-        if ended := self._session._claims.ended_hold(self._name):
-            holding, own = ended
-            with contextlib.suppress(ZetcdError):
-                if claim := holding._take_if_lost(own, await self._find_key()):
-                    await finish(self._leave(claim))
-        self._record_refusal(waits=waits)
+    async def _resume(self, caller: Caller) -> Claim[asyncio.Lock] | None:
+        """Return the claim with which to compete again, if the task that received the hold also awaits ``caller``."""
+        holder = self._holder
+        if not isinstance(holder, AsyncCaller) or not isinstance(caller, AsyncCaller):
+            return None
+        if holder in self._blocks or not caller.follows(holder):
+            return None
+        # A task can use `asyncio.wait` to supervise competing callers, so a hold that has its key still excludes them.
+        if (holder.is_direct and caller.is_direct) or await self._find_key() != self.fencing_token:
+            return self._take_from(holder)
+        return None
 
     async def _compete(
         self, claim: Claim[asyncio.Lock], value: bytes, *, waits: bool
@@ -228,7 +233,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
                         await claim.mutex.acquire()
                     return claim
                 self._clock.check()
-                await self._check_holder(waits=True)
+                self._session._claims.record_refusal(self._name)
         except BaseException:
             self._session._end(claim)
             raise

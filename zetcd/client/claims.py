@@ -6,6 +6,7 @@ Invariants
       still be in flight.
     - The claim's mutex is always held while one of its recipes runs.
     - No acquisition succeeds without a response from the cluster that shows the key.
+    - No caller displaces another, even if the key is gone: the displaced caller's release would end the new hold.
 """
 
 from __future__ import annotations
@@ -31,8 +32,8 @@ from zetcd.messages.lease import LeaseTimeToLiveRequest, LeaseTimeToLiveResponse
 CLEAN_UP_SECONDS: Final = 1.0
 #: How long cleanup can delay a caller that was canceled or interrupted.
 GRACE_SECONDS: Final = 1.0
-#: The age at which a hold whose caller has ended is reported to a waiter. A younger one is probably still in use.
-_FORGOTTEN_SECONDS: Final = 10.0
+#: How long one hold outside a block must keep refusing callers before the client warns of it.
+_FORGOTTEN_SECONDS: Final = 30.0
 
 Mutex = TypeVar("Mutex")
 
@@ -215,6 +216,7 @@ class Claims(Generic[Mutex]):
         self._clock = clock
         self._fence = fence
         self._by_name: dict[bytes, Claim[Mutex]] = {}
+        self._warned_names: set[bytes] = set()
         self._guard = threading.Lock()
 
     def begin(self, name: bytes) -> Claim[Mutex]:
@@ -240,11 +242,24 @@ class Claims(Generic[Mutex]):
         claim = self._by_name.get(name)
         return claim is not None and claim.attempts_count > 0
 
-    def ended_hold(self, name: bytes) -> tuple[Holding[Mutex], Ownership] | None:
-        """Return the hold on ``name`` if it is outside a block and its caller has ended."""
+    def record_refusal(self, name: bytes) -> None:
+        """Record that a caller is refused or still waits, and warn once if the hold on ``name`` seems forgotten."""
         claim = self._by_name.get(name)
         holding = claim.holding if claim else None
-        return (holding, own) if holding and (own := holding._ended_ownership()) else None
+        if holding is None or holding._time_refusals() <= _FORGOTTEN_SECONDS:
+            return
+        with self._guard:
+            if name in self._warned_names:
+                return
+            self._warned_names.add(name)
+        warn_visibly(
+            "a task or thread has kept other callers from acquiring %r for more than %g seconds; "
+            "if this is a periodic job whose runs never overlap, share one lock object, "
+            "and write `%s` and then `%s` (guard acquire or campaign in the same way)",
+            name,
+            _FORGOTTEN_SECONDS,
+            *holding._periodic_lines,
+        )
 
     def to_clean(self) -> list[Claim[Mutex]]:
         """Return the unused claims that need cleanup, and discard all other unused claims."""
@@ -276,8 +291,11 @@ class Holding(Generic[Mutex]):
     """
 
     _new_caller: type[Caller] = Caller
-    #: The condition with which a periodic job keeps its lock from one run to the next.
-    _periodic_line = "if (lock.is_held and client.get(lock.key).count) or lock.try_acquire():"
+    #: The lines with which a periodic job keeps its lock from one run to the next.
+    _periodic_lines = (
+        "if lock.is_held and not client.get(lock.key).count: lock.release()",
+        "if lock.is_held or lock.try_acquire():",
+    )
 
     def __init__(self, contender: Contender, clock: LeaseClock) -> None:
         self._contender = contender
@@ -293,10 +311,9 @@ class Holding(Generic[Mutex]):
         self._blocks: list[Caller] = []
         #: The number of ``acquire`` calls inside the holder's outermost block that have no matching ``release`` yet.
         self._inner_count = 0
-        self._held_since = 0.0
-        #: The fencing token of the last hold because of which ``try_acquire`` refused another caller.
+        #: The fencing token of the last hold that refused a caller, and the time at which it first did so.
         self._refusing_token: Revision = 0
-        self._has_warned = False
+        self._refusing_since = 0.0
         #: Protects these attributes. It is reentrant because a finalizer can end a block.
         self._guard = threading.RLock()
 
@@ -330,7 +347,7 @@ class Holding(Generic[Mutex]):
         """Record a successful acquisition."""
         with self._guard:
             self._holder, self._claim, self._own, self._inner_count = caller, claim, own, 0
-            claim.holding, self._held_since = self, time.monotonic()
+            claim.holding = self
 
     def _is_in_block(self, caller: Caller) -> bool:
         """Return whether ``caller`` holds the lock inside a block."""
@@ -348,49 +365,13 @@ class Holding(Generic[Mutex]):
             raise SessionExpired(f"the key {self._key!r} was deleted while the lock was held")
         return False
 
-    def _resume(self, caller: Caller, *, waits: bool) -> Claim[Mutex] | None:
-        """If ``caller`` repeats an acquisition outside a block, return the claim with which it competes again."""
+    def _time_refusals(self) -> float:
+        """Record a refusal, and return the seconds since this hold's first one, or 0 for a hold in a block."""
         with self._guard:
-            holder, token = self._holder, self.fencing_token
-            is_receiver = holder and holder.receiver and holder.receiver is caller.receiver
-            claim = self._take_from(holder if is_receiver and self._ended_ownership() else caller)
-        if claim and not waits and token == self._refusing_token:
-            # The job has returned to the holder's thread, in a pool whose idle threads cannot be recognized.
-            self._warn()
-        return claim
-
-    def _ended_ownership(self) -> Ownership | None:
-        """Return the key if it is held outside a block by a caller that has ended."""
-        with self._guard:
-            holder = self._holder
-            return self._own if holder and holder not in self._blocks and holder.has_ended else None
-
-    def _take_if_lost(self, own: Ownership, found: Revision) -> Claim[Mutex] | None:
-        """End the hold ``own`` and return its claim, unless the create revision ``found`` confirms it."""
-        with self._guard:
-            is_lost = self._own is own and found != own.fencing_token
-            return self._take_from(self._holder) if is_lost else None
-
-    def _record_refusal(self, *, waits: bool) -> None:
-        """Record that a caller is refused or has to wait, and warn if no known caller is left to release the lock."""
-        if not waits:
-            self._refusing_token = self.fencing_token
-        elif time.monotonic() - self._held_since < _FORGOTTEN_SECONDS:
-            return
-        if (holder := self._holder) and not holder.receiver and self._ended_ownership():
-            self._warn()
-
-    def _warn(self) -> None:
-        with self._guard:
-            has_warned, self._has_warned = self._has_warned, True
-        if not has_warned:
-            warn_visibly(
-                "an earlier task or thread still holds %r, so other callers cannot acquire it; "
-                "in a periodic job whose runs never overlap, write `%s` "
-                "(guard acquire or campaign with the same check)",
-                self._name,
-                self._periodic_line,
-            )
+            now = time.monotonic()
+            if self._refusing_token != self.fencing_token or self._holder in (None, *self._blocks):
+                self._refusing_token, self._refusing_since = self.fencing_token, now
+            return now - self._refusing_since
 
     def _take_from(self, caller: Caller | None) -> Claim[Mutex] | None:
         """If ``caller`` is the holder, end its hold and return its claim, whose mutex is still locked."""

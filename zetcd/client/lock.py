@@ -31,6 +31,8 @@ from zetcd.messages.kv import KeyValue
 
 #: How often a thread checks for lease loss while it is waiting for a lock held by another thread.
 _CHECK_SECONDS: Final = 0.2
+#: The minimum time allowed for confirming a nested acquisition, so that ``acquire(0)`` can succeed.
+_CONFIRM_SECONDS: Final = 1.0
 
 
 class _SecondClient:
@@ -193,8 +195,8 @@ class _Contender(Holding[threading.Lock]):
         self._clock.check()
         caller = self._caller()
         if self._is_in_block(caller):
-            return self._nest(caller, self._find_key(), waits=waits)
-        claim = self._resume(caller, waits=waits) or self._take_claim(caller, deadline, waits=waits)
+            return self._nest(caller, self._find_key(timeout), waits=waits)
+        claim = self._take_from(caller) or self._take_claim(caller, deadline, waits=waits)
         if claim is None:
             return False
         left = deadline - time.monotonic()
@@ -212,17 +214,12 @@ class _Contender(Holding[threading.Lock]):
         self._hold(caller, claim, own)
         return True
 
-    def _find_key(self) -> Revision:
-        return self._session._client.run(recipe.find_own(self._contender))
-
-    def _check_holder(self, *, waits: bool) -> None:
-        """End a hold whose caller has ended and whose key is gone. If the read fails, the hold remains."""
-        if ended := self._session._claims.ended_hold(self._name):
-            holding, own = ended
-            with contextlib.suppress(ZetcdError):
-                if claim := holding._take_if_lost(own, self._find_key()):
-                    self._leave(claim)
-        self._record_refusal(waits=waits)
+    def _find_key(self, timeout: float | None) -> Revision:
+        client = self._session._client
+        if timeout is None:
+            return client.run(recipe.find_own(self._contender))
+        found = client.get(self._key, timeout=max(timeout, _CONFIRM_SECONDS)).kvs
+        return found[0].create_revision if found else 0
 
     def _take_claim(
         self, caller: Caller, deadline: float, *, waits: bool
@@ -235,7 +232,7 @@ class _Contender(Holding[threading.Lock]):
         is_taken = False
         try:
             while True:
-                self._check_holder(waits=waits)
+                self._session._claims.record_refusal(self._name)
                 if not waits and claim.caller is not None:
                     return None
                 self._refuse_deadlock(claim.caller)
@@ -291,7 +288,8 @@ class Lock(_Contender):
     def acquire(self, timeout: float | None = None) -> None:
         """Acquire the lock, waiting up to ``timeout`` seconds for the current owner to release it.
 
-        Individual requests to the cluster use the client's default timeout.
+        Individual requests to the cluster use the client's default timeout. Inside the caller's own block, the only
+        request uses ``timeout``, or one second if that is longer.
 
         Raises:
             DeadlineExceeded: the lock did not become available in time.

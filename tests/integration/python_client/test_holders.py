@@ -14,12 +14,14 @@ from zetcd.client import (
     AsyncElection,
     AsyncLeaseSession,
     AsyncLock,
+    Client,
     Election,
     LeaseSession,
     Lock,
     claims,
 )
 from zetcd.errors import DeadlineExceeded, InvalidArgument, SessionExpired
+from zetcd.testing import Cluster
 
 pytestmark = pytest.mark.integration
 
@@ -226,31 +228,57 @@ def test_a_nested_acquisition_in_a_task_fails_if_the_key_is_gone(client, in_loop
     in_loop(main)
 
 
-def test_an_ended_task_blocks_nobody_once_its_key_is_gone(client, in_loop):
+def test_a_candidate_that_lost_its_key_campaigns_again_and_resigns_once(client, in_loop):
     async def main(session):
         election = AsyncElection(session, "vote")
-        await asyncio.gather(election.campaign("first"))
-        for each in (election, AsyncElection(session, "vote")):
-            again = asyncio.create_task(each.campaign("again"))
-            assert not (await asyncio.wait([again], timeout=0.05))[0]
-            revision = client.delete(each.key).header.revision
-            await again
-            assert (await each.leader()).create_revision == each.fencing_token > revision
-        assert not election.is_held
+        await asyncio.create_task(election.campaign("first"))
+        for _ in range(2):
+            revision = client.delete(election.key).header.revision
+            await asyncio.wait([asyncio.create_task(election.campaign("again"))])
+            assert (await election.leader()).create_revision == election.fencing_token > revision
+        await election.resign()
+        assert not client.get(election.key).count
 
     in_loop(main)
 
 
-def test_an_ended_pool_job_blocks_nobody_once_its_key_is_gone(client, lock, in_pool):
-    in_pool(lock.acquire)
-    client.delete(lock.key)
-    assert in_pool(lock.try_acquire)
-    client.delete(lock.key)
-    assert lock.try_acquire()
+@pytest.mark.parametrize("start", [asyncio.create_task, asyncio.gather])
+def test_the_release_of_a_lost_hold_does_not_end_the_next_hold(client, in_loop, start):
+    async def main(session):
+        lock = AsyncLock(session, "lock")
+        await start(lock.acquire())
+        token = lock.fencing_token
+        client.delete(lock.key)
+        following = asyncio.create_task(lock.acquire())
+        assert await asyncio.gather(lock.try_acquire()) == [False]
+        assert lock.fencing_token == token
+        await lock.release()
+        await following
+        assert is_locked(client)
+
+    in_loop(main)
 
 
-def test_a_running_holder_or_an_open_block_excludes_others_without_its_key(client, lock, in_pool):
-    for acquire in (lock.acquire, lambda: in_pool(lock.__enter__)):
+def test_a_stalled_member_does_not_make_a_waiter_or_a_nested_call_ignore_its_timeout(in_pool):
+    with (
+        Cluster() as cluster,
+        Client(cluster.endpoints, timeout=3600) as client,
+        LeaseSession(client, 3600) as session,
+        Lock(session, "nested") as nested,
+    ):
+        in_pool((taken := Lock(session, "taken")).acquire)
+        cluster.pause(cluster.members[0])
+        try:
+            assert not taken.try_acquire()
+            for each in (taken, nested):
+                with pytest.raises(DeadlineExceeded):
+                    each.acquire(0.01)
+        finally:
+            cluster.resume(cluster.members[0])
+
+
+def test_a_holder_excludes_others_without_its_key(client, lock, in_pool):
+    for acquire in (lock.acquire, lambda: in_pool(lock.acquire), lambda: in_pool(lock.__enter__)):
         acquire()
         client.delete(lock.key)
         assert not in_pool(lock.try_acquire)
@@ -276,28 +304,48 @@ def test_only_the_task_that_awaited_an_acquisition_can_repeat_it(in_loop, caplog
         lock = AsyncLock(session, "lock")
         assert all([await ask(lock) for _ in range(3)])
         assert not await asyncio.create_task(ask(lock))
+        await asyncio.wait([supervised := asyncio.create_task(lock.try_acquire())])
+        assert not supervised.result()
 
     in_loop(main)
     assert not advice(caplog)
 
 
-def test_ordinary_contention_logs_nothing(client, lock, in_pool, caplog):
-    def hold():
-        assert lock.try_acquire()
-        assert not in_pool(lock.try_acquire)
-        with pytest.raises(DeadlineExceeded):
-            in_pool(lock.acquire, 0.01)
-
-    with ThreadPoolExecutor(1) as pool, LeaseSession(client, 600) as other:
-        pool.submit(hold).result()
-        assert not Lock(other, "lock").try_acquire()
+def test_ordinary_contention_logs_nothing(lock, in_pool, caplog):
+    in_pool(lock.acquire)
+    assert not any(in_pool(lock.try_acquire) for _ in range(3))
+    lock.release()
+    assert [lock.try_acquire(), in_pool(lock.try_acquire), lock.try_acquire()] == [
+        True,
+        False,
+        True,
+    ]
     assert not advice(caplog)
 
 
-def test_a_job_that_returns_to_the_holders_thread_reports_the_refused_run(lock, in_pool, caplog):
-    for _ in range(3):
-        assert lock.try_acquire()
+def test_refusals_by_a_block_or_by_different_holds_log_nothing(lock, in_pool, caplog, monkeypatch):
+    monkeypatch.setattr(claims, "_FORGOTTEN_SECONDS", 0)
+    for _ in range(2):
+        lock.acquire()
         assert not in_pool(lock.try_acquire)
+        lock.release()
+    with lock:
+        assert not any(in_pool(lock.try_acquire) for _ in range(3))
+    assert not advice(caplog)
+
+
+@pytest.mark.parametrize("case", ["same object", "new object", "deleted key", "holder returns"])
+def test_a_job_that_first_ran_inline_is_reported_once(
+    client, session, in_pool, caplog, monkeypatch, case
+):
+    monkeypatch.setattr(claims, "_FORGOTTEN_SECONDS", 0)
+    (lock := Lock(session, "lock")).acquire()
+    if case == "deleted key":
+        client.delete(lock.key)
+    for _ in range(3):
+        assert not in_pool((Lock(session, "lock") if case == "new object" else lock).try_acquire)
+        if case == "holder returns":
+            assert lock.try_acquire()
     assert len(advice(caplog)) == 1
 
 
@@ -312,7 +360,9 @@ def test_a_wait_behind_a_forgotten_hold_is_reported(lock, in_pool, caplog, monke
 
 _PERIODIC = """
 import asyncio, sys
-from zetcd.client import AsyncClient, AsyncLeaseSession, AsyncLock
+from zetcd.client import AsyncClient, AsyncLeaseSession, AsyncLock, claims
+
+claims._FORGOTTEN_SECONDS = 0
 
 async def tick(lock):
     print(await lock.try_acquire())
@@ -320,7 +370,8 @@ async def tick(lock):
 async def main():
     async with AsyncClient(sys.argv[1], timeout=60) as client, await AsyncLeaseSession.open(client) as session:
         lock = AsyncLock(session, "lock")
-        for _ in range(3):
+        await tick(lock)
+        for _ in range(2):
             await asyncio.create_task(tick(lock))
 
 asyncio.run(main())

@@ -22,10 +22,8 @@ import zetcd.messages.WatchFilter;
  * <p>Each attempt waits only for the key immediately ahead of its own, so a release wakes just one contender.
  */
 final class Attempt {
-    /** How often a waiting attempt checks on the holder of the same object. */
+    /** How often a waiting attempt counts as refused by a holder on the same lease. */
     private static final long CHECK_NANOS = TimeUnit.SECONDS.toNanos(1);
-    /** The age at which a hold whose job has ended is reported to a waiter. A younger one is probably still in use. */
-    private static final long FORGOTTEN_NANOS = TimeUnit.SECONDS.toNanos(10);
 
     /**
      * Completes on the client's thread with the fencing token, or with 0 if a non-blocking attempt finds that the lock
@@ -46,11 +44,10 @@ final class Attempt {
     /** The application thread that started this attempt. */
     private final Thread caller;
     private Claim claim;
-    /** The most recent holder of the same object that this attempt found ahead of it, or null. */
+    /** The most recent holder on the same lease that this attempt found ahead of it, or null. */
     private Attempt ahead;
-    /** Whether another thread's non-blocking attempt was refused because of this one. */
-    private boolean hasRefused;
-    private long heldSince;
+    /** The time at which this hold first refused another attempt, or null. */
+    private Long refusingSince;
     /** The operation that this attempt is currently waiting for. */
     private Future<?> step = CompletableFuture.completedFuture(null);
     private Watch watch;
@@ -94,17 +91,17 @@ final class Attempt {
      * If this attempt does not need to wait for the one that is currently using the key, completes it and returns true.
      */
     boolean endsBehind(Attempt current) {
-        boolean isShared = current.contest == contest && current.isHeld;
-        if (isShared && ahead != current) {
+        boolean isOwner = current.contest == contest && current.isHeld && current.caller == caller;
+        if (current.isHeld && ahead != current) {
             ahead = current;
-            if (waits && current.caller != caller) {
-                checkLater(current);
-            } else {
+            if (isOwner) {
                 // The check changes the queue over which the claim is iterating, so it must not run here.
                 client.loop.after(0, () -> check(current));
+            } else {
+                recordRefusal(current);
             }
         }
-        if (isShared || waits) {
+        if (isOwner || waits) {
             return false;
         }
         step.cancel(false);
@@ -117,22 +114,32 @@ final class Attempt {
         return cleanUp == null && holder.cleanUp == null;
     }
 
-    private void checkLater(Attempt holder) {
-        client.loop.after(CHECK_NANOS, () -> check(holder));
+    /** Warns if one hold has been refusing other attempts for so long that it seems forgotten. */
+    private void recordRefusal(Attempt holder) {
+        if (!isBehind(holder)) {
+            return;
+        }
+        if (holder.refusingSince == null) {
+            holder.refusingSince = System.nanoTime();
+        } else if (System.nanoTime() - holder.refusingSince > contest.lease.forgottenNanos) {
+            contest.warnOfKeptHold();
+            return;
+        }
+        if (waits) {
+            client.loop.after(CHECK_NANOS, () -> recordRefusal(holder));
+        }
     }
 
-    /** Asks the cluster for the key of the same object's holder, if that is this caller or a job that has ended. */
+    /**
+     * Asks the cluster for the key of this caller's earlier hold. Another caller never displaces a holder, even if the
+     * key is gone, because the holder's release would then end the new hold.
+     */
     private void check(Attempt holder) {
         if (!isBehind(holder)) {
             return;
         }
-        boolean isOwner = holder.caller == caller;
-        if (!isOwner && !Jobs.hasEnded(holder.caller)) {
-            stayBehind(holder);
-            return;
-        }
         // A leader that campaigns again also updates its value.
-        CompletableFuture<Boolean> exists = isOwner && contest.isElection
+        CompletableFuture<Boolean> exists = contest.isElection
                 ? holder.say(value).thenApply(TxnResponse::succeeded)
                 : client.ask(Requests.get(contest.key), RangeResponse.class).thenApply(holder::isOwnKey);
         exists.whenComplete((found, error) -> client.loop.run(() -> checked(holder, found, error)));
@@ -145,30 +152,11 @@ final class Attempt {
         if (error == null && !exists) {
             claim.moveToFront(this);
             holder.leave();
-        } else if (holder.caller != caller) {
-            if (!waits || System.nanoTime() - holder.heldSince > FORGOTTEN_NANOS) {
-                contest.warnOfKeptHold();
-            }
-            stayBehind(holder);
         } else if (error != null || contest.lease.isLost()) {
             fail(error == null ? Lease.expired() : error);
         } else if (holder.isHeld) {
-            if (!waits && holder.hasRefused) {
-                // The job has returned to the holder's thread, in a pool whose idle threads cannot be recognized.
-                contest.warnOfKeptHold();
-            }
             leave();
             result.complete(holder.revision);
-        }
-    }
-
-    private void stayBehind(Attempt holder) {
-        if (waits) {
-            checkLater(holder);
-        } else {
-            holder.hasRefused = true;
-            leave();
-            result.complete(0L);
         }
     }
 
@@ -266,7 +254,6 @@ final class Attempt {
             throw Lease.expired();
         }
         isHeld = true;
-        heldSince = System.nanoTime();
         contest.owner = this;
         result.complete(revision);
         claim.advance();

@@ -30,7 +30,6 @@ final class Contest {
     final boolean isElection;
     /** The most recent attempt that acquired ownership, or null. Set before the caller is notified. */
     volatile Attempt owner;
-    private boolean hasWarned;
 
     Contest(ZetcdClient client, Lease lease, Bytes name, boolean isElection) {
         this.isElection = isElection;
@@ -133,12 +132,12 @@ final class Contest {
 
     /** Explains once why a periodic job no longer runs. Must be called on the client's thread. */
     void warnOfKeptHold() {
-        if (!hasWarned) {
-            hasWarned = true;
-            client.loop.log.warnVisibly("an earlier job still holds the lock, so other threads cannot acquire it",
-                    "name=" + name + "; in a periodic job whose runs never overlap, write `if ((lock.isHeld()"
-                    + " && await(client.get(lock.key())).count() > 0) || await(lock.tryAcquire()))`"
-                    + " (guard acquire or campaign with the same check)");
+        if (lease.warnedNames.add(name)) {
+            client.loop.log.warnVisibly("one holder has kept other callers from acquiring the lock for a long time",
+                    "name=" + name + "; if this is a periodic job whose runs never overlap, share one lock object, and"
+                    + " write `if (lock.isHeld() && await(client.get(lock.key())).count() == 0) { lock.close(); }`"
+                    + " and then `if (lock.isHeld() || await(lock.tryAcquire()))`"
+                    + " (guard acquire or campaign in the same way)");
         }
     }
 

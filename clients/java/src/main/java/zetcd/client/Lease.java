@@ -2,8 +2,10 @@ package zetcd.client;
 
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
@@ -22,6 +24,10 @@ public final class Lease implements AutoCloseable {
 
     /** The keys in use by this lease's locks. Accessed only on the client's thread. */
     final Map<Bytes, Claim> claims = new HashMap<>();
+    /** The lock names for which a forgotten hold has been reported. Confined to the client's thread. */
+    final Set<Bytes> warnedNames = new HashSet<>();
+    /** How long one hold must keep refusing other callers before the client warns of it. */
+    volatile long forgottenNanos = Duration.ofSeconds(30).toNanos();
 
     private final ZetcdClient client;
     private final long id;

@@ -63,7 +63,10 @@ class HolderTest {
     }
 
     private boolean leads() {
-        if ((lock.isHeld() && await(client.get(lock.key())).count() > 0) || await(lock.tryAcquire())) {
+        if (lock.isHeld() && await(client.get(lock.key())).count() == 0) {
+            lock.close();
+        }
+        if (lock.isHeld() || await(lock.tryAcquire())) {
             return true;
         }
         return false;
@@ -81,33 +84,68 @@ class HolderTest {
     }
 
     @Test
-    void aLeaderWhoseKeyWasDeletedIsElectedAgain() throws Exception {
+    void aLeaderWhoseKeyWasDeletedIsElectedAgain() {
         Election election = lease.election(NAME);
-        long token = pool.submit(() -> await(election.campaign("in the pool"))).get();
-        for (String value : List.of("on another thread", "on the same thread")) {
-            await(client.deletePrefix(NAME));
-            assertTrue(await(election.campaign(value)) > token);
-            assertEquals(value, await(election.leader()).orElseThrow().value().toString());
-            token = election.fencingToken();
-        }
+        long token = await(election.campaign("first"));
+        await(client.deletePrefix(NAME));
+        assertTrue(await(election.campaign("again")) > token);
+        assertEquals("again", await(election.leader()).orElseThrow().value().toString());
+    }
+
+    @Test
+    void aHoldWithoutItsThreadAndKeyExcludesOthersUntilItIsReleased() throws Exception {
+        Thread thread = new Thread(() -> await(lock.acquire()));
+        thread.start();
+        thread.join();
+        await(client.deletePrefix(NAME));
+        assertFalse(await(lock.tryAcquire()));
+        CompletableFuture<Long> next = lock.acquire();
+        await(lock.release());
+        await(next);
+        assertFalse(await(rival.tryAcquire()));
     }
 
     @Test
     void ordinaryContentionLogsNothing() throws Exception {
-        await(lock.acquire());
-        assertFalse(pool.submit(() -> await(lock.tryAcquire())).get());
-        assertFalse(await(rival.tryAcquire()));
+        lease.forgottenNanos = 0;
+        for (int hold = 0; hold < 2; hold++) {
+            await(lock.acquire());
+            assertFalse(pool.submit(() -> await(lock.tryAcquire())).get());
+            assertFalse(await(rival.tryAcquire()));
+            assertTrue(await(lock.tryAcquire()));
+            await(lock.release());
+        }
         assertEquals(List.of(), warnings());
     }
 
     @Test
+    void aJobThatFirstRanInlineIsReportedEvenWithNewObjects() throws Exception {
+        lease.forgottenNanos = 0;
+        await(lock.acquire());
+        repeatUntil(() -> !await(lease.lock(NAME).tryAcquire()) && !warnings().isEmpty());
+        assertFalse(await(lease.lock(NAME).tryAcquire()));
+        assertEquals(1, warnings().size());
+    }
+
+    @Test
+    void aLongWaitIsReported() throws Exception {
+        lease.forgottenNanos = 0;
+        await(lock.acquire());
+        CompletableFuture<Long> waiter = lease.lock(NAME).acquire();
+        repeatUntil(() -> !warnings().isEmpty());
+        assertFalse(waiter.isDone());
+    }
+
+    @Test
     void aRefusedPeriodicJobLogsOneWarningWithTheDocumentedLine() throws Exception {
+        lease.forgottenNanos = 0;
         repeatUntil(() -> !await(lock.tryAcquire()) && !warnings().isEmpty());
         repeatUntil(() -> !await(lock.tryAcquire()));
         assertEquals(1, warnings().size());
-        String line = warnings().get(0).split("`")[1];
+        String[] parts = warnings().get(0).split("`");
         for (String file : List.of("README.md", "src/test/java/zetcd/client/HolderTest.java")) {
-            assertTrue(Files.readString(Path.of(file)).contains(line), file);
+            String text = Files.readString(Path.of(file)).replaceAll("\\s+", " ");
+            assertTrue(text.contains(parts[1]) && text.contains(parts[3]), file);
         }
     }
 
