@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from tests import crashes
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
 from tests.integration.load import Writer
 from tests.integration.stores import store_home
@@ -225,6 +226,7 @@ def test_after_an_os_crash_the_store_is_rebuilt_from_checkpoint_and_log(node: No
 
 def test_a_store_that_loses_pages_while_the_member_runs_is_rebuilt(node: Node) -> None:
     """Any actor that reads a missing page gets SIGBUS. The member recovers from the checkpoint and the log."""
+    crashes.expect("SIGBUS")
     grow_until_released(node)
     before = settled_content(node)
     with (store_home(node.config) / "data.mdb").open("r+b") as file:
