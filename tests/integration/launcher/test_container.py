@@ -13,7 +13,7 @@ import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
-from tests.integration.launcher.members import READY, ROOT, Member, cluster_arguments
+from tests.integration.launcher.members import READY, Member, cluster_arguments
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run
 from zetcd.errors import UserEmpty
@@ -23,6 +23,7 @@ from zetcd.runtime.files.stamps import MemberDirectories, stamp_new
 pytestmark = pytest.mark.integration
 
 _IMAGE = ("zetcd.commands.etcd.container",)
+ROOT = Path(__file__).parents[3]
 _PASSWORD = {"ETCD_ROOT_PASSWORD": "open sesame"}
 
 
