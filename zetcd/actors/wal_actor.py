@@ -56,7 +56,6 @@ from zetcd.messages.storage import (
     StorageAppend,
 )
 from zetcd.runtime.clock import Clock
-from zetcd.runtime.files.birth import file_fingerprint
 from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
 from zetcd.runtime.files.log_background import LogBackground
 from zetcd.runtime.files.log_options import TAIL_BYTES, LogOptions
@@ -152,7 +151,6 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
 
 
 def _log_options(config: Config) -> LogOptions:
-    lock = Path(config.wal_dir, LOCK_NAME)
     return LogOptions(
         cluster_id=config.cluster_id(),
         member_id=config.member_id(),
@@ -161,10 +159,8 @@ def _log_options(config: Config) -> LogOptions:
         unsafe_no_fsync=config.unsafe_no_fsync,
         zeroed_bytes=0 if config.unsafe_no_fsync else ZEROED_BYTES,
         stagger_bytes=config.wal.segment_bytes // _STAGGER_SHARE,
-        directory_id=lambda: file_fingerprint(lock),
-        legacy_id=lambda: lock.stat().st_ctime_ns,
         skips_damage=True,
-    )
+    ).identified_by(Path(config.wal_dir, LOCK_NAME))
 
 
 def bootstrap_append(config: Config) -> StorageAppend:

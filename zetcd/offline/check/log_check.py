@@ -16,9 +16,9 @@ from zetcd.core.wal.segment import SegmentHeader
 from zetcd.errors import WalCorruption
 from zetcd.messages.raft import LogEntry
 from zetcd.offline.check.report import CheckedPart, CheckResult
-from zetcd.runtime.files.birth import file_fingerprint
 from zetcd.runtime.files.durable import FileSystem
 from zetcd.runtime.files.history_file import read_history_file
+from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_reader import LogReader, Segment
 from zetcd.runtime.files.log_recovery import refuse_lost_end
 from zetcd.runtime.files.log_scan import (
@@ -30,7 +30,6 @@ from zetcd.runtime.files.log_scan import (
 )
 from zetcd.runtime.files.log_storage import LOCK_NAME
 from zetcd.runtime.files.stamps import MemberDirectories, is_overwritten
-from zetcd.runtime.files.synced_end import SyncedEnd
 
 #: The number of bytes of log entries to read at a time.
 READ_BYTES: Final = 1024 * 1024
@@ -152,8 +151,9 @@ def _synced_offset(scan: LogScan, header: SegmentHeader) -> int:
     # A member whose directory was overwritten discards the record when it starts (`zetcd.offline.overwritten`).
     if not lock.exists() or is_overwritten(MemberDirectories(wal_dir.parent, wal_dir)):
         return 0
-    ids = file_fingerprint(lock), lock.stat().st_ctime_ns
-    return SyncedEnd(scan.filesystem, scan.directory, *ids).read(header.seed, is_read_only=True)
+    options = LogOptions(header.cluster_id, header.member_id).identified_by(lock)
+    synced = options.synced_end(scan.filesystem, scan.directory)
+    return 0 if synced is None else synced.read(header.seed, is_read_only=True)
 
 
 def read_log(

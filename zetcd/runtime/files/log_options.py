@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Final
 
 from zetcd.common.scalars import NodeID
+from zetcd.runtime.files.birth import file_fingerprint
+from zetcd.runtime.files.durable import FileSystem
+from zetcd.runtime.files.synced_end import SyncedEnd
 
 #: The segment size, which is the same as etcd's. It is large enough that new segments are rarely needed, and small
 #: enough to preallocate.
@@ -42,3 +46,17 @@ class LogOptions:
     #: Whether to accept a log that has a gap, provided that the end of the log is intact. The caller must then check
     #: `LogStorage.recovered`.
     skips_damage: bool = False
+
+    def identified_by(self, lock: Path) -> LogOptions:
+        """Return options that distinguish the log's directory from its copies by its ``lock`` file."""
+        return replace(
+            self,
+            directory_id=lambda: file_fingerprint(lock),
+            legacy_id=lambda: lock.stat().st_ctime_ns,
+        )
+
+    def synced_end(self, filesystem: FileSystem, directory: str) -> SyncedEnd | None:
+        """Return the record of how far the log was synced, or None if the log is accepted as is."""
+        if self.directory_id is None:
+            return None
+        return SyncedEnd(filesystem, directory, self.directory_id(), self.legacy_id())

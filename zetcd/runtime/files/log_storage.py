@@ -786,9 +786,7 @@ def open_log(filesystem: FileSystem, directory: str, options: LogOptions) -> Log
     scan = LogScan(filesystem, directory, not options.unsafe_no_fsync, options.skips_damage)
     opened: File | LogStorage = lock
     try:
-        synced = None
-        if options.directory_id is not None:
-            synced = SyncedEnd(filesystem, directory, options.directory_id(), options.legacy_id())
+        synced = options.synced_end(filesystem, directory)
         opened = storage = LogStorage(scan, options, lock, synced)
         storage.resume()
     except BaseException as error:
