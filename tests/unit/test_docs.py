@@ -169,3 +169,16 @@ def test_modules_that_pages_and_essays_cite_exist() -> None:
             except (AttributeError, ImportError):
                 missing.append(f"{name}: {dotted}")
     assert missing == []
+
+
+def test_each_accident_links_to_a_function_and_a_test_that_exist() -> None:
+    page = ROOT / "docs/internals/storage.md"
+    section = page.read_text().partition("## Accidents")[2].partition("\n## ")[0]
+    rows = [line.split(" | ") for line in section.splitlines() if line.startswith("|")][2:]
+    assert rows
+    for accident, _evidence, functions, _outcome, _blind_spot, tests in rows:
+        for cell in (functions, tests):
+            links = re.findall(r"\[`(\w+)`\]\((\S+\.py)\)", cell)
+            assert links, accident
+            for name, path in links:
+                assert f"def {name}(" in (page.parent / path).read_text(), name
