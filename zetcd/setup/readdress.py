@@ -19,8 +19,9 @@ from zetcd.common.name_lookup import in_url
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.urls import PEER_SCHEMES, format_initial_cluster, parse_url
 from zetcd.errors import ExitCode, ZetcdError
-from zetcd.health.verdict import quorum_of
+from zetcd.health.verdict import Verdict, quorum_of
 from zetcd.setup import admin, checks
+from zetcd.setup.clones import require_no_clone
 from zetcd.setup.credentials import renew_certificates
 from zetcd.setup.host import FileMode, Host
 from zetcd.setup.member_config import listen_address, member_address_of
@@ -39,9 +40,12 @@ def readdress(host: Host, arguments: Sequence[str]) -> None:
     """Give this machine the new addresses of all members. Each argument has the form ``NAME=ADDRESS``."""
     old, text = load_config(host.config_file), host.config_file.read_text()
     urls = peer_urls_of(arguments, old)
-    _require_members(urls, old)
+    status = query_status(old).status
+    verdict = status.verdict if status else None
+    _require_members(urls, old, verdict)
     new_text = rewrite_config(text, new_settings(tomllib.loads(text), old, urls))
     config = config_from_table(tomllib.loads(new_text))
+    require_no_clone(host, old, urls, verdict)
     print_line("Only addresses and certificates change. No data is lost.")
     is_service = host.is_system and host.secret_file.exists()
     if new_text != text:
@@ -99,10 +103,9 @@ def _is_peer_url(url: str) -> bool:
         return False
 
 
-def _require_members(urls: Mapping[str, str], config: Config) -> None:
+def _require_members(urls: Mapping[str, str], config: Config, verdict: Verdict | None) -> None:
     """Check the names against the member list, which is known only if the member is running."""
-    status = query_status(config).status
-    members = status.verdict.members if status and status.verdict else ()
+    members = verdict.members if verdict else ()
     names = {each.name for each in members if each.name} or {config.name, *urls}
     if names != set(urls):
         text = (

@@ -46,6 +46,10 @@ def _lost_address(roster: Roster) -> Iterator[Finding]:
     names = (argument(each, roster.members) for each in roster.members if each.name)
     steps = (
         Step(
+            "If this machine is a clone, for example in a drill, shut it down, because it could join the original "
+            'cluster and change its keys. See "Rehearse with disk images" in `zetcd manual backups`.'
+        ),
+        Step(
             "If the machines have new addresses, fill them in and run the same command on each machine. No data "
             "is lost:",
             f"zetcd readdress {' '.join(f'{name}=ADDRESS' for name in names)}",
