@@ -27,6 +27,8 @@ RUNBOOKS = (
 )
 #: Chapters of those pages that need a different situation, mapped to the file in tests/manual that runs them.
 TYPED_ELSEWHERE = {
+    ("backups.md", "Rehearse with the archive"): "test_drills.py",
+    ("backups.md", "Rehearse with disk images"): "test_drills.py",
     ("operations.md", "Install"): "site.py",
     ("upgrade.md", "Roll back"): "test_roll_back.py",
 }

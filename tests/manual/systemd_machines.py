@@ -94,11 +94,11 @@ class SystemdMachine(Machine):
     def log(self) -> str:
         return self.type("journalctl --output cat")[1]
 
-    def plug_into(self, switch: Machine, address: str) -> None:
-        """Connect this machine to the ``lan`` bridge on another machine."""
+    def plug_into(self, switch: Machine, address: str, bridge: str = "lan") -> None:
+        """Connect this machine to a bridge on another machine."""
         script = f"""
 ip link add to{self.pid} type veth peer name lan netns /proc/{self.pid}/ns/net
-ip link set to{self.pid} master lan up"""
+ip link set to{self.pid} master {bridge} up"""
         entering = ["nsenter", f"--target={switch.pid}", "--net"]
         subprocess.run([*entering, "bash", "-euc", script], check=True)
         self.run(f"ip addr add {address}/24 dev lan; ip link set lan up")

@@ -307,8 +307,7 @@ def _require_stopped(access: ArchiveAccess, order: RestoreOptions) -> None:
         if not admin.why_unreachable(endpoint, admin.root_context(signer, trusted)):
             raise SetupError(
                 f"the archived cluster is still running at {endpoint}. Use zetcd join to join it, or stop all of "
-                "its members before restoring. To rehearse a restore, make a copy of the archive and specify "
-                "the copy with --archive"
+                'its members before restoring. For a drill, see "Rehearse with the archive" in: zetcd manual backups'
             )
 
 
