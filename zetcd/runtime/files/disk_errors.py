@@ -14,6 +14,11 @@ _ADVICE: Final = {
 }
 
 
+def is_out_of_space(error: OSError) -> bool:
+    """Return whether the disk is full or the user's quota is used up."""
+    return error.errno in (errno.ENOSPC, errno.EDQUOT)
+
+
 def describe_error(error: OSError) -> str:
     """Return the error message, followed by a suggested fix if one is known."""
     advice = _ADVICE.get(error.errno or 0)

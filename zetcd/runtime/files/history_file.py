@@ -12,10 +12,12 @@ from contextlib import closing, suppress
 from typing import Final
 
 import google_crc32c
+from msgspec.structs import replace
 
 from zetcd.errors import WalCorruption
 from zetcd.messages.codec import INVALID_INPUT, decode_stored, decoder_of, encode
 from zetcd.messages.raft import History, HistoryState
+from zetcd.runtime.files.disk_errors import is_out_of_space
 from zetcd.runtime.files.durable import FileSystem, ReadFailed
 
 HISTORY_NAME: Final = "history"
@@ -85,12 +87,29 @@ def write_history_state(
     state: HistoryState,
     *,
     is_synced: bool = True,
+    is_hint: bool = False,
 ) -> None:
-    """Replace the history file and its copy. Each replacement is atomic."""
+    """Replace the history file and its copy. Each replacement is atomic.
+
+    If only a hint has changed (``is_hint``) and the disk is full, the old files remain. The next write starts with new
+    temporary files, so a failed sync is never retried.
+    """
+    try:
+        _replace_files(filesystem, directory, _frame(encode((log_id, state))), is_synced=is_synced)
+    except OSError as error:
+        if is_hint and is_out_of_space(error):
+            return
+        raise
+    if is_synced:
+        filesystem.sync_directory(directory)
+
+
+def _replace_files(
+    filesystem: FileSystem, directory: str, content: bytes, *, is_synced: bool
+) -> None:
     for name in filesystem.list_names(directory):
         if name in _TEMP_NAMES:
             filesystem.unlink(f"{directory}/{name}")
-    content = _frame(encode((log_id, state)))
     drafts = [f"{directory}/{name}" for name in _TEMP_NAMES]
     with (
         closing(filesystem.open(drafts[0], is_new=True)) as file,
@@ -105,14 +124,19 @@ def write_history_state(
             copy.fdatasync()
     for draft, name in zip(drafts, _NAMES, strict=True):
         filesystem.rename(draft, f"{directory}/{name}")
-    if is_synced:
-        filesystem.sync_directory(directory)
+
+
+def without_hints(state: HistoryState) -> HistoryState:
+    """Return the part of ``state`` that the member has promised to remember."""
+    return replace(state, known_logs=replace(state.known_logs, acknowledged=()))
 
 
 def renew_history(filesystem: FileSystem, directory: str, log_id: int, state: HistoryState) -> None:
-    """Rewrite the history file and its copy, unless both contain ``state``."""
+    """Rewrite the history file and its copy, unless both contain the promises in ``state``."""
     with suppress(WalCorruption, ReadFailed):
-        is_right = read_history_file(filesystem, directory)[1] == state
+        is_right = without_hints(read_history_file(filesystem, directory)[1]) == without_hints(
+            state
+        )
         if is_right and has_equal_copies(filesystem, directory):
             return
     write_history_state(filesystem, directory, log_id, state)

@@ -1,7 +1,8 @@
 """Keeps the history file of an open log up to date.
 
 Invariant: a state is durable when `HistoryWriter.write` returns, unless it differs from the previous one only in the
-acknowledged indexes. These hints change once a minute (`zetcd.core.raft.old_logs`), so no batch waits for them.
+acknowledged indexes. These hints change once a minute (`zetcd.core.raft.old_logs`), so no batch waits for them,
+and they are dropped if the disk is full.
 """
 
 from __future__ import annotations
@@ -9,12 +10,10 @@ from __future__ import annotations
 from concurrent.futures import Future
 from contextlib import suppress
 
-from msgspec.structs import replace
-
 from zetcd.messages.raft import HistoryState
 from zetcd.runtime.files.background import in_background
 from zetcd.runtime.files.durable import FileSystem
-from zetcd.runtime.files.history_file import renew_history, write_history_state
+from zetcd.runtime.files.history_file import renew_history, without_hints, write_history_state
 
 
 class HistoryWriter:
@@ -31,14 +30,16 @@ class HistoryWriter:
         if self._pending is not None:
             self._pending.result()
         if previous is not None and _differs_in_hints(previous, state):
-            self._pending = in_background(lambda: self._write(log_id, state))
+            self._pending = in_background(lambda: self._write(log_id, state, is_hint=True))
         else:
             self._write(log_id, state)
 
-    def _write(self, log_id: int, state: HistoryState) -> None:
+    def _write(self, log_id: int, state: HistoryState, *, is_hint: bool = False) -> None:
         files, directory = self._filesystem, self._directory
         files.make_directory(directory)
-        write_history_state(files, directory, log_id, state, is_synced=self._is_synced)
+        write_history_state(
+            files, directory, log_id, state, is_synced=self._is_synced, is_hint=is_hint
+        )
 
     def check(self) -> None:
         """Raise the error of a background write that has failed."""
@@ -59,5 +60,4 @@ class HistoryWriter:
 
 
 def _differs_in_hints(old: HistoryState, new: HistoryState) -> bool:
-    known = replace(old.known_logs, acknowledged=new.known_logs.acknowledged)
-    return new != old and new == replace(old, known_logs=known)
+    return new != old and without_hints(new) == without_hints(old)

@@ -10,11 +10,11 @@ directory, the offset may be ahead of the log. A member must still be able to st
 
 from __future__ import annotations
 
-import errno
 import struct
 from contextlib import closing, suppress
 from typing import Final
 
+from zetcd.runtime.files.disk_errors import is_out_of_space
 from zetcd.runtime.files.durable import File, FileSystem, ReadFailed
 
 SYNCED_NAME: Final = "synced"
@@ -67,7 +67,7 @@ class SyncedEnd:
             )
         except OSError as error:
             # Ignore disk-full errors, because the previous record is still valid and the member must be able to start.
-            if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+            if not is_out_of_space(error):
                 raise
 
     def _open(self) -> File:
