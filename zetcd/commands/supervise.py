@@ -74,6 +74,8 @@ from zetcd.telemetry import log as telemetry
 
 #: The number of file descriptors that an actor needs on top of its client connections, including a safety margin.
 _DESCRIPTORS_SPARE: Final = 200
+#: How often a starting member checks whether offline commands have released its data directory.
+_READERS_PAUSE_SECONDS: Final = 0.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,7 +230,9 @@ def _supervise(
     is_initialized = contains_log(config.wal_dir)
     telemetry.log_as_etcd(config, etcd_lines.starting(config, is_initialized=is_initialized))
     refuse_etcd_data(config)
-    data = DataDirectory.open(Path(config.data_dir))
+    data = _lock_data_directory(config, signals)
+    if isinstance(data, NodeExit):
+        return data
     refuse_mixed_directories(_parts(config))
     prepare_directory(Path(config.wal_dir), "wal-dir")
     if is_overwritten(_parts(config)):
@@ -249,6 +253,27 @@ def _supervise(
             return _run(
                 placed, program, data, signals=signals, began=began, notify_socket=notify_socket
             )
+
+
+def _lock_data_directory(config: Config, signals: int) -> DataDirectory | NodeExit:
+    """Lock the data directory once no offline command is reading it, unless a signal stops the node first."""
+    is_logged = False
+
+    def wait() -> None:
+        nonlocal is_logged
+        if not is_logged:
+            is_logged = True
+            telemetry.get_logger().warning(
+                "waiting for a command such as zetcd check to finish reading the data directory"
+            )
+        time.sleep(_READERS_PAUSE_SECONDS)
+        if received := received_signals(signals):
+            raise InterruptedError(received[0])
+
+    try:
+        return DataDirectory.open(Path(config.data_dir), wait_for_readers=wait)
+    except InterruptedError as stop:
+        return NodeExit(ExitCode.OK, stop.args[0])
 
 
 def _parts(config: Config) -> MemberDirectories:

@@ -19,8 +19,8 @@ How it works
         index 105       last 105      all data at index 105, since applied entries are always committed
         index 120       last 105      key history up to the log's last revision, as the store is ahead
 
-    The check does not write to the member's directories, not even to LMDB's lock file. The member cannot be started
-    while the check is running.
+    The check does not write to the member's directories, not even to LMDB's lock file. A member that is started
+    during the check waits for it.
 
 Worked example
     In this example, one of the stored values of the key "a" has been altered:

@@ -1,7 +1,7 @@
 """Locates a stopped member's directories and locks them to prevent the member from starting.
 
 This module takes shared locks on the existing lock files for the supervisor and the log, without creating or writing
-any files. Several checks can run concurrently, but the member cannot start while any of them is running.
+any files. Several checks can run concurrently, and a starting member waits until they have finished.
 """
 
 from __future__ import annotations
@@ -90,8 +90,8 @@ def lock_directories(paths: MemberPaths) -> Iterator[None]:
                 fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise DataDirMismatch(
-                    f"{lock.parent} is in use by a running member; stop the member first, or check a copy of its "
-                    "files"
+                    f"{lock.parent} is in use by a running member; stop the member first. A running member checks "
+                    "its own files, and zetcdctl status reports any damage"
                 ) from None
         paths.refuse_mixed()
         yield

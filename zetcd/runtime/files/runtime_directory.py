@@ -184,6 +184,7 @@ class DataDirectory:
         *,
         patience_seconds: float = LOCK_TIMEOUT_SECONDS,
         pause: Callable[[float], None] = time.sleep,
+        wait_for_readers: Callable[[], None] | None = None,
     ) -> DataDirectory:
         """Create the directory if necessary, and lock it.
 
@@ -191,6 +192,8 @@ class DataDirectory:
             path: the data directory.
             patience_seconds: how long to wait for a previous supervisor's processes to exit.
             pause: a function that sleeps for the given number of seconds.
+            wait_for_readers: a function that is called for as long as offline commands are reading the directory. It
+                must sleep, or raise an exception to give up. Without it, ``patience_seconds`` also applies to them.
 
         Raises:
             DataDirMismatch: the directory is unusable or is in use by another supervisor.
@@ -201,18 +204,14 @@ class DataDirectory:
                 f"a restore to data-dir {path} was interrupted; empty the directory and run the restore again"
             )
         lock = os.open(path / _LOCK_NAME, _OPEN_FLAGS, _FILE_MODE)
-        attempts = 1 + int(patience_seconds / _LOCK_PAUSE_SECONDS)
-        while not _try_lock(lock):
-            attempts -= 1
-            if attempts <= 0:
-                owner = os.pread(lock, _PID_BYTES_MAX, 0).decode(errors="replace").strip()
-                os.close(lock)
-                raise DataDirMismatch(
-                    f"data-dir {path} is in use by the supervisor with pid {owner or 'unknown'}"
-                )
-            pause(_LOCK_PAUSE_SECONDS)
-        os.ftruncate(lock, 0)
-        os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)
+        try:
+            _acquire(lock, path, patience_seconds, pause, wait_for_readers)
+        except BaseException:
+            os.close(lock)
+            raise
+        # The pid appears only in messages, so a full disk must not prevent the start.
+        with contextlib.suppress(OSError):
+            os.ftruncate(lock, os.pwrite(lock, f"{os.getpid()}\n".encode(), 0))
         counter = os.open(path / _INCARNATION_NAME, _OPEN_FLAGS, _FILE_MODE)
         return cls(path, lock, counter)
 
@@ -276,9 +275,34 @@ class DataDirectory:
         os.close(self._lock)
 
 
-def _try_lock(lock: int) -> bool:
+def _acquire(
+    lock: int,
+    path: Path,
+    patience_seconds: float,
+    pause: Callable[[float], None],
+    wait_for_readers: Callable[[], None] | None,
+) -> None:
+    attempts = 1 + int(patience_seconds / _LOCK_PAUSE_SECONDS)
+    while not _try_lock(lock, fcntl.LOCK_EX):
+        # Only offline commands share the lock.
+        if is_shared := _try_lock(lock, fcntl.LOCK_SH):
+            fcntl.flock(lock, fcntl.LOCK_UN)
+        if is_shared and wait_for_readers is not None:
+            wait_for_readers()
+            continue
+        attempts -= 1
+        if attempts <= 0:
+            pid = os.pread(lock, _PID_BYTES_MAX, 0).decode(errors="replace").strip() or "unknown"
+            user = (
+                "a command such as zetcd check" if is_shared else f"the supervisor with pid {pid}"
+            )
+            raise DataDirMismatch(f"data-dir {path} is in use by {user}")
+        pause(_LOCK_PAUSE_SECONDS)
+
+
+def _try_lock(lock: int, kind: int) -> bool:
     try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(lock, kind | fcntl.LOCK_NB)
     except OSError as error:
         if error.errno not in (errno.EWOULDBLOCK, errno.EINTR):
             raise
