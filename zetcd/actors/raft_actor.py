@@ -34,6 +34,7 @@ from zetcd.actors.raft.peers import Peers
 from zetcd.actors.raft.proposals import Proposals
 from zetcd.actors.raft.reads import Reads
 from zetcd.actors.raft.setting import error_number, raft_options
+from zetcd.actors.raft.short_log import refuse_short_log
 from zetcd.actors.raft.snapshots import Snapshots
 from zetcd.actors.raft.ticker import Ticker
 from zetcd.actors.raft.versions import PeerVersions
@@ -503,6 +504,7 @@ class RaftActor(Actor):
         if wal is None or apply is None:
             return
         start = RaftStart.of(wal, apply)
+        refuse_short_log(self._config, start)
         options = raft_options(self._config, self._rng, self._started_ms)
         self._core = RawNode(options, start, self._rng)
         self._core.set_wants_commit_updates(wants_commit_updates=self._feed.is_watched)

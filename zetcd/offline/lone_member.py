@@ -175,7 +175,7 @@ def _force(
                 conf, members = load_conf_state(transaction), load_members(transaction)
         else:
             conf, members = conf_at_end(log), dict(survey.members)
-        if conf == ConfState((own,)) and (log or survey.recovery.recoverable.is_intact):
+        if conf == ConfState((own,)) and (log or _starts_unaided(survey, conf)):
             return ForcedCluster(identity.cluster_id, own, ())
         if not accepts_new_log:
             _refuse_new_log(survey)
@@ -199,6 +199,11 @@ def _other_voters(conf: ConfState, own: NodeID, members: Mapping[NodeID, Member]
             "the disk has room for a copy of the store, and that the encryption key is available. No changes were made"
         )
     return [members[each] for each in conf.voters if each != own]
+
+
+def _starts_unaided(survey: Survey, conf: ConfState) -> bool:
+    log, end = survey.log, survey.recovery.recoverable
+    return end.is_intact and log is not None and not log.is_too_short_for(conf, end.index)
 
 
 def _sufficient_log(survey: Survey) -> LogContent | None:

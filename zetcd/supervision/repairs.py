@@ -29,6 +29,7 @@ from zetcd.messages.state import ActorStates, RaftActorState, WalActorState
 from zetcd.runtime.files.background import in_background
 from zetcd.runtime.files.damaged_files import prune_damaged
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
+from zetcd.runtime.files.lost_log import lost_log_advice
 from zetcd.supervision.repair_files import RepairFiles
 from zetcd.telemetry import log as telemetry
 from zetcd.telemetry.metrics import sample
@@ -150,8 +151,10 @@ class Repairs:
             return ""
         if reason := policy.stop_reason(wall):
             if policy.ledger.gave_up:
-                reason += f". To retry on this machine, delete {self._files.ledger_path}"
-            return "" if self._store_ledger() else f"{reason}. {_RECOVERY_HINT}"
+                reason += f". To retry on this machine, delete {self._files.ledger_path}. {_RECOVERY_HINT}"
+            else:
+                reason += f". {_RECOVERY_HINT}. {lost_log_advice(self._config)}"
+            return "" if self._store_ledger() else reason
         self._start_next_job(running, now)
         return ""
 

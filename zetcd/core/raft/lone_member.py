@@ -37,6 +37,18 @@ def conf_after(conf: ConfState, entries: Iterable[LogEntry]) -> ConfState:
     return conf
 
 
+def has_lost_applied_entries(
+    conf: ConfState, node_id: NodeID, *, applied_index: Index, last_index: Index
+) -> bool:
+    """Return whether the only voter's store, whose membership is ``conf``, is ahead of its log.
+
+    The only voter applies an entry only after syncing it, so the log is older than the other files. No leader can
+    supply the missing entries, and the store would skip any new entries that reused their indexes. The rule does not
+    apply to a recovering log, which a leader is still filling.
+    """
+    return conf.voters == (node_id,) and applied_index > last_index
+
+
 def other_members(conf: ConfState, node_id: NodeID) -> tuple[NodeID, ...]:
     """Return the sorted ids of all members except ``node_id``."""
     return tuple(each for each in sorted((*conf.voters, *conf.learners)) if each != node_id)

@@ -14,6 +14,7 @@ import lmdb
 
 from zetcd.common.scalars import Revision
 from zetcd.config.tree import MAP_BYTES_MIN
+from zetcd.core.apply.tables import load_conf_state
 from zetcd.core.mvcc.backend import Backend, ReadTransaction, Table
 from zetcd.core.mvcc.compaction import compact_step, is_compacting
 from zetcd.core.mvcc.revision import pack_key
@@ -198,6 +199,8 @@ class _Check:
             replay = Replay(log, directory, self.options.progress, is_restored=bool(plan.base.name))
             self.stack.callback(replay.close)
             self._replay_plan(plan, replay, store)
+            if verdict_of(tuple(self.parts)) is not CheckResult.CORRUPT:
+                self.parts += _short_log_parts(log, store or replay.backend)
         except (
             InvariantViolation,
             WalCorruption,
@@ -281,6 +284,15 @@ class _Check:
         self.parts.extend(parts)
 
 
+def _short_log_parts(log: LogContent, store: Backend) -> list[CheckedPart]:
+    with store.read() as transaction:
+        conf, applied = load_conf_state(transaction), load_state(transaction).consistent_index
+    if not log.is_too_short_for(conf, applied):
+        return []
+    summary = f"the only voter has applied entry {applied}, but its log ends at entry {log.index.last_index}"
+    return [CheckedPart("log end", CheckResult.CORRUPT, summary)]
+
+
 def _try_compare_table(
     table: Table, found: ReadTransaction, expected: ReadTransaction, stop: bytes | None
 ) -> CheckedPart:
@@ -336,7 +348,7 @@ def _store_part(
     elif lag > 0:
         where = f", {lag} committed entries behind the log; these entries will be applied on the next startup"
     elif state.consistent_index > log.index.last_index:
-        where = ", ahead of the local log; the other members have the missing entries"
+        where = ", ahead of the local log; only other members can supply the missing entries"
     summary = f"at index {state.consistent_index}, revision {state.current_revision}{where}"
     facts: dict[str, int | str] = {
         "index": state.consistent_index,

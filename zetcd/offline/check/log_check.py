@@ -9,12 +9,13 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.common.scalars import Index, NodeID
+from zetcd.core.raft.lone_member import has_lost_applied_entries
 from zetcd.core.wal.batch import start_of
 from zetcd.core.wal.log_index import Location, LogIndex
 from zetcd.core.wal.recovery import Tail, TailVerdict
 from zetcd.core.wal.segment import SegmentHeader
 from zetcd.errors import WalCorruption
-from zetcd.messages.raft import LogEntry
+from zetcd.messages.raft import ConfState, LogEntry
 from zetcd.offline.check.report import CheckedPart, CheckResult
 from zetcd.runtime.files.durable import FileSystem
 from zetcd.runtime.files.history_file import read_history_file
@@ -69,6 +70,14 @@ class LogContent:
         if self.index.log_identity.is_recovering and not self.index.log_identity.restored_revision:
             return "the log is new, and the other members have not yet admitted this member to the quorum"
         return ""
+
+    def is_too_short_for(self, conf: ConfState, applied_index: Index) -> bool:
+        """Return whether the member would refuse this log beside a store with that membership and index."""
+        if self.index.log_identity.is_recovering or self.is_outdated:
+            return False
+        return has_lost_applied_entries(
+            conf, self.member_id, applied_index=applied_index, last_index=self.index.last_index
+        )
 
     def entries(self, low: Index, high: Index) -> Iterator[tuple[LogEntry, ...]]:
         """Yield the entries in ``[low, high)`` in size-limited slices. The entire range must be present in the log.
