@@ -113,3 +113,27 @@ def test_root_follows_no_link_that_the_members_user_made(both_releases):
         code, said = site.first.type(f"zetcd init --archive {site.new_folder('disk')}")
         assert (code, "symbolic link" in said) == (7, True), said
         assert site.first.run("find /srv/roots -printf %u") == "root"
+
+
+#: Runs a command as a root who cannot read other users' files, as on an NFS export with ``root_squash``.
+SQUASHED = "setpriv --bounding-set=-dac_override,-dac_read_search"
+
+
+@pytest.mark.systemd
+def test_an_archive_that_root_cannot_read_is_refused_or_reported():
+    with installed(with_previous=False) as directory, deployed(directory, 1) as site:
+        machine = site.boot("node1")
+        machine.run("install -d -m 777 -o nobody /mnt/disk/nfs")
+        code, said = machine.type(f"{SQUASHED} zetcd init --archive /mnt/disk/nfs")
+        assert (code, "no_root_squash" in said) == (3, True), said
+        machine.run("rmdir /mnt/disk/nfs; test ! -e /etc/zetcd")
+        site.init("disk")
+        # Release 0.6.0 accepted such an export, and left the folder like this.
+        machine.run(f"chown -R nobody {site.url}/setup; systemctl restart zetcd-archive")
+        wait_until(lambda: "backup-unrestorable" in site.findings(), "the verdict warns", 180)
+        assert "no_root_squash" in machine.type(f"{SQUASHED} zetcd backup list {site.url}")[1]
+        site.write()
+        site.wait_for_archive()
+        machine.run("zetcd rotate archive")
+        wait_until(lambda: "backup-unrestorable" not in site.findings(), "it is repaired", 180)
+        site.lose_everything()

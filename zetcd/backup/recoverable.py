@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from pathlib import Path
 
@@ -44,9 +45,16 @@ def why_unrestorable(
     url, recipients = used
     if target is not None and target.recipient not in recipients:
         return "it is not encrypted for this cluster's recovery file"
-    # If only root can list the folder, it exists, and nothing more is known.
-    with suppress(PermissionError):
+    try:
         names = [each.name for each in store.list_objects(KEYS_FOLDER)]
+    except PermissionError:
+        # If only root can list the folder, it exists, and nothing more is known.
+        if _is_root_squashed(url):
+            return (
+                "its setup folder belongs to neither root nor the archiver's user. On NFS, first export it with "
+                "no_root_squash"
+            )
+    else:
         if not any(f"-{cluster_id:016x}-" in each for each in names):
             return "its setup folder does not contain this cluster's keys"
         if any(each.endswith(MOVED_SUFFIX) for each in names):
@@ -54,3 +62,10 @@ def why_unrestorable(
     if target is not None and url != target.url:
         return "it is not in the place that zetcd init or zetcd rotate archive recorded"
     return ""
+
+
+def _is_root_squashed(url: str) -> bool:
+    """Return whether the setup folder, which root has created, was given to a third user."""
+    with suppress(OSError):
+        return url.startswith("/") and Path(url, KEYS_FOLDER).stat().st_uid not in (0, os.geteuid())
+    return False

@@ -171,13 +171,16 @@ class Host:
             os.chown(self.directory, 0, pwd.getpwnam(USER).pw_gid)
             self.directory.chmod(0o750)
 
-    def chown_to_member(self, directory: Path) -> None:
-        """Make the system user the owner of a directory, but not of its contents. A symbolic link is refused."""
+    def chown_to_member(self, directory: Path, *, from_anyone: bool = False) -> None:
+        """Make the system user the owner of a directory, but not of its contents. A symbolic link is refused.
+
+        Only a directory of root changes its owner, unless ``from_anyone`` is set.
+        """
         if self.is_system and not self.is_dry_run:
             user = pwd.getpwnam(USER)
             descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
             try:
-                if os.fstat(descriptor).st_uid == 0:
+                if from_anyone or os.fstat(descriptor).st_uid == 0:
                     os.fchown(descriptor, user.pw_uid, user.pw_gid)
             finally:
                 os.close(descriptor)

@@ -6,15 +6,19 @@ These steps plan the configuration, write the files and start the services.
 from __future__ import annotations
 
 import os
+import secrets
 import shlex
 import shutil
 import socket
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from zetcd.backup.stores.directory import ROOT_SQUASH_ADVICE
 from zetcd.config import Config, config_from_table, load_config
+from zetcd.config.installation import KEYS_FOLDER
 from zetcd.errors import ExitCode
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
 from zetcd.setup import archiving, checks, member_config, units
@@ -148,12 +152,30 @@ def _prepare_archive_directory(host: Host, directory: Path) -> None:
                 f"or run: chmod o+x {shlex.quote(str(parent))}"
             )
     if all(each.name == "lost+found" for each in directory.iterdir()):
-        host.chown_to_member(directory)
+        # A network file system may refuse. The checks below then say what to change.
+        with suppress(PermissionError):
+            host.chown_to_member(directory)
     if not host.can_member_run("test", "-w", str(directory)):
         raise SetupError(
             f"user {USER} cannot write to {directory}; make that user the directory's owner, and ensure that the "
             "user has the same uid on all machines"
         )
+    if not host.is_dry_run and not (directory / KEYS_FOLDER).exists():
+        _require_root_access(host, directory)
+
+
+def _require_root_access(host: Host, directory: Path) -> None:
+    """Raise `SetupError` unless root, who restores the archive, can read what the system user writes there."""
+    probe = directory / f"access-check-{secrets.token_hex(8)}"
+    if not host.can_member_run("mkdir", "-m", "700", str(probe)):
+        return
+    try:
+        list(probe.iterdir())
+    except PermissionError:
+        text = f"an archive in {directory} could not be restored: {ROOT_SQUASH_ADVICE}"
+        raise SetupError(text, ExitCode.CONFIG) from None
+    finally:
+        host.can_member_run("rmdir", str(probe))
 
 
 def write_files(host: Host, secret: ClusterSecret, planned: InstallPlan) -> None:

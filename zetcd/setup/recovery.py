@@ -111,7 +111,8 @@ def archive_secret(host: Host, secret: ClusterSecret) -> None:
     if directory := secret.archive.directory:
         # The archiver lists the folder to check that the keys are there. Some network file systems have no owners.
         with suppress(OSError):
-            host.chown_to_member(directory / FOLDER)
+            is_locked_out = not host.can_member_run("test", "-r", str(directory / FOLDER))
+            host.chown_to_member(directory / FOLDER, from_anyone=is_locked_out)
 
 
 def move(host: Host, old: ArchiveAccess, secret: ClusterSecret) -> None:

@@ -10,8 +10,8 @@ import errno
 import os
 import secrets
 import time
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -29,6 +29,22 @@ _NEXT_STEPS: Final = {
     errno.EROFS: "remount the file system read-write",
     errno.EACCES: "change the directory's owner to the user that runs the archiver",
 }
+#: The usual reason why root is denied access to a directory, and its cure.
+ROOT_SQUASH_ADVICE: Final = (
+    "root needs access to the archiver's files, which NFS denies by default; export the directory with "
+    "no_root_squash"
+)
+
+
+@contextmanager
+def _explaining_denial() -> Iterator[None]:
+    """Add the path and the next step to a permission error from reading the archive."""
+    try:
+        yield
+    except PermissionError as error:
+        step = "run this as root or as the archiver's user" if os.geteuid() else ROOT_SQUASH_ADVICE
+        text = f"{error.strerror} for {error.filename}: {step}"
+        raise PermissionError(error.errno, text) from error
 
 
 class DirectoryStore:
@@ -71,7 +87,8 @@ class DirectoryStore:
         except OSError as error:
             if error.errno not in _NEXT_STEPS:
                 raise
-            step = _NEXT_STEPS[error.errno]
+            is_squashed = error.errno == errno.EACCES and not os.geteuid()
+            step = ROOT_SQUASH_ADVICE if is_squashed else _NEXT_STEPS[error.errno]
             raise OSError(error.errno, f"{error.strerror} in {self._root}: {step}") from error
 
     def _put(self, path: Path, parts: Iterable[bytes]) -> bool:
@@ -102,6 +119,7 @@ class DirectoryStore:
             with suppress(OSError):
                 os.lchown(path, owner.st_uid, owner.st_gid)
 
+    @_explaining_denial()
     def read(self, name: str, size: int, offset: int = 0) -> bytes:
         file = self._files.open(str(self._root / name), is_read_only=True)
         try:
@@ -109,9 +127,11 @@ class DirectoryStore:
         finally:
             file.close()
 
+    @_explaining_denial()
     def size(self, name: str) -> int:
         return (self._root / name).stat().st_size
 
+    @_explaining_denial()
     def list_objects(self, prefix: str = "") -> list[StoredObject]:
         self._require_disk(prefix)
         folder = self._root / prefix.rpartition("/")[0]
@@ -125,6 +145,7 @@ class DirectoryStore:
                         found.append(StoredObject(name, (self._root / name).stat().st_size))
         return sorted(found)
 
+    @_explaining_denial()
     def folders(self) -> list[str]:
         return sorted(each.name for each in self._root.iterdir() if each.is_dir())
 
