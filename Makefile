@@ -378,8 +378,8 @@ failovers: $(VENV)/.dev-stamp $(BUILD) ## run 30 planned and unplanned failovers
 	exec $(RUN_SUITE) tests.robustness.failover --apiserver "$(APISERVER)" --members $(or $(MEMBERS),3) $(call seeds,3)
 
 .PHONY: test-recovery
-test-recovery: $(VENV)/.dev-stamp $(BUILD) ## move three systemd hosts in namespaces to another subnet and restore them from disk images, as root
-	@exec $(RUN_TESTS) -xv -m systemd tests/manual/test_recovery.py $(PYTEST)
+test-recovery: $(VENV)/.dev-stamp $(BUILD) ## move three systemd hosts in namespaces to another subnet, restore them from disk images and run both drills, as root
+	@exec $(RUN_TESTS) -xv -m systemd tests/manual/test_recovery.py tests/manual/test_drills.py $(PYTEST)
 
 .PHONY: test-setup
 test-setup: $(VENV)/.dev-stamp $(BUILD) ## follow docs/setup.md and standby.md on systemd hosts in namespaces, as root; simulates two years, a host loss and a restore
