@@ -34,14 +34,15 @@ def lose_all_but_one(cluster: dict[str, Machine]) -> None:
         cluster[name].run("systemctl stop zetcd; rm -r /var/lib/zetcd/data")
 
 
-def save_a_snapshot(cluster: dict[str, Machine]) -> None:
-    type_block(cluster, *page_chapters("snapshots.md")["Save snapshots"])
+def delete_the_greeting(cluster: dict[str, Machine]) -> None:
+    """Delete a key that only the timer's snapshot can bring back."""
+    cluster["node1"].run("zetcdctl del greeting")
 
 
 #: Functions that run before a chapter, mostly to create the situation that it assumes.
 BEFORE = {
     "Restore from the archive": be_on_call,
-    "Restore a snapshot": save_a_snapshot,
+    "Restore a snapshot": delete_the_greeting,
     "Replace a member": lose_the_fourth_member,
     "Recover from lost quorum": lose_all_but_one,
 }
