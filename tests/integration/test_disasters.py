@@ -81,11 +81,12 @@ def test_one_command_for_each_member_recovers_from_old_copies(tmp_path: Path) ->
             return last[1:-1] if last[:2] == ["zetcd", "recover"] else []
 
         (finding,) = wait_until(lambda: findings(cluster.nodes[0], "logs-outdated"), "the cause")
-        assert finding.steps[0].command == "zetcd survivor"
+        assert finding.steps[0].command == "zetcd recover"
         command, *others = (
             wait_until(lambda n=e: printed_command(n), "advice") for e in cluster.nodes
         )
-        assert others == [command, command]
+        # The revision increase depends on the time.
+        assert [each[:5] + each[-2:] for each in others] == [command[:5] + command[-2:]] * 2
         for node in cluster.nodes:
             node.stop()
         for node in cluster.nodes:

@@ -137,9 +137,8 @@ def test_the_machines_return_from_last_nights_images(site, machines):  # noqa: F
         machine.run("systemctl start --no-block zetcd zetcd-archive")
         printed(machine, "zetcd status", "voting member" if machine is not last else "Start each")
 
-    survey = printed(first, "zetcd status", "zetcd survivor")[0]
-    stop, recover, start = printed(first, survey, "zetcd recover")
-    assert printed(last, survey, "zetcd recover") == [stop, recover, start]
+    plan = printed(first, "zetcd status", "lack writes")[0]
+    stop, recover, start = printed(first, f"{plan} --keep {last.name}", "--survivor")
     assert "Error: this member is running" in first.type(recover)[1]
     for machine in machines:
         machine.run(stop)

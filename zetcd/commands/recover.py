@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,7 +13,9 @@ import click
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.commands.setup import DIR_OPTION, on_host
 from zetcd.commands.survivor import config_of, default_source
+from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.errors import ExitCode, ZetcdError, cause_of
+from zetcd.messages.request_text import printable
 
 # The modules that read a member's files are imported lazily, because `zetcd --help` loads this module.
 if TYPE_CHECKING:
@@ -20,31 +23,59 @@ if TYPE_CHECKING:
     from zetcd.offline.rejoin import RecoveryChoice
 
 
-def _hexadecimal(_context: click.Context, _option: click.Parameter, text: str) -> int:
+def _hexadecimal(_context: click.Context, _option: click.Parameter, text: str | None) -> int | None:
+    if text is None:
+        return None
     if not re.fullmatch(r"[0-9a-fA-F]{1,16}", text):
         raise click.BadParameter(f"expected 1 to 16 hexadecimal digits, got {text!r}")
     return int(text, 16)
 
 
+def _moves(
+    _context: click.Context, _option: click.Parameter, texts: tuple[str, ...]
+) -> tuple[tuple[int, tuple[str, ...]], ...]:
+    moved: dict[int, tuple[str, ...]] = {}
+    for text in texts:
+        member, _, listed = text.partition("=")
+        urls, taken = tuple(listed.split(",")), {url for each in moved.values() for url in each}
+        with suppress(ValueError):
+            is_usable = not any(parse_url(e, PEER_SCHEMES).is_any_host or e in taken for e in urls)
+            if is_usable and int(member, 16) not in moved:
+                moved[int(member, 16)] = urls
+                continue
+        raise click.BadParameter(
+            f"expected ID=PEER-URLS, with each id and each URL used once, got {text!r}"
+        )
+    return tuple(moved.items())
+
+
 @click.command("recover")
 @click.argument("source", required=False, type=click.Path(path_type=Path, exists=True))
+@click.argument("others", nargs=-1, type=click.Path(path_type=Path, exists=True))
+@click.option(
+    "--keep",
+    metavar="COPY",
+    help="Print the plan that continues from this member or archive folder.",
+)
+@click.option(
+    "--archive",
+    metavar="URL",
+    help="Archive to compare. Default: the one that init or join recorded.",
+)
 @click.option(
     "--history",
-    required=True,
     metavar="ID",
     callback=_hexadecimal,
     help="Id of the history that has lost its quorum.",
 )
 @click.option(
     "--survivor",
-    required=True,
     metavar="ID",
     callback=_hexadecimal,
     help="Id of the member whose data is kept.",
 )
 @click.option(
     "--min-index",
-    required=True,
     type=click.IntRange(1),
     help="Last log entry that the survivor must have.",
 )
@@ -52,6 +83,14 @@ def _hexadecimal(_context: click.Context, _option: click.Parameter, text: str) -
     "--bump-revision",
     type=click.IntRange(1, 10**15),
     help="Amount by which to increase the revision. Default: one billion.",
+)
+@click.option(
+    "--moved", multiple=True, metavar="ID=URLS", callback=_moves, help="New peer URLs of a member."
+)
+@click.option(
+    "--accept-loss",
+    is_flag=True,
+    help="Proceed even if this member has committed entries after --min-index.",
 )
 @click.option(
     "--wal-dir",
@@ -62,25 +101,44 @@ def _hexadecimal(_context: click.Context, _option: click.Parameter, text: str) -
 def recover_command(  # noqa: PLR0913 - one for each option
     *,
     source: Path | None,
-    history: int,
-    survivor: int,
-    min_index: int,
+    others: tuple[Path, ...],
+    keep: str | None,
+    archive: str | None,
+    history: int | None,
+    survivor: int | None,
+    min_index: int | None,
+    moved: tuple[tuple[int, tuple[str, ...]], ...],
+    accept_loss: bool,
     bump_revision: int | None,
     wal_dir: str | None,
     yes: bool,
 ) -> None:
-    """Recover a cluster from one member's data.
+    """Plan the recovery of a cluster, or carry out a step of the plan.
 
-    zetcd survivor prints this command. Stop all members, run the same command on every machine, and start the members.
-    The survivor keeps its data. The other members move their data aside, and get the survivor's when they start.
-    Nothing is deleted. SOURCE is a configuration file or a data directory, with the same default as for zetcd survivor.
+    Without options, this command changes nothing. It compares the members' data with the archive, and prints a plan
+    and what it loses. The exit code is 1 if it needs more information or your choice. SOURCE is a configuration file
+    or a data directory. It defaults to ./default.zetcd, /etc/zetcd/config.toml or the only running member. OTHERS are
+    those of other members, or their reports from zetcd survivor -w json.
+
+    With --history, --survivor and --min-index, which the plan fills in, it prepares a stopped member. The survivor
+    keeps its data. The other members move theirs aside, and get the survivor's when they start. Nothing is deleted.
     """
+    from zetcd.commands.recovery_plan import show_plan  # noqa: PLC0415
     from zetcd.offline.rejoin import RecoveryChoice  # noqa: PLC0415
 
     try:
-        config = config_of(source or default_source(), wal_dir)
+        if {history, survivor, min_index, bump_revision} == {None} and not (
+            moved or accept_loss or yes
+        ):
+            sys.exit(show_plan([source, *others] if source else [], wal_dir, archive, keep))
+        if history is None or survivor is None or min_index is None or others or keep or archive:
+            raise click.UsageError(
+                "to change a member, pass --history, --survivor and --min-index, and neither --keep, --archive nor "
+                "a second source. To print a plan, run zetcd recover without options"
+            )
+        choice = RecoveryChoice(history, survivor, min_index, moved, accept_loss)
         _recover(
-            config, RecoveryChoice(history, survivor, min_index), bump_revision, is_confirmed=yes
+            config_of(source or default_source(), wal_dir), choice, bump_revision, is_confirmed=yes
         )
     except (ZetcdError, OSError) as error:
         click.echo(f"Error: {cause_of(error)}", err=True)
@@ -117,7 +175,16 @@ def _recover(
         click.confirm("Continue?", abort=True)
     if task is RecoveryTask.SURVIVE:
         with ProgressBars() as bars:
-            force_single_member(paths, bump, choice.min_index, bars.record, adds_successors=True)
+            forced = force_single_member(
+                paths,
+                bump,
+                choice.min_index,
+                bars.record,
+                adds_successors=True,
+                moved=dict(choice.moved),
+            )
+        for each in forced.succeeded:
+            click.echo(printable(f"{each.name} must rejoin at {','.join(each.peer_urls)}."))
         click.echo("Done. Start this member before the others.")
     else:
         kept = " and ".join(map(str, move_data_aside(paths)))

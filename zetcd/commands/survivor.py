@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import shlex
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -25,7 +26,8 @@ from zetcd.messages.request_text import printable
 if TYPE_CHECKING:
     from zetcd.offline.candidates import Candidate, Candidates
 
-_DEFAULT_SOURCES: Final = (Path("default.zetcd"), Path("/etc/zetcd/config.toml"))
+SERVICE_CONFIG: Final = Path("/etc/zetcd/config.toml")
+_DEFAULT_SOURCES: Final = (Path("default.zetcd"), SERVICE_CONFIG)
 _COLUMNS: Final = ("MEMBER", "STATE", "LAST ENTRY", "TERM", "RECOVERED FROM")
 
 
@@ -54,14 +56,18 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, *, is_json:
                 "--wal-dir requires SOURCES to include exactly one data directory"
             )
         with ProgressBars() as bars:
-            found = merge_candidates([_read(each, wal_dir, bars) for each in sources])
+            found = merge_candidates([read_source(each, wal_dir, bars) for each in sources])
     except (ZetcdError, OSError) as error:
         click.echo(f"Error: {cause_of(error)}", err=True)
         sys.exit((isinstance(error, ZetcdError) and error.exit_code) or ExitCode.FAILED)
     if is_json:
         click.echo(msgspec.json.format(msgspec.json.encode(found), indent=2))
     else:
-        lines = (*_table(found), "", *_conclusion(found, sources))
+        lines = (
+            *format_table([_COLUMNS, *map(member_row, found.members)]),
+            "",
+            *_conclusion(found, sources),
+        )
         click.echo("\n".join(map(printable, lines)))
     sys.exit(ExitCode.OK if found.survivor else ExitCode.FAILED)
 
@@ -72,11 +78,12 @@ def default_source() -> Path:
         if each.exists():
             return each
     raise click.UsageError(
-        f"{_DEFAULT_SOURCES[-1]} does not exist; specify a member's configuration file or data directory"
+        f"{SERVICE_CONFIG} does not exist; specify a member's configuration file or data directory"
     )
 
 
-def _read(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candidates:
+def read_source(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candidates:
+    """Return the report in a JSON file, or make one for a configuration file or a data directory."""
     from zetcd.offline.candidates import Candidates, candidates_at  # noqa: PLC0415
 
     if source.is_dir() or source.suffix != ".json":
@@ -103,28 +110,27 @@ def config_of(source: Path, wal_dir: str | None) -> Config:
     return config
 
 
-def _table(found: Candidates) -> Iterator[str]:
-    rows = [_COLUMNS, *map(_row, found.members)]
+def format_table(rows: list[tuple[str, ...]]) -> Iterator[str]:
+    """Yield the rows with their columns aligned."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for row in rows:
         yield "  ".join(map(str.ljust, row, widths)).rstrip()
 
 
-def _row(member: Candidate) -> tuple[str, ...]:
+def member_row(member: Candidate) -> tuple[str, ...]:
+    """Return a member's name, state, last entry, term and sources."""
     end = member.recoverable
     state = "running" if member.is_running else "stopped" if end else "not reached"
     if end is None:
-        return _label(member), state, "unknown", "", ""
+        return member.label, state, "unknown", "", ""
     sources = " + ".join(end.sources) if end.index else "nothing"
     lost = f" (lost entries: {end.lost_entries})" if end.lost_entries else ""
-    return _label(member), state, str(end.index), str(end.term), sources + lost
-
-
-def _label(member: Candidate) -> str:
-    return member.name or member.id
+    return member.label, state, str(end.index), str(end.term), sources + lost
 
 
 def _conclusion(found: Candidates, sources: tuple[Path, ...]) -> Iterator[str]:
+    from zetcd.offline.candidates import unheard_members  # noqa: PLC0415
+
     if found.has_quorum:
         yield (
             "The cluster still has a quorum, so there is no need to select a survivor. For details, run: "
@@ -133,7 +139,7 @@ def _conclusion(found: Candidates, sources: tuple[Path, ...]) -> Iterator[str]:
         return
     unknown = [each for each in found.members if each.recoverable is None]
     if unknown or len(found.members) == 1:
-        names = ", ".join(map(_label, unknown)) or "If there are other members, they"
+        names = ", ".join(each.label for each in unknown) or "If there are other members, they"
         yield (
             f"{names} may have newer data. For each one whose disk still exists, run the following on that "
             "member's host:"
@@ -146,6 +152,8 @@ def _conclusion(found: Candidates, sources: tuple[Path, ...]) -> Iterator[str]:
     if found.survivor and not unknown and len(found.members) > 1:
         # Only a complete survey names the same survivor on every machine.
         yield from _advice_for_all(found, sources[0])
+    elif found.survivor and (unheard := unheard_members(found)):
+        yield unheard_text(unheard)
     elif found.survivor:
         yield from _advice(found.members[0])
     elif any(each.is_running for each in unknown):
@@ -165,46 +173,76 @@ def _divergence(best: Candidate, *others: Candidate) -> Iterator[str]:
 
     end = best.recoverable
     assert end is not None
-    if names := [_label(e) for e in others if e.recoverable and has_diverged(e.recoverable, end)]:
-        yield f"The logs have diverged: {' and '.join(names)} may have acknowledged writes that {_label(best)} lacks."
+    if names := [e.label for e in others if e.recoverable and has_diverged(e.recoverable, end)]:
+        yield f"The logs have diverged: {' and '.join(names)} may have acknowledged writes that {best.label} lacks."
         yield 'To export those writes first, see "An old disk" in: zetcd manual troubleshooting'
         yield ""
 
 
 def _advice_for_all(found: Candidates, source: Path) -> Iterator[str]:
     best = found.members[0]
-    assert best.recoverable is not None
-    command = ["zetcd", "recover", "--history", found.history or "0", "--survivor", best.id]
-    command += ["--min-index", str(best.recoverable.index)]
-    is_service = source == _DEFAULT_SOURCES[-1]
+    command = recover_line(found, best, source)
+    is_service = source == SERVICE_CONFIG
     has_archiver = is_service and source.with_name("archive.env").exists()
     units = "zetcd zetcd-archive" if has_archiver else "zetcd"
-    yield f"The best survivor is {_label(best)}. Any write that it lacks will be lost."
+    yield f"The best survivor is {best.label}. Any write that it lacks will be lost."
     if has_archiver:
-        yield "The archive may have later writes. To restore from it instead, see zetcd manual setup."
+        yield "The archive may have later writes. To compare it too, run zetcd recover without options."
     yield "If the members cannot elect a leader, stop all of them" + (":" if is_service else ".")
     if is_service:
         yield f"    systemctl stop {units}"
         yield "Then run the same command on every machine:"
-        yield f"    {shlex.join(command)}"
-        yield f"Then start the members, beginning with {_label(best)}:"
+        yield f"    {command}"
+        yield f"Then start the members, beginning with {best.label}:"
         yield f"    systemctl start {units}"
         return
-    if source.is_dir() and (
-        own := next((e for e in found.members if e.data_dir == str(source.absolute())), None)
-    ):
-        command += [] if own.wal_dir == f"{own.data_dir}/wal" else ["--wal-dir", own.wal_dir]
-    if source.suffix != ".json":
-        command.append(str(source))
-    yield f"Then run this for every member, with that member's paths, and start {_label(best)} first:"
-    yield f"    {shlex.join(command)}"
+    yield f"Then run this for every member, with that member's paths, and start {best.label} first:"
+    yield f"    {command}"
 
 
 def _advice(best: Candidate) -> Iterator[str]:
-    assert best.recoverable is not None
-    command = ["zetcdutl", "force-new-cluster", "--data-dir", best.data_dir or "DIRECTORY"]
-    if best.wal_dir not in ("", f"{best.data_dir}/wal"):
-        command += ["--wal-dir", best.wal_dir]
-    yield f"The best survivor is {_label(best)}. If quorum is permanently lost, stop all members."
+    yield f"The best survivor is {best.label}. If quorum is permanently lost, stop all members."
     yield "Then run this on the survivor's host only. Each member that runs it becomes a separate cluster:"
-    yield f"    {shlex.join(command)} --min-index {best.recoverable.index}"
+    yield f"    {force_line(best)}"
+
+
+def unheard_text(members: list[Candidate]) -> str:
+    """Explain why no cluster should be forced beside members that run but were not compared."""
+    return (
+        f"These members are running, but were not compared: {', '.join(each.label for each in members)}. They may "
+        "be serving without this member, so a recovery here could start a second cluster. Run zetcd recover on one "
+        "of their machines. If they have no data, stop them and try again."
+    )
+
+
+def _limits(kept: Candidate) -> list[str]:
+    from zetcd.offline.plan import revision_increase  # noqa: PLC0415
+
+    assert kept.recoverable is not None
+    increase = revision_increase(time.time())
+    return ["--bump-revision", str(increase), "--min-index", str(kept.recoverable.index)]
+
+
+def force_line(kept: Candidate) -> str:
+    """Return the command that makes ``kept`` the only member."""
+    command = ["zetcdutl", "force-new-cluster", "--data-dir", kept.data_dir or "DIRECTORY"]
+    return shlex.join([*command, *_wal_flags(kept), *_limits(kept)])
+
+
+def recover_line(found: Candidates, kept: Candidate, source: Path, *flags: str) -> str:
+    """Return the command with which every member continues from the data of ``kept``."""
+    command = ["zetcd", "recover", "--history", found.history or "0", "--survivor", kept.id, *flags]
+    for each in sorted(found.members, key=lambda each: each.id):
+        if each.configured_urls:
+            command += ["--moved", f"{each.id}={','.join(each.configured_urls)}"]
+    command += _limits(kept)
+    for each in found.members:
+        if each.data_dir == str(source.absolute()):
+            command += _wal_flags(each)
+    if source != SERVICE_CONFIG and source.suffix != ".json":
+        command.append(str(source))
+    return shlex.join(command)
+
+
+def _wal_flags(member: Candidate) -> list[str]:
+    return [] if member.wal_dir in ("", f"{member.data_dir}/wal") else ["--wal-dir", member.wal_dir]

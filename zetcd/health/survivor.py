@@ -18,7 +18,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from zetcd.common.scalars import Index, Term
-from zetcd.messages.raft import BOOTSTRAP_TERM
+from zetcd.messages.raft import BOOTSTRAP_TERM, HistoryState
 from zetcd.messages.recovery import Recoverable
 
 _Key = TypeVar("_Key")
@@ -127,10 +127,31 @@ def rank_survivors(members: Mapping[_Key, Recoverable]) -> list[_Key]:
     )
 
 
+def with_terms(end: Recoverable, state: HistoryState) -> Recoverable:
+    """Add the member's record of where each recent term began."""
+    starts = (each for each in state.known_logs.terms if each.index <= end.index)
+    return replace(end, terms=tuple((e.term, e.index, f"{e.start_id:x}") for e in starts))
+
+
 def has_diverged(other: Recoverable, best: Recoverable) -> bool:
-    """Return whether the ends of two logs show that ``other`` continued separately. They may hide a divergence."""
+    """Return whether the ends of two logs, or the beginnings of their terms, show that they continued separately."""
     is_replaced = other.term < best.term and other.committed >= best.index
-    return other.term > best.term or is_replaced
+    return (
+        other.term > best.term or is_replaced or _overrules(best, other) or _overrules(other, best)
+    )
+
+
+def _overrules(one: Recoverable, other: Recoverable) -> bool:
+    """Return whether a term of ``one`` begins where ``other`` has committed an entry of another leader."""
+    for start in one.terms:
+        term, index, _ = start
+        if other.term < term and index <= other.committed:
+            return True
+        if any(
+            e != start and (e[0] == term or (e[0] < term and e[1] >= index)) for e in other.terms
+        ):
+            return True
+    return False
 
 
 def _has_data(end: Recoverable) -> bool:

@@ -284,6 +284,8 @@ class MemberReport(Message, frozen=True):
     is_outdated: bool = False
     #: The peers that this member reaches at other URLs than those in the member table, with the URLs in use.
     moved: tuple[tuple[NodeID, tuple[str, ...]], ...] = ()
+    #: The peer URLs in this member's configuration, if the member table has none of them.
+    configured_urls: tuple[str, ...] = ()
 
 
 class ClusterView(Message, frozen=True, tag=254):

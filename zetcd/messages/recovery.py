@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from zetcd.common.scalars import Index, Term
+from zetcd.common.scalars import Index, Revision, Term
 
 
 class Recoverable(msgspec.Struct, frozen=True):
@@ -25,3 +25,7 @@ class Recoverable(msgspec.Struct, frozen=True):
     is_intact: bool = False
     #: The types of file that recovery would read, in order, as `zetcd.health.survivor.RecoverySource` values.
     sources: tuple[str, ...] = ()
+    #: The revision after the last entry, or 0 if it is unknown.
+    revision: Revision = 0
+    #: The term, the first index and the leader's start id for each recent term that has a committed entry.
+    terms: tuple[tuple[Term, Index, str], ...] = ()

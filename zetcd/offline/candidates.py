@@ -13,15 +13,15 @@ from zetcd.config import Config
 from zetcd.core.raft.lone_member import conf_after
 from zetcd.errors import DataDirMismatch, InvalidArgument, WalCorruption
 from zetcd.health import MemberState, Writes
-from zetcd.health.survivor import rank_survivors
+from zetcd.health.survivor import rank_survivors, with_terms
 from zetcd.messages.raft import ConfState
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.check.log_check import Progress
 from zetcd.offline.check.member_lock import MemberPaths, lock_directories
-from zetcd.offline.lone_member import conf_at_end
+from zetcd.offline.lone_member import conf_at_end, is_listening
 from zetcd.offline.survey import Survey, no_log
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.runtime.files.history_file import read_history
+from zetcd.runtime.files.history_file import read_history_file
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import query_status
 
@@ -39,6 +39,21 @@ class Candidate(msgspec.Struct, frozen=True):
     #: being read from its own files.
     data_dir: str = ""
     wal_dir: str = ""
+    #: The member's peer URLs in the member list, and those in its configuration if it has moved.
+    peer_urls: tuple[str, ...] = ()
+    configured_urls: tuple[str, ...] = ()
+    #: The codes of the health findings that name this member.
+    findings: tuple[str, ...] = ()
+
+    @property
+    def label(self) -> str:
+        """The member's name, or its id if the name is unknown."""
+        return self.name or self.id
+
+    @property
+    def contradicts(self) -> bool:
+        """Whether the member has committed other entries than a leader."""
+        return "member-contradicts" in self.findings
 
 
 class Candidates(msgspec.Struct, frozen=True):
@@ -74,16 +89,34 @@ def candidates_at(config: Config, progress: Progress) -> Candidates:
         else _running_candidates(paths, status, progress)
     )
     with suppress(WalCorruption, OSError):
-        if history := read_history(OSFileSystem(), config.wal_dir).id:
-            return replace(found, history=f"{history:016x}")
+        state, (own, *others) = read_history_file(OSFileSystem(), config.wal_dir)[1], found.members
+        if own.recoverable is not None and state.history.id:
+            own = replace(own, recoverable=with_terms(own.recoverable, state))
+            return replace(found, members=(own, *others), history=f"{state.history.id:016x}")
     return found
+
+
+def unheard_members(found: Candidates) -> list[Candidate]:
+    """Return the members that run but were not compared. They may have been recovered without this one."""
+    unknown = (each for each in found.members if each.recoverable is None and not each.is_running)
+    return [
+        e for e in unknown if "foreign-history" in e.findings or any(map(is_listening, e.peer_urls))
+    ]
 
 
 def _survey_member(member: Candidate, survey: Survey) -> Candidate:
     data_dir, wal_dir = survey.paths.data_dir.absolute(), survey.paths.wal_dir.absolute()
+    end, log = survey.recovery.recoverable, survey.log
+    if (
+        log
+        and end.index > log.index.last_index
+        and not member.is_running
+        and log.is_too_short_for(conf_at_end(log), end.index)
+    ):
+        end = replace(end, is_intact=False)
     return replace(
         member,
-        recoverable=survey.recovery.recoverable,
+        recoverable=replace(end, revision=survey.revisions.get(end.index, 0)),
         data_dir=str(data_dir),
         wal_dir=str(wal_dir),
     )
@@ -96,7 +129,11 @@ def _stopped_candidates(paths: MemberPaths, progress: Progress) -> Candidates:
         if survey.identity is None:
             raise survey.log_error or no_log(paths)
         own = _survey_member(Candidate(f"{survey.identity.member_id:x}"), survey)
-        listed = (Candidate(f"{e.id:x}", e.name) for e in survey.members.values() if e.name)
+        listed = (
+            Candidate(f"{e.id:x}", e.name, peer_urls=e.peer_urls)
+            for e in survey.members.values()
+            if e.name
+        )
         unnamed = (
             Candidate(f"{each:x}") for each in _logged_voters(survey) if each not in survey.members
         )
@@ -128,13 +165,24 @@ def _running_candidates(paths: MemberPaths, status: NodeStatus, progress: Progre
             "Stop that member and run this command again"
         )
     own = Candidate(f"{int(status.member_id, 16):x}", status.name, is_running=True)
+    findings = verdict.findings if verdict else ()
     reported = [
-        Candidate(each.id, each.name, each.recoverable, each.answers)
+        Candidate(
+            each.id,
+            each.name,
+            each.recoverable,
+            each.answers or each.recoverable is not None,
+            peer_urls=each.peer_urls,
+            configured_urls=each.configured_urls,
+            findings=tuple(e.code for e in findings if each.id in e.members),
+        )
         for each in (verdict.members if verdict else ())
         if each.state is not MemberState.UNSTARTED
     ]
     has_quorum = verdict is not None and verdict.writes in (Writes.WORK, Writes.REFUSED)
     with closing(Survey(paths, progress, status.states)) as survey:
+        # A member that has not loaded its store yet must not pass for the only member.
+        reported = reported or [Candidate(f"{each:x}") for each in _logged_voters(survey)]
         members = (_survey_member(own, survey), *reported)
     return Candidates(f"{int(status.cluster_id, 16):x}", members, has_quorum=has_quorum)
 
@@ -160,7 +208,14 @@ def merge_candidates(reports: Sequence[Candidates]) -> Candidates:
         found,
         key=lambda e: (bool(e.recoverable), bool(e.data_dir), bool(e.data_dir) != e.is_running),
     ):
-        members[each.id] = replace(each, name=each.name or members.get(each.id, each).name)
+        other = members.get(each.id, each)
+        members[each.id] = replace(
+            each,
+            name=each.name or other.name,
+            peer_urls=each.peer_urls or other.peer_urls,
+            configured_urls=each.configured_urls or other.configured_urls,
+            findings=each.findings or other.findings,
+        )
     by_name = sorted(members.values(), key=lambda each: (not each.name, each.name, each.id))
     best = rank_survivors(
         {each: each.recoverable for each in by_name if each.recoverable is not None}

@@ -45,6 +45,7 @@ from zetcd.messages.recovery import Recoverable
 from zetcd.offline.check.log_check import LogContent, Progress, no_progress
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.new_history import forced_history
+from zetcd.offline.overwritten import roll_back_to_copy
 from zetcd.offline.owner import as_owner_of
 from zetcd.offline.rebuild import loss_error, no_log, recovered_store, unaccepted_loss
 from zetcd.offline.survey import Survey
@@ -81,6 +82,8 @@ class ForcedCluster(NamedTuple):
     removed: tuple[Member, ...]
     #: The data that was recovered, or None if nothing was changed.
     recovered: Recoverable | None = None
+    #: The members that have a successor, with the peer URLs at which they must rejoin.
+    succeeded: tuple[Member, ...] = ()
 
     def removed_names(self) -> tuple[str, ...]:
         """Return the names of the removed members, for display."""
@@ -94,6 +97,7 @@ def force_single_member(
     progress: Progress = no_progress,
     *,
     adds_successors: bool = False,
+    moved: Mapping[NodeID, tuple[str, ...]] | None = None,
 ) -> ForcedCluster:
     """Remove all other members from a stopped member's cluster, effective the next time the member starts.
 
@@ -105,6 +109,7 @@ def force_single_member(
             or entries are known to be lost.
         progress: a callback for progress updates.
         adds_successors: whether each removed voter is added again, as a learner that the leader will promote.
+        moved: the new peer URLs of the members that have moved.
 
     Raises:
         DataDirMismatch: the member is running, has been removed from the cluster, or has no data that can be trusted.
@@ -116,18 +121,23 @@ def force_single_member(
     paths.refuse_mixed()
     with as_owner_of(owned):
         data = DataDirectory.open(paths.data_dir)
-    with closing(data):
+    with closing(data), ExitStack() as stack:
         paths.save_store()
-        with closing(Survey(paths, progress)) as survey:
-            identity = _checked_identity(survey, min_index)
+        survey = stack.enter_context(closing(Survey(paths, progress)))
+        if survey.is_overwritten and survey.recovery.recoverable.index >= max(min_index, 1):
             with as_owner_of(owned):
-                return _force(
-                    survey,
-                    identity,
-                    bump,
-                    accepts_new_log=min_index > 0,
-                    adds_successors=adds_successors,
-                )
+                roll_back_to_copy(paths)
+            survey = stack.enter_context(closing(Survey(paths, progress)))
+        identity = _checked_identity(survey, min_index)
+        with as_owner_of(owned):
+            return _force(
+                survey,
+                identity,
+                bump,
+                accepts_new_log=min_index > 0,
+                adds_successors=adds_successors,
+                moved=moved or {},
+            )
 
 
 def _owned_file(paths: MemberPaths) -> Path:
@@ -153,7 +163,7 @@ def _checked_identity(survey: Survey, min_index: Index) -> Identity:
     if end.index < min_index:
         raise ForceRefused(
             f"--min-index is {min_index}, but this member can only recover entries up to index {end.index}. No "
-            "changes were made. To compare the members again, run: zetcd survivor"
+            "changes were made. To compare the members again, run: zetcd recover"
         )
     # A damaged log may have lost its tail, including the latest commit index.
     if (end.lost_entries or survey.log is None) and not min_index:
@@ -162,7 +172,13 @@ def _checked_identity(survey: Survey, min_index: Index) -> Identity:
 
 
 def _force(
-    survey: Survey, identity: Identity, bump: int, *, accepts_new_log: bool, adds_successors: bool
+    survey: Survey,
+    identity: Identity,
+    bump: int,
+    *,
+    accepts_new_log: bool,
+    adds_successors: bool,
+    moved: Mapping[NodeID, tuple[str, ...]],
 ) -> ForcedCluster:
     log, own = _sufficient_log(survey), identity.member_id
     with ExitStack() as stack:
@@ -183,13 +199,18 @@ def _force(
         # The member's own store may lack the last membership changes, and successors need the current addresses.
         needs_rebuild = not members or (adds_successors and store is None)
         current = (_rebuilt_members(survey) if needs_rebuild else {}) or members
+        current = {
+            key: replace(e, peer_urls=moved.get(key, e.peer_urls)) for key, e in current.items()
+        }
         _refuse_majority(conf, own, current)
         succeeded = _other_voters(conf, own, current) if adds_successors else []
         snapshot = None if store is None else _write_checkpoint(survey, identity, store)
     _clear_repairs(survey.paths)
-    _write(survey, identity, conf, snapshot, bump, succeeded=succeeded)
+    _write(survey, identity, conf, snapshot, bump, succeeded=succeeded, own_urls=moved.get(own, ()))
     removed = tuple(members.get(each, Member(each)) for each in other_members(conf, own))
-    return ForcedCluster(identity.cluster_id, own, removed, survey.recovery.recoverable)
+    return ForcedCluster(
+        identity.cluster_id, own, removed, survey.recovery.recoverable, tuple(succeeded)
+    )
 
 
 def _other_voters(conf: ConfState, own: NodeID, members: Mapping[NodeID, Member]) -> list[Member]:
@@ -260,7 +281,7 @@ def _refuse_majority(conf: ConfState, own: NodeID, members: Mapping[NodeID, Memb
         ForceRefused: enough peers are reachable to form a majority with this member.
     """
     voters = [each for each in conf.voters if each != own and each in members]
-    there = [each for each in voters if any(map(_is_reachable, members[each].peer_urls))]
+    there = [each for each in voters if any(map(is_listening, members[each].peer_urls))]
     if there and quorum.has_majority(conf.voters, {own, *there}):
         shown = ", ".join(f"{members[each].name} ({members[each].peer_urls[0]})" for each in there)
         raise ForceRefused(
@@ -270,10 +291,11 @@ def _refuse_majority(conf: ConfState, own: NodeID, members: Mapping[NodeID, Memb
         )
 
 
-def _is_reachable(url: str) -> bool:
+def is_listening(url: str) -> bool:
+    """Return whether a process accepts connections at a peer URL."""
     try:
         socket.create_connection(parse_url(url, PEER_SCHEMES), _RESPONSE_SECONDS).close()
-    except OSError:
+    except (OSError, ValueError):
         return False
     return True
 
@@ -315,7 +337,7 @@ def _bump_batch(amount: int) -> bytes:
     )
 
 
-def _write(
+def _write(  # noqa: PLR0913
     survey: Survey,
     identity: Identity,
     conf: ConfState,
@@ -323,6 +345,7 @@ def _write(
     bump: int,
     *,
     succeeded: Sequence[Member],
+    own_urls: tuple[str, ...],
 ) -> None:
     """Start a new cluster history and append a batch that removes the other members.
 
@@ -354,5 +377,6 @@ def _write(
             snapshot=snapshot,
             proposal=proposal,
             learners=learners,
+            peer_urls=own_urls,
         )
         storage.append([replace(append, history=history, log_identity=log_identity)])

@@ -60,8 +60,7 @@ def roll_back_to_copy(paths: MemberPaths) -> None:
             state = read_history_state(files, directory, log_id)
             outdated = replace(state, counts_since=0, is_outdated=True)
             write_history_state(files, directory, log_id, outdated)
-        else:
-            _move_later_checkpoints(paths, log)
+        _move_later_checkpoints(paths, log)
         structlog.get_logger().warning(
             "the data directory was overwritten with an older copy; rolling this member back to that copy",
             last_index=log.index.last_index,
@@ -98,9 +97,7 @@ def _truncate(wal_dir: Path, name: str, offset: int) -> str:
 def _move_later_checkpoints(paths: MemberPaths, log: LogContent) -> None:
     """Move aside any checkpoints that are ahead of the log.
 
-    This is used when there is no leader to supply the missing entries.
-
-    If the store were rebuilt from a checkpoint that is ahead of the log, it would skip new writes.
+    They are left over from the state that the copy replaces, and a store that is rebuilt from one would bring it back.
     """
     directory = paths.checkpoint_dir
     names = CheckpointFiles(OSFileSystem(), str(directory), log.cluster_id).names()

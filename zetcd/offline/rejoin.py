@@ -35,13 +35,17 @@ _FILES: Final = OSFileSystem()
 
 
 class RecoveryChoice(NamedTuple):
-    """The administrator's decision, as `zetcd survivor` proposes it."""
+    """The administrator's decision, as the plan proposes it."""
 
     #: The id of the history that ends.
     history: int
     survivor: NodeID
     #: The last entry that the survivor must have.
     min_index: Index
+    #: The new peer URLs of the members that have moved.
+    moved: tuple[tuple[NodeID, tuple[str, ...]], ...] = ()
+    #: Whether the other members give way even if they have committed more entries than the survivor.
+    accepts_loss: bool = False
 
 
 class RecoveryTask(Enum):
@@ -91,11 +95,16 @@ def task_of(
         raise ForceRefused(
             f"--survivor is {choice.survivor:x}, but the members are {', '.join(ids)}. No changes were made"
         )
+    for moved, _ in choice.moved if is_survivor else ():
+        if f"{moved:x}" not in ids:
+            raise ForceRefused(
+                f"--moved names {moved:x}, but the members are {', '.join(ids)}. No changes were made"
+            )
     # A longer log proves nothing, since it may end with entries of a deposed leader.
-    if end.committed > choice.min_index and not is_forced:
+    if end.committed > choice.min_index and not (is_forced or choice.accepts_loss):
         raise ForceRefused(
             f"--min-index is {choice.min_index}, but this member has committed entries up to {end.committed}. Run "
-            f"zetcd survivor again. To keep the chosen survivor and lose any writes that it lacks, use --min-index "
+            f"zetcd recover again. To keep the chosen survivor and lose any writes that it lacks, use --min-index "
             f"{end.committed} on this machine. No changes were made"
         )
     return (RecoveryTask.SURVIVE if is_survivor else RecoveryTask.REJOIN), end

@@ -17,7 +17,7 @@ from typing import Final
 
 import msgspec
 
-from zetcd.common.scalars import NodeID, Term
+from zetcd.common.scalars import Index, NodeID, Revision, Term
 from zetcd.core.apply import Identity
 from zetcd.core.apply.tables import IDENTITY_KEY, load_members
 from zetcd.core.checkpoint.checkpoint_format import CheckpointName
@@ -35,6 +35,7 @@ from zetcd.offline.log_salvage import intact_parts, run_of
 from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
 from zetcd.runtime.files.damaged_files import DAMAGED_NAME
 from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.stamps import MemberDirectories, is_overwritten
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.processes.process import die_with_parent
 
@@ -120,13 +121,21 @@ class Survey:
         self.term: Term = 0
         self.runs: dict[LogRun, LogContent] = {}
         self.checkpoints: dict[StateCopy, tuple[CheckpointFiles, CheckpointName]] = {}
+        #: The revision at each index that a store has reached.
+        self.revisions: dict[Index, Revision] = {}
         self._stores: list[StateCopy] = []
         self._verified: set[StateCopy] = set()
         self._find_log()
         self._find_store(running)
         self._add_checkpoints(paths.checkpoint_dir, RecoverySource.CHECKPOINT)
+        #: Whether an older copy was unpacked over the files, so that the member will roll back when it starts.
+        self.is_overwritten = bool(self.runs) and is_overwritten(
+            MemberDirectories(paths.data_dir, paths.wal_dir)
+        )
+        if self.is_overwritten:
+            self._ignore_leftovers()
         self.recovery = self._plan()
-        if not self.recovery.recoverable.is_intact:
+        if not (self.recovery.recoverable.is_intact or self.is_overwritten):
             self._find_set_aside()
             self.recovery = self._plan()
 
@@ -139,6 +148,15 @@ class Survey:
         for each in (self.log, *self.runs.values()):
             if each is not None:
                 each.close()
+
+    def _ignore_leftovers(self) -> None:
+        """Ignore everything beyond the end of the copy's log, as `zetcd.offline.overwritten` does."""
+        copied, *later = self.runs
+        for run in later:
+            self.runs.pop(run).close()
+        end = copied.last_index
+        self._stores = [each for each in self._stores if each.index <= end]
+        self.checkpoints = {key: each for key, each in self.checkpoints.items() if key.index <= end}
 
     def _plan(self) -> RecoveryPlan:
         """Plan the recovery, trying again whenever the chosen checkpoint turns out to be damaged.
@@ -190,6 +208,7 @@ class Survey:
                 self._add_store(self.paths.store_dir, RecoverySource.STORE)
         elif (apply := running.apply) is not None:
             self._stores.append(StateCopy(apply.applied, apply.applied_term, RecoverySource.STORE))
+            self.revisions[apply.applied] = apply.revision
 
     def _find_set_aside(self) -> None:
         had_identity = self.identity is not None
@@ -224,6 +243,7 @@ class Survey:
             owner = None if stored is None else decoder_of(Identity).decode(stored)
             if owner is not None and self._is_own(owner.cluster_id, owner.member_id):
                 state = load_state(transaction)
+                self.revisions[state.consistent_index] = state.current_revision
                 self.members = self.members or load_members(transaction)
                 self._stores.append(
                     StateCopy(state.consistent_index, state.applied_term, source, str(directory))

@@ -203,12 +203,38 @@ def _record(secret: ClusterSecret, config: Config, urls: Mapping[str, str]) -> N
     others = (name for name in urls if name != config.name)
     absent = [name for name in others if admin.why_unreachable(_client_url(urls[name]), context)]
     if len(urls) - len(absent) >= quorum_of(len(urls)):
-        _wait_for("a leader", lambda: _try_to_record(secret, urls, absent))
-        print_line("The cluster is serving.")
+        is_blocked = False
+
+        def find_obstacle() -> str:
+            nonlocal is_blocked
+            is_blocked = _needs_recovery(config, absent)
+            return "" if is_blocked else _try_to_record(secret, urls, absent)
+
+        _wait_for("a leader", find_obstacle)
+        if is_blocked:
+            print_line(
+                "The cluster is not serving, because members have old or incomplete data. Once every machine has "
+                "the new addresses, run this on one of them:\n    zetcd recover"
+            )
+        else:
+            print_line("The cluster is serving.")
     if absent:
         print_line(
             f"No response yet from {' and '.join(absent)}. Run the same command there, unless you already have."
         )
+
+
+def _needs_recovery(config: Config, absent: Sequence[str]) -> bool:
+    """Return whether the state of their logs keeps the members that are present from electing a leader."""
+    status = query_status(config).status
+    if status is None or (verdict := status.verdict) is None or verdict.leader:
+        return False
+    unfit = [
+        e
+        for e in verdict.members
+        if e.recoverable and not (e.votes or e.is_learner or e.name in absent)
+    ]
+    return bool(unfit) and verdict.voters - len(absent) - len(unfit) < verdict.quorum
 
 
 def _wait_for(event: str, find_obstacle: Callable[[], str]) -> None:

@@ -61,6 +61,7 @@ class RecoverableMonitor:
                 apply.applied,
                 is_intact=raft.log_counts,
                 sources=(RecoverySource.STORE.value,),
+                revision=apply.revision,
             )
         position = (raft and raft.last_index, apply and apply.applied, repair.part)
         if position != self._position:

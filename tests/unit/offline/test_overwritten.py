@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of
 from tests.unit.offline.test_survey import surveyed
+from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.overwritten import roll_back_to_copy
 from zetcd.runtime.files.stamps import MemberDirectories, stamp_start, stamp_stop
 
@@ -19,12 +20,29 @@ def test_an_only_member_does_not_start_from_a_checkpoint_beyond_its_log(tmp_path
     assert kept.name == later.name
 
 
-def test_a_member_that_a_leader_refills_keeps_such_a_checkpoint(tmp_path):
+def test_a_member_of_three_rolls_back_behind_a_later_checkpoint(tmp_path):
     log = log_of(*MEMBERS)
     files = files_of(tmp_path, log[:10])
-    later = files.write_checkpoint(log)
+    files.write_checkpoint(log)
     roll_back_to_copy(files.paths)
-    assert later.exists()
+    assert surveyed(files).index == 10
+
+
+def test_offline_commands_recover_the_copy_before_the_member_has_started(tmp_path):
+    log = log_of(*MEMBERS)
+    files = files_of(tmp_path, log[:10])
+    parts = MemberDirectories(files.paths.data_dir, files.paths.wal_dir)
+    stamp_start(parts)
+    copied = {each: each.read_bytes() for each in (parts.log_stamp, parts.member_stamp)}
+    later = files.write_checkpoint(log)
+    files.write_store(log)
+    stamp_stop(parts)
+    assert surveyed(files).index == len(log)
+    for path, content in copied.items():
+        path.write_bytes(content)
+    assert surveyed(files).index == 10
+    assert force_single_member(files.paths).recovered.index == 10
+    assert [each.name for each in tmp_path.glob("**/overwritten-*/*")] == [later.name]
 
 
 def test_a_write_during_the_copy_does_not_count_as_damage(tmp_path):

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import re
+import shlex
 import shutil
+import socket
 from pathlib import Path
 
+import msgspec
 import pytest
 from click.testing import CliRunner
 
@@ -13,9 +16,14 @@ from tests.unit.offline.check.member_files import MEMBER_ID
 from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of, members_of
 from zetcd.commands.recover import recover_command
 from zetcd.commands.survivor import survivor_command
+from zetcd.core.apply.tables import load_members
+from zetcd.core.mvcc.state import load_state
 from zetcd.core.raft.lone_member import successor_id
 from zetcd.messages.cluster import Member
 from zetcd.messages.raft import ConfState, History, HistoryState
+from zetcd.messages.recovery import Recoverable
+from zetcd.offline.candidates import Candidate, Candidates
+from zetcd.offline.rebuild import open_recoverable_data
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history, write_history_state
 
@@ -90,6 +98,10 @@ def test_a_log_outside_the_data_directory_stays_on_its_disk(files, tmp_path_fact
         {"history": "-1"},
         {"survivor": 0xD4},
         {"index": 20},
+        {"more": ["--moved=d4=http://127.0.0.9:1"]},
+        {"more": ["--moved=b2=nowhere"]},
+        {"more": ["--moved=b2=http://127.0.0.9:1", "--moved=c3=http://127.0.0.9:1"]},
+        {"more": ["--keep=a"]},
     ],
     ids=str,
 )
@@ -118,3 +130,47 @@ def test_a_member_that_committed_entries_after_the_survey_refuses_it(files, surv
     assert (result.exit_code != 0, segments(files.paths.wal_dir)) == (True, before)
     (advised,) = re.findall(r"--min-index (\d+)", result.output)
     assert recover(files, survivor, index=advised).exit_code == 0
+
+
+def test_a_member_with_more_entries_gives_way_if_the_loss_is_accepted(files):
+    assert recover(files, 0xB2, index=5, more=["--accept-loss"]).exit_code == 0
+
+
+def test_the_printed_plan_records_new_addresses_and_its_revision_increase(files, tmp_path_factory):
+    scratch, urls = tmp_path_factory.mktemp("plan"), [(f"http://127.0.1.{n}:1",) for n in (1, 2, 3)]
+    members = tuple(
+        Candidate(f"{each.id:x}", each.name, Recoverable(9, 1), configured_urls=moved)
+        for each, moved in zip(APART, urls, strict=True)
+    )
+    (scratch / "b.json").write_bytes(msgspec.json.encode(Candidates("c1", members)))
+    before, sources = files.contents(), [str(files.paths.data_dir), str(scratch / "b.json")]
+    plan = CliRunner().invoke(recover_command, sources, catch_exceptions=False)
+    assert (plan.exit_code, files.contents()) == (0, before)
+    (command,) = map(shlex.split, re.findall(r"(?m)^    zetcd recover (.*)", plan.output))
+    assert CliRunner().invoke(recover_command, command, "y").exit_code == 0
+    with open_recoverable_data(files.paths, scratch, print) as store, store.read() as transaction:
+        assert sorted(each.peer_urls for each in load_members(transaction).values()) == urls
+        increase = int(command[command.index("--bump-revision") + 1])
+        assert load_state(transaction).current_revision == 17 + increase
+
+
+@pytest.mark.parametrize("command", [recover_command, survivor_command])
+def test_a_member_that_was_left_out_is_not_told_to_found_a_cluster(tmp_path, command):
+    with socket.create_server(("127.0.0.1", 0)) as peer:
+        running = Member(0xB2, "b", (f"http://127.0.0.1:{peer.getsockname()[1]}",))
+        log = log_of(APART[0], running, APART[2])
+        made = files_of(tmp_path, log)
+        made.write_store(log)
+        said = CliRunner().invoke(command, [str(made.paths.data_dir)]).output
+    assert "second cluster" in said
+    assert not re.search("force-new-cluster|--keep", said)
+
+
+def test_the_plan_forces_a_cluster_without_the_other_members_only_on_request(files):
+    first = CliRunner().invoke(
+        recover_command, [str(files.paths.data_dir), "--archive=/no/archive"]
+    )
+    assert (first.exit_code, "force-new-cluster" in first.output) == (1, False)
+    assert "Could not read the archive" in first.output
+    chosen = CliRunner().invoke(recover_command, shlex.split(first.output.splitlines()[-1])[2:])
+    assert (chosen.exit_code, "force-new-cluster" in chosen.output) == (0, True)

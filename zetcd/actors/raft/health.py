@@ -23,6 +23,7 @@ from zetcd.core.raft.status import CoreStatus
 from zetcd.health.aside import can_take_clients
 from zetcd.health.distances import PeerTimings
 from zetcd.health.recent import WindowedCounter
+from zetcd.health.survivor import with_terms
 from zetcd.messages.codec import encode
 from zetcd.messages.damage import Part
 from zetcd.messages.health import (
@@ -230,6 +231,11 @@ class HealthExchange:
             )
         status = core.status()
         self._record_status(status, now)
+        condition = self._condition
+        if condition.recoverable is not None:
+            condition = replace(
+                condition, recoverable=with_terms(condition.recoverable, core.history)
+            )
         return MemberReport(
             self._node_id,
             self._name,
@@ -239,7 +245,7 @@ class HealthExchange:
             applied=status.applied,
             is_recovering=core.recovery_status() is not None,
             is_fit=status.is_fit,
-            condition=self._condition,
+            condition=condition,
             elections=int(self._elections.growth),
             followers=tuple(
                 Follower(
@@ -265,6 +271,7 @@ class HealthExchange:
             election_ms=self._election_ms,
             is_outdated=core.history.is_outdated,
             moved=tuple(each for each in self._peers.table.moved().items() if each[0] in heard),
+            configured_urls=self._peers.moved().get(self._node_id, ()),
         )
 
     def _record_status(self, status: CoreStatus, now: float) -> None:

@@ -61,7 +61,7 @@ _OUTDATED: Final = (
 )
 _OUTDATED_ADVICE: Final = (
     "start the missing members. If the disks of a majority were restored from backups, keep the members running "
-    "and run zetcd survivor, which prints the command that recovers the cluster"
+    "and run zetcd recover, which prints a plan"
 )
 _RESTORED_ALONE: Final = (
     "refusing writes and linearizable reads: this member was restored from a backup, but other members "

@@ -73,6 +73,7 @@ def sole_voter_append(  # noqa: PLR0913
     snapshot: SnapshotMetadata | None = None,
     proposal: bytes = b"",
     learners: Sequence[Member] = (),
+    peer_urls: tuple[str, ...] = (),
 ) -> StorageAppend:
     """Build the log write that makes ``node_id`` the cluster's only voter.
 
@@ -84,6 +85,7 @@ def sole_voter_append(  # noqa: PLR0913
         snapshot: a snapshot that replaces the log up to ``last_index``, or None to keep the log.
         proposal: the data for an entry to insert before the membership changes, or empty for none.
         learners: the learners to add after the other members have been removed.
+        peer_urls: the surviving member's new peer URLs, or empty if it has not moved.
     """
     assert node_id in conf.voters or node_id in conf.learners, (
         "the node is not a member of the cluster"
@@ -94,6 +96,9 @@ def sole_voter_append(  # noqa: PLR0913
     if node_id in conf.learners:
         # Promote the learner first, because the last voter cannot be removed.
         changes.insert(0, ConfChange(ConfChangeType.ADD_NODE, node_id))
+    if peer_urls:
+        moved = encode(Member(node_id, peer_urls=peer_urls))
+        changes.append(ConfChange(ConfChangeType.UPDATE_NODE, node_id, moved))
     changes += [ConfChange(ConfChangeType.ADD_LEARNER, each.id, encode(each)) for each in learners]
     contents = [(EntryType.NORMAL, proposal)] if proposal else []
     contents += [(EntryType.CONF_CHANGE, encode(change)) for change in changes]

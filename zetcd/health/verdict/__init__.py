@@ -107,6 +107,8 @@ class MemberHealth(msgspec.Struct, frozen=True, kw_only=True):
     peer_urls: tuple[str, ...] = ()
     #: Whether ``version`` is only the earliest release that has the missing member's data formats.
     is_version_assumed: bool = False
+    #: The peer URLs in the member's configuration, if the member list has none of them.
+    configured_urls: tuple[str, ...] = ()
 
     @property
     def answers(self) -> bool:

@@ -9,6 +9,7 @@ from typing import Final
 from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
 from zetcd.health.verdict.repairs import is_repairing
 from zetcd.health.verdict.roster import Roster
+from zetcd.health.verdict.survivors import PLAN_STEP
 from zetcd.health.words import argument, join_names, label
 from zetcd.messages.request_text import printable
 
@@ -60,23 +61,21 @@ def _lost_address(roster: Roster) -> Iterator[Finding]:
     yield Finding("address-lost", Severity.CRITICAL, text, steps, (f"{roster.own.id:x}",))
 
 
-def _outdated_logs(roster: Roster) -> Iterator[Finding]:
+def outdated_majority(roster: Roster) -> list[MemberHealth]:
+    """Return the voters with outdated logs, if they are too many for the others to elect a leader."""
     reporting = [each for each in roster.voters if each.id in roster.reports]
     old = [e for e in reporting if roster.reports[e.id].is_outdated and not is_repairing(e, roster)]
-    if len(roster.voters) - len(old) >= roster.quorum:
+    return old if len(roster.voters) - len(old) < roster.quorum else []
+
+
+def _outdated_logs(roster: Roster) -> Iterator[Finding]:
+    if not (old := outdated_majority(roster)):
         return
     text = (
         f"The logs of {join_names(old)} lack writes that these members have acknowledged. This happens when disks are "
         "restored from backups. No leader will be elected until you choose the data to continue from."
     )
-    steps = (
-        Step(
-            "Keep the members running, and run this on one machine. It changes nothing, and prints the command "
-            "that recovers the cluster:",
-            "zetcd survivor",
-        ),
-        Step(f"See {_OLD_COPIES}."),
-    )
+    steps = (PLAN_STEP, Step(f"See {_OLD_COPIES}."))
     yield Finding("logs-outdated", Severity.CRITICAL, text, steps, tuple(each.id for each in old))
 
 

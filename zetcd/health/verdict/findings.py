@@ -11,7 +11,12 @@ from zetcd.health.serving import Requirement
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
 from zetcd.health.verdict.authorities import authority_findings
 from zetcd.health.verdict.counterpart import conflict_findings
-from zetcd.health.verdict.disasters import address_step, disaster_findings, format_locations
+from zetcd.health.verdict.disasters import (
+    address_step,
+    disaster_findings,
+    format_locations,
+    outdated_majority,
+)
 from zetcd.health.verdict.downgrade import downgrade_findings
 from zetcd.health.verdict.evidence import backup_findings, failure_findings
 from zetcd.health.verdict.network import network_findings
@@ -20,7 +25,7 @@ from zetcd.health.verdict.roster import STALLED_SECONDS, Roster, foreign_histori
 from zetcd.health.verdict.service import READ_LOG, START
 from zetcd.health.verdict.standby import standby_findings
 from zetcd.health.verdict.store_location import store_findings
-from zetcd.health.verdict.survivors import survivor_step, survivors_of
+from zetcd.health.verdict.survivors import PLAN_STEP, survivor_step, survivors_of
 from zetcd.health.words import argument, join_names, label, pluralize, timestamp
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.health import MemberReport
@@ -35,7 +40,6 @@ _CERTIFICATE_WARNING_SECONDS: Final = 7 * 86_400
 
 _START: Final = START
 _READ_LOG: Final = READ_LOG
-_EXPORT: Final = "zetcdutl export --data-dir DIRECTORY kept.db"
 _OLD_DISK: Final = '"An old disk" in `zetcd manual troubleshooting`'
 
 
@@ -109,8 +113,8 @@ def _contradictions(roster: Roster) -> Iterator[Finding]:
                     f"Do not delete the data directory on {name}, because it may contain the only copy of some "
                     "writes."
                 ),
-                Step(f"Stop {name} and export its keys:", _EXPORT),
-                Step(f"Then start {name} with an empty data directory, or see {_OLD_DISK}."),
+                PLAN_STEP,
+                Step(f"See {_OLD_DISK}."),
             )
             yield Finding("member-contradicts", Severity.CRITICAL, text, steps, (member.id,))
 
@@ -179,7 +183,7 @@ def _no_quorum(roster: Roster) -> Finding:
                 f"Do not delete the data on {join_names(holders)}, because it may be the only copy."
             )
         )
-    if not foreign and (holders or survivors_of(roster.members)):
+    if not (foreign or outdated_majority(roster)) and (holders or survivors_of(roster.members)):
         steps.append(survivor_step(roster.members))
     ids = _ids([*absent, *recovering, *foreign])
     return Finding("no-quorum", Severity.CRITICAL, " ".join(texts), tuple(steps), ids)

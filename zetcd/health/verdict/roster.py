@@ -152,6 +152,7 @@ def _member(
         version=version,
         is_version_assumed=report is None and version == first_release_with(LOG_VERSION),
         peer_urls=() if row is None else row.peer_urls,
+        configured_urls=report.configured_urls if report else (),
         lag=seen.lag if has_lag and seen.is_active else None,
         store_bytes=condition.store_bytes if condition else None,
         quota_bytes=condition.quota_bytes if condition else None,

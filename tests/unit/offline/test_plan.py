@@ -1,0 +1,95 @@
+"""Tests which copy a recovery plan keeps, and when it leaves the choice to the administrator."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+import pytest
+
+from zetcd.errors import InvalidArgument
+from zetcd.messages.recovery import Recoverable
+from zetcd.offline.candidates import Candidate, Candidates, merge_candidates
+from zetcd.offline.lone_member import BUMP_REVISION
+from zetcd.offline.plan import ArchiveEnd, Kinship, Remedy, plan_for, propose, revision_increase
+
+
+def member(name, index, *starts, is_intact=False, findings=()):
+    """Return a running member whose log has term 2, and then the terms in ``starts``."""
+    terms = ((2, 4, "first"), *starts)
+    end = Recoverable(index, terms[-1][0], index, is_intact=is_intact, terms=terms)
+    return Candidate(name, name, end, is_running=True, findings=findings)
+
+
+def cluster(*members, has_quorum=False):
+    return merge_candidates([Candidates("c1", members, has_quorum=has_quorum)])
+
+
+def summary(plan):
+    return plan.remedy, plan.kept and plan.kept.label, "".join(each.label for each in plan.rivals)
+
+
+OLD = member("a", 20), member("b", 30), member("c", 40)
+ELECTED = (3, 21, "second")
+
+
+@pytest.mark.parametrize(
+    ("kinship", "index", "expected"),
+    [
+        (Kinship.SAME, 40, (Remedy.REJOIN, "c", "")),
+        (Kinship.SAME, 41, (Remedy.RESTORE, "x", "")),
+        (Kinship.EARLIER, 99, (Remedy.REJOIN, "c", "")),
+        (Kinship.LATER, 5, (Remedy.CHOOSE, "c", "x")),
+        (Kinship.FORK, 35, (Remedy.CHOOSE, "c", "x")),
+        (Kinship.UNKNOWN, 99, (Remedy.CHOOSE, "c", "x")),
+    ],
+)
+def test_the_archive_is_compared_by_history_before_index(kinship, index, expected):
+    assert summary(propose(cluster(*OLD), [ArchiveEnd("x", kinship, index)])) == expected
+
+
+@pytest.mark.parametrize(
+    ("index", "newest", "expected"),
+    [
+        (23, OLD[2], (Remedy.REJOIN, "c", "ab")),
+        (90, OLD[2], (Remedy.CHOOSE, "a", "c")),
+        (90, member("c", 40, (3, 21, "another")), (Remedy.CHOOSE, "a", "c")),
+        (90, member("c", 20), (Remedy.REJOIN, "a", "")),
+    ],
+)
+def test_older_images_that_elected_a_leader_never_displace_the_newest(index, newest, expected):
+    found = cluster(member("a", index, ELECTED), member("b", index, ELECTED), newest)
+    assert summary(propose(found, [])) == expected
+
+
+@pytest.mark.parametrize("has_quorum", [False, True])
+def test_a_member_that_contradicts_a_serving_cluster_is_a_choice(has_quorum):
+    serving = (Candidate(each, each, is_running=True) for each in "ab")
+    newest = member("c", 40, findings=("member-contradicts",))
+    found = cluster(*serving, newest, has_quorum=has_quorum)
+    assert summary(propose(found, [])) == (Remedy.CHOOSE, "a", "c")
+    assert summary(plan_for("a", found, [])) == (Remedy.REFILL, "a", "c")
+    assert summary(plan_for("c", found, [])) == (Remedy.REJOIN, "c", "ab")
+
+
+def test_a_serving_cluster_is_never_replaced_unasked():
+    plan = propose(cluster(*OLD, has_quorum=True), [ArchiveEnd("x", Kinship.SAME, 99)])
+    assert summary(plan) == (Remedy.NONE, "c", "x")
+
+
+def test_intact_members_are_only_started():
+    found = cluster(*(member(each, 20, is_intact=True) for each in "abc"))
+    assert propose(found, []).remedy is Remedy.START
+
+
+def test_a_chosen_copy_names_all_that_it_loses():
+    folders = [ArchiveEnd("x", Kinship.SAME, 35)]
+    assert summary(plan_for("b", cluster(*OLD), folders)) == (Remedy.REJOIN, "b", "cx")
+    assert summary(plan_for("x", cluster(*OLD), folders)) == (Remedy.RESTORE, "x", "c")
+    with pytest.raises(InvalidArgument, match="c, b, a, x"):
+        plan_for("d", cluster(*OLD), folders)
+
+
+def test_a_second_recovery_begins_above_the_revisions_of_the_first():
+    now = datetime(2027, 1, 1, tzinfo=UTC).timestamp()
+    assert revision_increase(now + 60) >= revision_increase(now) + 60 * 10_000
+    assert revision_increase(0) == BUMP_REVISION

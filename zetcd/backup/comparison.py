@@ -1,0 +1,72 @@
+"""Finds where each folder of an archive ends, and how it relates to a member's log. No key is needed.
+
+The terms of encrypted entries cannot be read, but a segment's digest covers them, so the digests are compared instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from zetcd.backup.catalog import NamedArchive
+from zetcd.backup.continuity import ArchiveAhead, HistoryDiverged, LogInfo, compare
+from zetcd.backup.listing import list_archive
+from zetcd.backup.repository import StoredArchive
+from zetcd.errors import ZetcdError, cause_of
+from zetcd.offline.candidates import Candidate, Candidates
+from zetcd.offline.plan import ArchiveEnd, Kinship, end_of
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.history_file import read_history
+
+
+def archive_ends(
+    folders: Sequence[NamedArchive],
+    found: Candidates,
+    local: Candidate | None,
+    note: Callable[[str], None],
+) -> Iterator[ArchiveEnd]:
+    """Yield the end of each folder, and call ``note`` for what cannot be read.
+
+    ``local`` is a member whose log is on this machine.
+    """
+    for name, archive in folders:
+        try:
+            listing, kinship = list_archive(archive), _kinship(archive, found, local)
+        except (ZetcdError, OSError) as error:
+            note(f"the archive's folder {name}: {cause_of(error)}")
+            continue
+        for each in listing.damage:
+            note(f"part of the archive's folder {name}: {each}")
+        for last in listing.restorable[-1:]:
+            yield ArchiveEnd(name, kinship, last.last_entry, last.last_revision, last.last_time)
+
+
+def _kinship(archive: StoredArchive, found: Candidates, local: Candidate | None) -> Kinship:
+    record = archive.records.history()
+    history = record.history_id if record else ""
+    if f"{archive.cluster_id:x}" == found.cluster_id and history in ("", found.history):
+        return _compare_entries(archive, found, local)
+    if record is None or local is None or not found.history:
+        return Kinship.UNKNOWN
+    own = read_history(OSFileSystem(), local.wal_dir)
+    is_earlier = history == f"{own.parent:016x}" or record.began_ms < own.began_ms
+    return Kinship.EARLIER if is_earlier else Kinship.LATER
+
+
+def _compare_entries(archive: StoredArchive, found: Candidates, local: Candidate | None) -> Kinship:
+    # A damaged log cannot be compared.
+    with suppress(ZetcdError):
+        try:
+            if local is not None:
+                log = LogInfo(
+                    Path(local.wal_dir), end_of(local).committed, found.history, was_archived=True
+                )
+                if compare(archive, archive.contents(), log):
+                    return Kinship.SAME
+        except HistoryDiverged:
+            return Kinship.FORK
+        except ArchiveAhead:
+            pass
+    forks = [each for each in archive.lineages() if each.history == found.history]
+    return Kinship.UNKNOWN if len(forks) > 1 else Kinship.SAME

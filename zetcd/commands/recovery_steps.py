@@ -1,0 +1,241 @@
+"""Turns a recovery plan (`zetcd.offline.plan`) into sentences and commands. Commands are indented."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from pathlib import Path
+
+from zetcd.commands.survivor import SERVICE_CONFIG, force_line, recover_line, unheard_text
+from zetcd.config import Config
+from zetcd.config.installation import CREDENTIALS_NAME
+from zetcd.offline.candidates import Candidate, Candidates, unheard_members
+from zetcd.offline.plan import ArchiveEnd, Copy, Kinship, Plan, Remedy, end_of, usable_members
+from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME
+
+
+@dataclass
+class Situation:
+    """What ``zetcd recover`` has found out."""
+
+    #: The command as it was typed, without ``--keep``.
+    command: str
+    source: Path
+    config: Config | None = None
+    #: The directory that ``init`` or ``join`` wrote, if any.
+    setup: Path | None = None
+    found: Candidates = field(default_factory=lambda: Candidates("", ()))
+    #: A member whose files were read on this machine.
+    local: Candidate | None = None
+    url: str = ""
+    folders: list[ArchiveEnd] = field(default_factory=list)
+    #: What could not be read, and why.
+    unread: list[str] = field(default_factory=list)
+
+    def service_step(self, text: str, verb: str) -> Iterator[str]:
+        """Yield a step that starts or stops members, with its command if they are systemd services."""
+        if self.source == SERVICE_CONFIG:
+            yield from _step(
+                text, f"systemctl {verb} zetcd{' zetcd-archive' if self.setup else ''}"
+            )
+        else:
+            yield f"{text}."
+
+    def keeping(self, copy: Copy) -> str:
+        """Return the command that prints the plan for ``copy``."""
+        return f"{self.command} --keep {shlex.quote(copy.label)}"
+
+
+def _step(text: str, *commands: str) -> Iterator[str]:
+    yield f"{text}:"
+    yield from (f"    {each}" for each in commands)
+
+
+def _names(copies: Iterable[Copy]) -> str:
+    return " and ".join(
+        f"the archive ({e.label})" if isinstance(e, ArchiveEnd) else e.label for e in copies
+    )
+
+
+def plan_lines(plan: Plan, seen: Situation) -> Iterator[str]:
+    """Yield the text of a plan."""
+    if any(each.kinship is Kinship.LATER for each in seen.folders):
+        yield "The archive shows that this cluster has been recovered or restored since. Check whether it still runs."
+    if plan.remedy is Remedy.WAIT:
+        yield from _step(
+            "The members are still reading their files or electing a leader. See zetcd status, and try again",
+            seen.command,
+        )
+    elif plan.remedy is Remedy.FIND:
+        yield from _find(plan, seen)
+    elif plan.remedy is Remedy.CHOOSE:
+        if plan.kept is None:
+            yield "No data of a member was found. If other members remain, run zetcd recover on their machines."
+        else:
+            yield "The copies have continued separately, so each may have writes that another lacks. Choose one."
+        yield from _choices(plan, seen)
+    elif plan.remedy is Remedy.NONE:
+        yield "The cluster has a quorum, and needs no recovery. For details, run: zetcdctl status"
+        for each in plan.rivals:
+            yield f"However, {_names([each])} may have writes that it lacks. To go back to them: {seen.keeping(each)}"
+    else:
+        yield from _outcome(plan, seen)
+        yield ""
+        yield from _steps(plan, seen)
+
+
+def _choices(plan: Plan, seen: Situation) -> Iterator[str]:
+    copies = [each for each in (plan.kept, *plan.rivals) if each is not None]
+    for each in copies:
+        yield from _step(
+            f"To see the plan that continues from {_names([each])}", seen.keeping(each)
+        )
+    if not copies:
+        yield "If no member has data, restore a backup. See: zetcd manual backups"
+
+
+def _find(plan: Plan, seen: Situation) -> Iterator[str]:
+    members = seen.found.members
+    if unheard := unheard_members(seen.found):
+        yield unheard_text(unheard)
+        return
+    unknown = _names(each for each in members if each.recoverable is None)
+    yield f"Could not read {unknown}, whose data may be newer."
+    if any("address-lost" in each.findings for each in members) and not seen.source.is_dir():
+        names = sorted(shlex.quote(f"{each.label}=ADDRESS") for each in members)
+        names += (
+            [] if seen.source == SERVICE_CONFIG else ["--dir", shlex.quote(str(seen.source.parent))]
+        )
+        yield "This machine has a new address. If it is a clone of a machine that still exists, shut it down."
+        yield from _step(
+            "On every machine, fill in the new addresses and run",
+            f"zetcd readdress {' '.join(names)}",
+        )
+    else:
+        yield from seen.service_step(
+            "On every machine, start the member if you can", "start --no-block"
+        )
+    yield from _step("Then compare the copies again", seen.command)
+    yield (
+        "For a member that cannot start, run zetcd survivor -w json > NAME.json on its machine, and then here: "
+        f"zetcd recover {shlex.quote(str(seen.source))} NAME.json"
+    )
+    yield ""
+    yield f"Continue without {unknown} only if that data is permanently lost, or you may get two clusters."
+    if plan.kept is not None and all(
+        isinstance(e, ArchiveEnd) and e.kinship is Kinship.SAME for e in plan.rivals
+    ):
+        yield f"The newest copy that could be read is {_names(plan.rivals or [plan.kept])}."
+    yield from _choices(plan, seen)
+
+
+def _outcome(plan: Plan, seen: Situation) -> Iterator[str]:
+    """Name the copy that the plan keeps, and what it loses."""
+    kept = plan.kept
+    assert kept is not None
+    newest = "" if plan.rivals else ", the newest copy that could be read"
+    yield f"This plan continues from {_names([kept])}{newest}."
+    if plan.remedy is not Remedy.REFILL:
+        last = kept.last_entry if isinstance(kept, ArchiveEnd) else end_of(kept).index
+        yield f"It loses any write after entry {last}, even if it was acknowledged. It deletes no files."
+    for each in plan.rivals:
+        yield f"It loses the writes that only {_names([each])} may have. To keep those instead: {seen.keeping(each)}"
+    if plan.remedy is Remedy.RESTORE and not plan.rivals:
+        for member in usable_members(seen.found)[:1]:
+            yield f"To go back to the older data of {member.label} instead: {seen.keeping(member)}"
+
+
+def _steps(plan: Plan, seen: Situation) -> Iterator[str]:
+    kept = plan.kept
+    assert kept is not None
+    if isinstance(kept, ArchiveEnd):
+        yield from _restore(kept, seen)
+    elif plan.remedy is Remedy.START:
+        text = f"On every machine, beginning with {kept.label}, start the member unless it runs"
+        yield from seen.service_step(text, "start --no-block")
+        if len(seen.found.members) > 2:
+            yield "Once a majority runs, wait for a leader before you start the rest."
+        yield from _step("Then check the result", seen.command)
+    elif plan.remedy is Remedy.REFILL:
+        where = f"On {_names(each for each in seen.found.members if each.contradicts)}"
+        yield from seen.service_step(f"{where}, stop the member", "stop")
+        yield from _move_aside(where, seen, _suffix())
+        yield from seen.service_step(f"{where}, start the member", "start")
+    else:
+        yield from seen.service_step("On every machine, stop the member", "stop")
+        yield from _force(kept, seen) if plan.remedy is Remedy.FORCE else _rejoin(kept, plan, seen)
+
+
+def _rejoin(kept: Candidate, plan: Plan, seen: Situation) -> Iterator[str]:
+    flags = ["--accept-loss"] if any(isinstance(each, Candidate) for each in plan.rivals) else []
+    paths = "" if seen.source == SERVICE_CONFIG else " with that member's paths"
+    if stopped := _names(each for each in seen.found.members if not each.is_running):
+        yield f"If the address of {stopped} has changed, start the members at their new addresses, and get a new plan."
+    yield from _step(
+        f"On every machine, run this{paths}", recover_line(seen.found, kept, seen.source, *flags)
+    )
+    yield from seen.service_step(
+        f"On every machine, beginning with {kept.label}, start the member", "start"
+    )
+
+
+def _force(kept: Candidate, seen: Situation) -> Iterator[str]:
+    key_file = seen.config.encryption_key_file if seen.config else ""
+    key = f"ZETCD_ENCRYPTION_KEY_FILE={shlex.quote(key_file)} " if key_file else ""
+    yield from _step(f"On {kept.label}, and nowhere else, run", key + force_line(kept))
+    yield from seen.service_step(f"On {kept.label}, start the member", "start")
+    if len(seen.found.members) > 1:
+        yield (
+            'Never start the other members with their old data. To add members, see "Lost quorum" in: zetcd manual '
+            "troubleshooting"
+        )
+
+
+def _suffix() -> str:
+    return f".{BEFORE_RECOVERY_NAME}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
+
+
+def _move_aside(where: str, seen: Situation, suffix: str, *more: Path) -> Iterator[str]:
+    config = seen.config
+    paths = [*more, *map(Path, (config.data_dir, config.wal_dir) if config else ["DIRECTORY"])]
+    outer = [each for each in dict.fromkeys(paths) if set(each.parents).isdisjoint(paths)]
+    moves = (shlex.join(["mv", "-T", str(each), f"{each}{suffix}"]) for each in outer)
+    yield from _step(f"{where}, move the member's files aside, with that member's paths", *moves)
+
+
+def _restore(kept: ArchiveEnd, seen: Situation) -> Iterator[str]:
+    if seen.setup is None:
+        options = ["--from", seen.url, "--cluster", kept.label, "--to-entry", str(kept.last_entry)]
+        yield 'Follow "Restore from the archive" in: zetcd manual own-authority'
+        yield from _step(
+            "On every machine, select the data with these options", shlex.join(options)
+        )
+        return
+    suffix, place = _suffix(), [] if seen.source == SERVICE_CONFIG else ["--dir", str(seen.setup)]
+    credentials = shlex.quote(f"{seen.setup}{suffix}/{CREDENTIALS_NAME}")
+    restore = [
+        "zetcd",
+        "init",
+        "--restore",
+        "recovery.secret",
+        "--archive",
+        seen.url,
+        "--cluster",
+        kept.label,
+        *place,
+    ]
+    yield "First copy the recovery file to this machine as recovery.secret, and stop applications that hold locks."
+    yield from seen.service_step("On every machine, stop the member and its archiver", "stop")
+    yield from _move_aside("On every machine", seen, suffix, seen.setup)
+    yield from _step(
+        "On this machine, restore, with any --name, --address and --port that it needs",
+        f"(set -a; . {credentials}; {shlex.join(restore)}) && rm recovery.secret",
+    )
+    if len(seen.found.members) != 1:
+        yield from _step(
+            f"On every other machine, fetch {seen.setup}/join.secret from this one, and join likewise",
+            f"{shlex.join(['zetcd', 'join', 'join.secret', *place])} && rm join.secret",
+        )
+    yield "Afterward, reapply your changes to config.toml."

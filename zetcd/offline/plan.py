@@ -1,0 +1,195 @@
+"""Decides from which copy a cluster continues: a member's data or a folder of the archive. It performs no I/O.
+
+Copies are compared by history, then by term and index. Revisions and times decide nothing, because some changes have
+no revision and log entries have no time. If the newest copy is in doubt, the administrator chooses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import Enum, StrEnum, auto
+from typing import Final, NamedTuple
+
+from zetcd.common.scalars import Index, Revision
+from zetcd.errors import InvalidArgument
+from zetcd.health.survivor import has_diverged, rank_survivors
+from zetcd.health.verdict import quorum_of
+from zetcd.messages.recovery import Recoverable
+from zetcd.offline.candidates import Candidate, Candidates
+from zetcd.offline.lone_member import BUMP_REVISION, BUMP_REVISION_MAX
+
+#: The beginning of 2026 in Unix time.
+_EPOCH_SECONDS: Final = 1_767_225_600
+_REVISIONS_PER_SECOND: Final = 10_000
+
+
+class Kinship(StrEnum):
+    """How a folder of the archive relates to the members' data."""
+
+    SAME = "same history"
+    #: The folder has the members' history id, but other entries.
+    FORK = "diverged"
+    EARLIER = "earlier history"
+    LATER = "later history"
+    UNKNOWN = "not compared"
+
+
+class ArchiveEnd(NamedTuple):
+    """The last restorable point in one folder of the archive."""
+
+    #: The value of ``--cluster`` that selects the folder.
+    label: str
+    kinship: Kinship
+    last_entry: Index
+    #: The last known revision and time, or 0 and an empty string.
+    revision: Revision = 0
+    time: str = ""
+
+
+Copy = Candidate | ArchiveEnd
+
+
+class Remedy(Enum):
+    """The kinds of plan."""
+
+    NONE = auto()
+    #: A running member has not reported its data yet, or the members are about to elect a leader.
+    WAIT = auto()
+    #: Some members are unknown, so the administrator must find them or choose without them.
+    FIND = auto()
+    CHOOSE = auto()
+    #: The members can elect a leader once they run.
+    START = auto()
+    #: The cluster keeps serving, and the members that contradict it start again without data.
+    REFILL = auto()
+    #: Every member continues from one member's data.
+    REJOIN = auto()
+    #: One member continues alone.
+    FORCE = auto()
+    RESTORE = auto()
+
+
+class Plan(NamedTuple):
+    """What to do, and with which data."""
+
+    remedy: Remedy
+    #: The copy to continue from. If the choice is still open, it is the best one that is known.
+    kept: Copy | None = None
+    #: The copies that have entries which ``kept`` lacks.
+    rivals: tuple[Copy, ...] = ()
+
+
+def revision_increase(now: float) -> int:
+    """Return an increase that grows with time, so that two recoveries from one copy share no new revision."""
+    increase = int(now - _EPOCH_SECONDS) * _REVISIONS_PER_SECOND
+    return min(max(increase, BUMP_REVISION), BUMP_REVISION_MAX)
+
+
+def end_of(member: Candidate) -> Recoverable:
+    """Return a member's recoverable data, which is empty if it is unknown."""
+    return member.recoverable or Recoverable()
+
+
+def usable_members(found: Candidates) -> list[Candidate]:
+    """Return the members from which the cluster can continue. Those that serve come first, and then the newest."""
+    ranked = rank_survivors({each: end_of(each) for each in found.members})
+    serving = [each for each in found.members if _is_serving(each, found)]
+    return list(dict.fromkeys([*serving, *ranked]))
+
+
+def _is_serving(member: Candidate, found: Candidates) -> bool:
+    # A member that has contradicted the leader cannot see the quorum, but those that follow one report no data.
+    has_leader = member.recoverable is None and any(each.contradicts for each in found.members)
+    return member.is_running and not member.contradicts and (found.has_quorum or has_leader)
+
+
+def propose(found: Candidates, folders: Sequence[ArchiveEnd]) -> Plan:
+    """Return the plan that keeps the newest copy, or one that asks the administrator."""
+    best = next(iter(usable_members(found)), None)
+    rivals = tuple(folders) if best is None else _rivals(best, found, folders)
+    unknown = [each for each in found.members if each.recoverable is None]
+    if best is not None and _is_serving(best, found):
+        is_split = any(each.contradicts for each in found.members)
+        return Plan(Remedy.CHOOSE if is_split else Remedy.NONE, best, rivals)
+    if any(each.is_running for each in unknown):
+        return Plan(Remedy.WAIT)
+    if best is None or unknown:
+        return Plan(Remedy.FIND if unknown else Remedy.CHOOSE, best, rivals)
+    doubtful = [each for each in rivals if not _is_older_fork(each, best)]
+    match doubtful:
+        case []:
+            plan = plan_for(best.id, found, folders)
+            is_electing = plan.remedy is Remedy.START and all(e.is_running for e in found.members)
+            return Plan(Remedy.WAIT) if is_electing else plan
+        case [ArchiveEnd(kinship=Kinship.SAME) as ahead]:
+            return plan_for(ahead.label, found, folders)
+    return Plan(Remedy.CHOOSE, best, rivals)
+
+
+def _is_older_fork(copy: Copy, best: Candidate) -> bool:
+    """Return whether ``copy`` is an older image that has had a leader since, but is still shorter than ``best``."""
+    if isinstance(copy, ArchiveEnd) or copy.contradicts:
+        return False
+    return end_of(copy).term > end_of(best).term and end_of(copy).index < end_of(best).committed
+
+
+def plan_for(name: str, found: Candidates, folders: Sequence[ArchiveEnd]) -> Plan:
+    """Return the plan that keeps the copy with this name or member id.
+
+    Raises:
+        InvalidArgument: no single copy with data has that name.
+    """
+    members = usable_members(found)
+    copies: list[Copy] = [*members, *folders]
+    named = [e for e in copies if e.label == name or (isinstance(e, Candidate) and e.id == name)]
+    if len(named) != 1:
+        names = ", ".join(each.label for each in copies) or "none"
+        raise InvalidArgument(
+            f"--keep is {name!r}, but must name one of the copies that have data: {names}"
+        )
+    (kept,) = named
+    rivals = _rivals(kept, found, folders)
+    remedy = Remedy.RESTORE if isinstance(kept, ArchiveEnd) else _remedy(kept, found, rivals)
+    return Plan(remedy, kept, rivals)
+
+
+def _remedy(kept: Candidate, found: Candidates, rivals: Sequence[Copy]) -> Remedy:
+    members = found.members
+    if _is_serving(kept, found):
+        return Remedy.REFILL if any(each.contradicts for each in members) else Remedy.NONE
+    intact = [each for each in members if end_of(each).is_intact and not each.contradicts]
+    is_agreed = kept in intact and not any(isinstance(each, Candidate) for each in rivals)
+    # A majority that lacks committed entries could elect one of its own.
+    behind = [each for each in intact if end_of(each).index < end_of(kept).committed]
+    if is_agreed and len(behind) < quorum_of(len(members)) <= len(intact):
+        return Remedy.START
+    are_all_there = all(each.recoverable or each.is_running for each in members)
+    return Remedy.REJOIN if are_all_there and len(members) > 1 else Remedy.FORCE
+
+
+def _rivals(kept: Copy, found: Candidates, folders: Sequence[ArchiveEnd]) -> tuple[Copy, ...]:
+    members = usable_members(found)
+    folders = [each for each in folders if each != kept and each.kinship is not Kinship.EARLIER]
+    if isinstance(kept, ArchiveEnd):
+        last = kept.last_entry if kept.kinship is Kinship.SAME else 0
+        ahead = [
+            each
+            for each in members
+            if end_of(each).index > last
+            or _is_serving(each, found)
+            or _has_more(each, members[0], found)
+        ]
+    else:
+        last = end_of(kept).index
+        ahead = [each for each in members if _has_more(each, kept, found)]
+    return (*ahead, *(e for e in folders if e.kinship is not Kinship.SAME or e.last_entry > last))
+
+
+def _has_more(other: Candidate, kept: Candidate, found: Candidates) -> bool:
+    """Return whether ``other`` may have acknowledged entries that ``kept`` lacks."""
+    if _is_serving(kept, found):
+        return other.contradicts
+    one, two = end_of(other), end_of(kept)
+    is_longer = (one.term, one.index) > (two.term, two.index)
+    is_apart = _is_serving(other, found) or (other.contradicts and not kept.contradicts)
+    return is_apart or is_longer or has_diverged(one, two)
