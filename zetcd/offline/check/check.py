@@ -50,6 +50,7 @@ from zetcd.offline.check.report import (
 )
 from zetcd.offline.check.store import open_store, scrub_in_child
 from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.stamps import MemberDirectories, is_overwritten
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
@@ -199,8 +200,7 @@ class _Check:
             replay = Replay(log, directory, self.options.progress, is_restored=bool(plan.base.name))
             self.stack.callback(replay.close)
             self._replay_plan(plan, replay, store)
-            if verdict_of(tuple(self.parts)) is not CheckResult.CORRUPT:
-                self.parts += _short_log_parts(log, store or replay.backend)
+            self._log_end(log, store or replay.backend)
         except (
             InvariantViolation,
             WalCorruption,
@@ -212,6 +212,17 @@ class _Check:
             self.parts.append(
                 CheckedPart("replay", CheckResult.CORRUPT, f"the log cannot be replayed: {error}")
             )
+
+    def _log_end(self, log: LogContent, store: Backend) -> None:
+        """Report a log that is too short for the store, unless the next start rolls the store back anyway."""
+        directories = MemberDirectories(self.paths.data_dir, self.paths.wal_dir)
+        if verdict_of(tuple(self.parts)) is CheckResult.CORRUPT or is_overwritten(directories):
+            return
+        with store.read() as transaction:
+            conf, applied = load_conf_state(transaction), load_state(transaction).consistent_index
+        if log.is_too_short_for(conf, applied):
+            summary = f"the only voter has applied entry {applied}, but its log ends at entry {log.index.last_index}"
+            self.parts.append(CheckedPart("log end", CheckResult.CORRUPT, summary))
 
     def _replay_plan(self, plan: ReplayPlan, replay: Replay, store: LmdbBackend | None) -> None:
         assert plan.base is not None
@@ -282,15 +293,6 @@ class _Check:
         self.options.progress("compared tables", len(tables), len(tables))
         self.parts.append(_hash_part(store, replay.backend, revision))
         self.parts.extend(parts)
-
-
-def _short_log_parts(log: LogContent, store: Backend) -> list[CheckedPart]:
-    with store.read() as transaction:
-        conf, applied = load_conf_state(transaction), load_state(transaction).consistent_index
-    if not log.is_too_short_for(conf, applied):
-        return []
-    summary = f"the only voter has applied entry {applied}, but its log ends at entry {log.index.last_index}"
-    return [CheckedPart("log end", CheckResult.CORRUPT, summary)]
 
 
 def _try_compare_table(
