@@ -85,7 +85,7 @@ NEED_HELM = export PATH="$$PATH:$(CURDIR)/build/helm/bin"; type helm shellcheck 
 LONG_SUITES := test-overlapping test-properties test-races mutants search fuzz fuzz-pipes
 LONG_SUITES += sim sim:MILD=1 sim:UPGRADE=1 sim:MEETING=1 sim:REPAIR=1 sim:STALL=1 sim-operator
 LONG_SUITES += robustness damage disk-faults layouts lifecycle cutovers failovers
-LONG_SUITES += test-setup test-recovery setup-sequences test-sources test-load test-frameworks test-s3 clients test-install
+LONG_SUITES += test-setup test-recovery setup-sequences disasters test-sources test-load test-frameworks test-s3 clients test-install
 LONG_SUITES += test-compose test-kubernetes
 # These long suites need cgroup v1, so the nightly workflow omits them on a runner that lacks it.
 # `layouts` limits memory in a nested cgroup, which v2 forbids below a cgroup that has processes.
@@ -388,6 +388,10 @@ test-setup: $(VENV)/.dev-stamp $(BUILD) ## follow docs/setup.md and standby.md o
 .PHONY: setup-sequences
 setup-sequences: $(VENV)/.dev-stamp $(BUILD) ## run random setup procedures under systemd, as root, then destroy all machines and restore (SEED=n replays one, COUNT=n runs n seeds)
 	@exec $(RUN_SUITE) tests.manual.sequences $(call seeds,20)
+
+.PHONY: disasters
+disasters: $(VENV)/.dev-stamp $(BUILD) ## bring systemd hosts back from old copies, as root, typing only what zetcd recover prints (SEED=n replays one, COUNT=n runs n seeds)
+	@exec $(RUN_SUITE) tests.manual.sequences --disasters $(call seeds,40)
 
 .PHONY: damage
 damage: $(VENV)/.dev-stamp $(BUILD) ## corrupt members' files under load and check that the files are repaired (SEED=n replays one, COUNT=n runs n seeds)

@@ -1,6 +1,7 @@
 """Runs seeded sequences of setup procedures. Each ends by destroying all machines and restoring the cluster.
 
 Run it with `make setup-sequences`. A seed selects the procedures, but not their timing.
+With ``--disasters`` (`make disasters`), the machines return from old copies instead (`tests.manual.disasters`).
 """
 
 from __future__ import annotations
@@ -12,7 +13,9 @@ import time
 import traceback
 from collections.abc import Sequence
 from operator import methodcaller
+from pathlib import Path
 
+from tests.manual.disasters import Disaster, survive
 from tests.manual.installation import CURRENT, PREVIOUS
 from tests.manual.procedures import Deployment, deployed, installed
 from tests.manual.systemd_machines import why_no_systemd
@@ -59,28 +62,43 @@ def play(site: Deployment, steps: Sequence[methodcaller]) -> None:
     site.lose_everything()
 
 
+def run_sequence(installation: Path, seed: int) -> str:
+    size, steps = sequence_of(seed)
+    print(f"seed {seed}, machines: {size}", flush=True)
+    with deployed(installation, size) as site:
+        play(site, steps)
+    return "restored"
+
+
+def run_disaster(installation: Path, seed: int) -> str:
+    disaster = Disaster.of(seed)
+    print(f"seed {seed}, {disaster}", flush=True)
+    with deployed(installation, len(disaster.order)) as site:
+        return survive(site, disaster)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=20)
+    parser.add_argument("--disasters", action="store_true")
     given = parser.parse_args()
     if (reason := why_no_systemd()) is not None:
         parser.error(reason)
     failed = []
-    with installed() as installation:
+    with installed(with_previous=not given.disasters) as installation:
         for seed in range(given.seed, given.seed + given.count):
-            (size, steps), began = sequence_of(seed), time.monotonic()
-            print(f"seed {seed}, machines: {size}", flush=True)
+            began, outcome = time.monotonic(), "FAILED"
             try:
-                with deployed(installation, size) as site:
-                    play(site, steps)
+                outcome = (run_disaster if given.disasters else run_sequence)(installation, seed)
             except Exception:  # noqa: BLE001 - the remaining seeds still run
                 traceback.print_exc(file=sys.stdout)
                 failed.append(seed)
-            outcome = "FAILED" if seed in failed else "restored"
             print(f"seed {seed}: {outcome} after {time.monotonic() - began:.0f} s", flush=True)
     for seed in failed:
-        print(f"replay with: make setup-sequences SEED={seed}")
+        print(
+            f"replay with: make {'disasters' if given.disasters else 'setup-sequences'} SEED={seed}"
+        )
     return 1 if failed else 0
 
 

@@ -1,6 +1,7 @@
 """Tests that a cluster made by init has a backup that restores, under a real systemd.
 
-CI runs the first test. `make test-setup` runs the others, and `make setup-sequences` runs seeded sequences.
+CI runs the first two tests. `make test-setup` runs the others, and `make setup-sequences` and `make disasters`
+run seeded sequences.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from tests.integration.cluster import wait_until
 from tests.manual import installation
 from tests.manual.installation import CURRENT, PREVIOUS
 from tests.manual.procedures import PROFILE, bucket, deployed, installed
-from tests.manual.sequences import play
+from tests.manual.sequences import play, run_disaster
 from tests.manual.systemd_machines import why_no_systemd
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(1200)]
@@ -31,8 +32,19 @@ def both_releases():
         yield directory
 
 
-def test_a_short_sequence_ends_with_a_restore():
-    with installed(with_previous=False) as directory, deployed(directory, 1) as site:
+@pytest.fixture(scope="module")
+def this_release():
+    with installed(with_previous=False) as directory:
+        yield directory
+
+
+@pytest.mark.parametrize(("seed", "copy"), [(2, "the archive"), (9, "node")])
+def test_a_disaster_ends_with_the_copy_that_the_plan_named(this_release, seed, copy):
+    assert run_disaster(this_release, seed).startswith(f"continued from {copy}")
+
+
+def test_a_short_sequence_ends_with_a_restore(this_release):
+    with deployed(this_release, 1) as site:
         play(site, [methodcaller("init", "disk"), methodcaller("move_archive", "bucket")])
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from zetcd.backup.catalog import NamedArchive
+from zetcd.backup.catalog import NamedArchive, exact_name
 from zetcd.backup.continuity import ArchiveAhead, HistoryDiverged, LogInfo, compare
 from zetcd.backup.listing import list_archive
 from zetcd.backup.repository import StoredArchive
@@ -30,7 +30,9 @@ def archive_ends(
 
     ``local`` is a member whose log is on this machine.
     """
-    for name, archive in folders:
+    for _, archive in folders:
+        # A bare cluster id would select another folder once old images have begun one.
+        name = exact_name(archive)
         try:
             listing, kinship = list_archive(archive), _kinship(archive, found, local)
         except (ZetcdError, OSError) as error:

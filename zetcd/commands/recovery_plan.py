@@ -19,7 +19,7 @@ from zetcd.commands.survivor import config_of, default_source, format_table, mem
 from zetcd.config.installation import setup_directory
 from zetcd.errors import DataDirMismatch, ExitCode, NotArchived, WalCorruption, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
-from zetcd.offline.candidates import Candidates, merge_candidates
+from zetcd.offline.candidates import Candidate, Candidates, merge_candidates
 from zetcd.offline.plan import Remedy, end_of, plan_for, propose
 from zetcd.setup.report import SetupError
 from zetcd.supervision.status_query import query_running
@@ -78,6 +78,11 @@ def _read_members(seen: Situation, sources: Sequence[Path], wal_dir: str | None)
             else:
                 if source.suffix != ".json":
                     seen.local = seen.local or reports[-1].members[0]
+    if reports and seen.local and seen.config and not seen.source.is_dir() and len(sources) == 1:
+        # A power failure leaves no store, which has the names.
+        reports.insert(
+            0, Candidates(reports[0].cluster_id, (Candidate(seen.local.id, seen.config.name),))
+        )
     if reports:
         seen.found = merge_candidates(reports)
 

@@ -14,6 +14,7 @@ from zetcd.config.installation import CREDENTIALS_NAME
 from zetcd.offline.candidates import Candidate, Candidates, unheard_members
 from zetcd.offline.plan import ArchiveEnd, Copy, Kinship, Plan, Remedy, end_of, usable_members
 from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME
+from zetcd.runtime.peers.own_address import lost_address
 
 
 @dataclass
@@ -80,6 +81,13 @@ def plan_lines(plan: Plan, seen: Situation) -> Iterator[str]:
         yield "The cluster has a quorum, and needs no recovery. For details, run: zetcdctl status"
         for each in plan.rivals:
             yield f"However, {_names([each])} may have writes that it lacks. To go back to them: {seen.keeping(each)}"
+        # An only member has a quorum at any address.
+        if (
+            seen.config
+            and len(seen.found.members) == 1
+            and lost_address(seen.config.initial_advertise_peer_urls)
+        ):
+            yield from _readdress(seen)
     else:
         yield from _outcome(plan, seen)
         yield ""
@@ -104,15 +112,7 @@ def _find(plan: Plan, seen: Situation) -> Iterator[str]:
     unknown = _names(each for each in members if each.recoverable is None)
     yield f"Could not read {unknown}, whose data may be newer."
     if any("address-lost" in each.findings for each in members) and not seen.source.is_dir():
-        names = sorted(shlex.quote(f"{each.label}=ADDRESS") for each in members)
-        names += (
-            [] if seen.source == SERVICE_CONFIG else ["--dir", shlex.quote(str(seen.source.parent))]
-        )
-        yield "This machine has a new address. If it is a clone of a machine that still exists, shut it down."
-        yield from _step(
-            "On every machine, fill in the new addresses and run",
-            f"zetcd readdress {' '.join(names)}",
-        )
+        yield from _readdress(seen)
     else:
         yield from seen.service_step(
             "On every machine, start the member if you can", "start --no-block"
@@ -131,6 +131,16 @@ def _find(plan: Plan, seen: Situation) -> Iterator[str]:
     yield from _choices(plan, seen)
 
 
+def _readdress(seen: Situation) -> Iterator[str]:
+    arguments = sorted(f"{each.label}=ADDRESS" for each in seen.found.members)
+    arguments += [] if seen.source == SERVICE_CONFIG else ["--dir", str(seen.source.parent)]
+    yield "This machine lacks the address that it advertises. If it is a clone, for example in a drill, shut it down."
+    yield from _step(
+        "On every machine, if the addresses have changed, fill them in and run",
+        shlex.join(["zetcd", "readdress", *arguments]),
+    )
+
+
 def _outcome(plan: Plan, seen: Situation) -> Iterator[str]:
     """Name the copy that the plan keeps, and what it loses."""
     kept = plan.kept
@@ -144,6 +154,7 @@ def _outcome(plan: Plan, seen: Situation) -> Iterator[str]:
         yield f"It loses the writes that only {_names([each])} may have. To keep those instead: {seen.keeping(each)}"
     if plan.remedy is Remedy.RESTORE and not plan.rivals:
         for member in usable_members(seen.found)[:1]:
+            yield "If old copies have served since they returned, it also loses the writes that they accepted."
             yield f"To go back to the older data of {member.label} instead: {seen.keeping(member)}"
 
 

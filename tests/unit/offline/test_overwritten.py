@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import shutil
+
 from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of
 from tests.unit.offline.test_survey import surveyed
 from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.overwritten import roll_back_to_copy
-from zetcd.runtime.files.stamps import MemberDirectories, stamp_start, stamp_stop
+from zetcd.offline.rejoin import move_data_aside
+from zetcd.runtime.files.stamps import MemberDirectories, is_overwritten, stamp_start, stamp_stop
 
 
 def test_an_only_member_does_not_start_from_a_checkpoint_beyond_its_log(tmp_path):
@@ -58,3 +61,21 @@ def test_a_write_during_the_copy_does_not_count_as_damage(tmp_path):
     roll_back_to_copy(files.paths)
     stamp_start(parts)
     assert (surveyed(files).index, surveyed(files).is_intact) == (10, True)
+
+
+def test_a_copy_that_is_unpacked_again_after_a_recovery_is_recognized(tmp_path, tmp_path_factory):
+    log, copy = log_of(*MEMBERS), tmp_path_factory.mktemp("copy")
+    files = files_of(tmp_path, log[:10])
+    parts = MemberDirectories(files.paths.data_dir, files.paths.wal_dir)
+    stamp_start(parts)
+    shutil.copytree(parts.data_dir, copy, dirs_exist_ok=True)
+    stamp_stop(parts)
+    move_data_aside(files.paths)
+    parts.wal_dir.mkdir()
+    stamp_start(parts)
+    files.write_checkpoint(log)
+    assert not is_overwritten(parts)
+    shutil.copytree(copy, parts.data_dir, dirs_exist_ok=True)
+    assert surveyed(files).index == 10
+    stamp_start(parts)
+    assert not is_overwritten(parts)

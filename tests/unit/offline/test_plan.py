@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 import pytest
+from msgspec.structs import replace
 
 from zetcd.errors import InvalidArgument
 from zetcd.messages.recovery import Recoverable
@@ -76,9 +77,19 @@ def test_a_serving_cluster_is_never_replaced_unasked():
     assert summary(plan) == (Remedy.NONE, "c", "x")
 
 
-def test_intact_members_are_only_started():
-    found = cluster(*(member(each, 20, is_intact=True) for each in "abc"))
-    assert propose(found, []).remedy is Remedy.START
+@pytest.mark.parametrize(
+    ("ends", "is_running", "remedy"),
+    [
+        ((20, 30, 30), False, Remedy.START),
+        ((20, 30, 30), True, Remedy.WAIT),
+        ((20, 20, 30), False, Remedy.REJOIN),
+    ],
+)
+def test_intact_members_elect_a_leader_unless_most_are_older(ends, is_running, remedy):
+    members = (member(name, end, is_intact=True) for name, end in zip("abc", ends, strict=True))
+    assert (
+        propose(cluster(*(replace(e, is_running=is_running) for e in members)), []).remedy is remedy
+    )
 
 
 def test_a_chosen_copy_names_all_that_it_loses():

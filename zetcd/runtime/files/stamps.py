@@ -34,7 +34,9 @@ import msgspec
 import structlog
 
 from zetcd.config.loading import contains_log
-from zetcd.errors import DataDirMismatch
+from zetcd.core.wal.segment import SEGMENT_HEADER_BYTES, decode_segment_header
+from zetcd.errors import DataDirMismatch, WalCorruption
+from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.etcd_files import block_etcd, has_etcd_store
 from zetcd.runtime.files.history_file import HISTORY_NAME
@@ -148,10 +150,25 @@ def is_overwritten(parts: MemberDirectories) -> bool:
     log = _read(parts.log_stamp)
     if log is None:
         return False
-    names = (each.name.split("-") for each in parts.wal_dir.glob(_NAMED_STAMPS))
+    markers = list(parts.wal_dir.glob(_NAMED_STAMPS))
+    if any(log.id not in each.name for each in markers):
+        # `zetcd recover` has moved the copy's original aside, and the copy has overwritten the successor's files.
+        aside = f"{BEFORE_RECOVERY_NAME}-*"
+        for each in (*parts.data_dir.glob(f"{aside}/wal"), *parts.wal_dir.glob(aside)):
+            if _owner(each) == _owner(parts.wal_dir):
+                markers += each.glob(_NAMED_STAMPS)
+    names = (each.name.split("-") for each in markers)
     return any(
         name[1] == log.id and name[2].isdecimal() and int(name[2]) > log.number for name in names
     )
+
+
+def _owner(wal_dir: Path) -> int:
+    """Return the id of the member that wrote a log's first segment, or 0 if it cannot be read."""
+    for first in sorted(wal_dir.glob("*.wal"))[:1]:
+        with suppress(WalCorruption, OSError), first.open("rb") as file:
+            return decode_segment_header(file.read(SEGMENT_HEADER_BYTES), first.name).member_id
+    return 0
 
 
 def _problem_without_log(parts: MemberDirectories, log: Stamp | None, member: Stamp | None) -> str:
