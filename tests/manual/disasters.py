@@ -56,6 +56,11 @@ class Disaster(NamedTuple):
         return cls(tuple(names), seed % 4 > 1, ("cold", "live", "image")[seed % 3], *coins)
 
 
+def _pause() -> None:
+    """Wait between two polls, each of which starts a process."""
+    time.sleep(2)
+
+
 def keys_after(count: int) -> dict[str, str]:
     """Return the keys after ``count`` writes. Each write adds, changes and deletes a key."""
     added = {f"/added/{each}": f"write-{each}" for each in range(1, count + 1)}
@@ -154,7 +159,10 @@ class Scene:
             status = json.loads(self.site.first.run(f"{_CTL} endpoint status -w json"))
             index = status[0]["Status"]["raftAppliedIndex"]
             wait_until(
-                lambda: self._have_checkpoints(index), "a later checkpoint", _PATIENCE_SECONDS
+                lambda: self._have_checkpoints(index),
+                "a later checkpoint",
+                _PATIENCE_SECONDS,
+                pause=_pause,
             )
         if self.disaster.is_init:
             self.site.wait_for_archive()
@@ -231,7 +239,9 @@ class Administrator:
         if plan and "unless it runs" not in said:
             self.named = plan[1]
             self.follow(said)
-            wait_until(self.scene.are_all_voters, "all members vote", _PATIENCE_SECONDS)
+            wait_until(
+                self.scene.are_all_voters, "all members vote", _PATIENCE_SECONDS, pause=_pause
+            )
             return True
         return "needs no recovery" in said and self.scene.are_all_voters()
 
@@ -289,6 +299,7 @@ def survive(site: Deployment, disaster: Disaster) -> str:
         if len(scene.machines) > 1 and (refusal := _refusal(scene)):
             return f"refused ({refusal})"
         assert time.monotonic() < deadline, "the advice leads nowhere"
+        _pause()
     named = administrator.named
     counts = (
         scene.copies | {"the archive": {scene.count}, "": set().union(*scene.copies.values())}

@@ -78,20 +78,26 @@ def plan_lines(plan: Plan, seen: Situation) -> Iterator[str]:
             yield "The copies have continued separately, so each may have writes that another lacks. Choose one."
         yield from _choices(plan, seen)
     elif plan.remedy is Remedy.NONE:
-        yield "The cluster has a quorum, and needs no recovery. For details, run: zetcdctl status"
-        for each in plan.rivals:
-            yield f"However, {_names([each])} may have writes that it lacks. To go back to them: {seen.keeping(each)}"
-        # An only member has a quorum at any address.
-        if (
-            seen.config
-            and len(seen.found.members) == 1
-            and lost_address(seen.config.initial_advertise_peer_urls)
-        ):
-            yield from _readdress(seen)
+        yield from _serving(plan, seen)
     else:
         yield from _outcome(plan, seen)
         yield ""
         yield from _steps(plan, seen)
+
+
+def _serving(plan: Plan, seen: Situation) -> Iterator[str]:
+    yield "The cluster has a quorum, and needs no recovery. For details, run: zetcdctl status"
+    if absent := _names(each for each in seen.found.members if not each.is_running):
+        yield f"If its disks are old copies, {absent} may have newer data. Start every member, and run this again."
+    for each in plan.rivals:
+        yield f"However, {_names([each])} may have writes that it lacks. To go back to them: {seen.keeping(each)}"
+    # An only member has a quorum at any address.
+    if (
+        seen.config
+        and len(seen.found.members) == 1
+        and lost_address(seen.config.initial_advertise_peer_urls)
+    ):
+        yield from _readdress(seen)
 
 
 def _choices(plan: Plan, seen: Situation) -> Iterator[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import closing, suppress
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -24,6 +25,8 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history_file
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import query_status
+
+CONTRADICTS: Final = "member-contradicts"
 
 
 class Candidate(msgspec.Struct, frozen=True):
@@ -53,7 +56,7 @@ class Candidate(msgspec.Struct, frozen=True):
     @property
     def contradicts(self) -> bool:
         """Whether the member has committed other entries than a leader."""
-        return "member-contradicts" in self.findings
+        return CONTRADICTS in self.findings
 
 
 class Candidates(msgspec.Struct, frozen=True):
@@ -92,6 +95,8 @@ def candidates_at(config: Config, progress: Progress) -> Candidates:
         state, (own, *others) = read_history_file(OSFileSystem(), config.wal_dir)[1], found.members
         if own.recoverable is not None and state.history.id:
             own = replace(own, recoverable=with_terms(own.recoverable, state))
+            if state.divergence is not None and not own.is_running:
+                own = replace(own, findings=(CONTRADICTS,))
             return replace(found, members=(own, *others), history=f"{state.history.id:016x}")
     return found
 

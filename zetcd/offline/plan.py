@@ -100,7 +100,8 @@ def usable_members(found: Candidates) -> list[Candidate]:
 def _is_serving(member: Candidate, found: Candidates) -> bool:
     # A member that has contradicted the leader cannot see the quorum, but those that follow one report no data.
     has_leader = member.recoverable is None and any(each.contradicts for each in found.members)
-    return member.is_running and not member.contradicts and (found.has_quorum or has_leader)
+    is_excluded = member.contradicts or "logs-outdated" in member.findings
+    return member.is_running and not is_excluded and (found.has_quorum or has_leader)
 
 
 def propose(found: Candidates, folders: Sequence[ArchiveEnd]) -> Plan:
@@ -108,6 +109,8 @@ def propose(found: Candidates, folders: Sequence[ArchiveEnd]) -> Plan:
     best = next(iter(usable_members(found)), None)
     rivals = tuple(folders) if best is None else _rivals(best, found, folders)
     unknown = [each for each in found.members if each.recoverable is None]
+    if any(each.contradicts for each in unknown):
+        return Plan(Remedy.WAIT)
     if best is not None and _is_serving(best, found):
         is_split = any(each.contradicts for each in found.members)
         return Plan(Remedy.CHOOSE if is_split else Remedy.NONE, best, rivals)
@@ -139,6 +142,8 @@ def plan_for(name: str, found: Candidates, folders: Sequence[ArchiveEnd]) -> Pla
     Raises:
         InvalidArgument: no single copy with data has that name.
     """
+    if any(each.contradicts and each.recoverable is None for each in found.members):
+        return Plan(Remedy.WAIT)
     members = usable_members(found)
     copies: list[Copy] = [*members, *folders]
     named = [e for e in copies if e.label == name or (isinstance(e, Candidate) and e.id == name)]
@@ -157,6 +162,8 @@ def _remedy(kept: Candidate, found: Candidates, rivals: Sequence[Copy]) -> Remed
     members = found.members
     if _is_serving(kept, found):
         return Remedy.REFILL if any(each.contradicts for each in members) else Remedy.NONE
+    if any(e.is_running and not e.recoverable and not _is_serving(e, found) for e in members):
+        return Remedy.WAIT
     intact = [each for each in members if end_of(each).is_intact and not each.contradicts]
     is_agreed = kept in intact and not any(isinstance(each, Candidate) for each in rivals)
     # A majority that lacks committed entries could elect one of its own.

@@ -104,3 +104,10 @@ def test_a_second_recovery_begins_above_the_revisions_of_the_first():
     now = datetime(2027, 1, 1, tzinfo=UTC).timestamp()
     assert revision_increase(now + 60) >= revision_increase(now) + 60 * 10_000
     assert revision_increase(0) == BUMP_REVISION
+
+
+def test_no_plan_empties_a_contradicting_member_before_it_has_reported():
+    found = cluster(
+        *OLD[:2], Candidate("c", "c", findings=("member-contradicts",)), has_quorum=True
+    )
+    assert propose(found, []).remedy is plan_for("a", found, []).remedy is Remedy.WAIT

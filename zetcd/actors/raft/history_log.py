@@ -128,8 +128,8 @@ class HistoryLog:
                 commit_index=found.commit,
                 differs_at=found.index,
                 leader=f"{found.leader:016x}",
-                mend="stop this member and keep its data directory, which may contain the only copy of some "
-                "acknowledged writes. Use zetcdutl export to save those writes, then see 'An old disk' "
+                mend="keep this member's data directory, which may contain the only copy of some "
+                "acknowledged writes. Run zetcd recover, which prints a plan, or see 'An old disk' "
                 "in `zetcd manual troubleshooting`",
             )
         for each in core.foreign_greetings():
