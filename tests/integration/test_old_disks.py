@@ -83,7 +83,7 @@ def test_the_member_with_the_only_copy_of_lost_writes_stops_and_keeps_them(tmp_p
         wait_until(lambda: "is not serving data" in verdict(away), "the verdict names the member")
         for said in (verdict(away), verdict(kept)):
             assert "committed entries" in said
-            assert "zetcdutl export" in said
+            assert "zetcd recover" in said
             assert "Wait" not in said
             assert "No leader" not in said
         with pytest.raises(ZetcdError), Client(kept.endpoint, timeout=0.5) as client:

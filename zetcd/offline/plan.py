@@ -1,7 +1,7 @@
 """Decides from which copy a cluster continues: a member's data or a folder of the archive. It performs no I/O.
 
 Copies are compared by history, then by term and index. Revisions and times decide nothing, because some changes have
-no revision and log entries have no time. If the newest copy is in doubt, the administrator chooses.
+no revision and log entries have no time. If the newest copy is unclear, the administrator chooses.
 """
 
 from __future__ import annotations
@@ -118,8 +118,8 @@ def propose(found: Candidates, folders: Sequence[ArchiveEnd]) -> Plan:
         return Plan(Remedy.WAIT)
     if best is None or unknown:
         return Plan(Remedy.FIND if unknown else Remedy.CHOOSE, best, rivals)
-    doubtful = [each for each in rivals if not _is_older_fork(each, best)]
-    match doubtful:
+    contenders = [each for each in rivals if not _is_older_fork(each, best)]
+    match contenders:
         case []:
             plan = plan_for(best.id, found, folders)
             is_electing = plan.remedy is Remedy.START and all(e.is_running for e in found.members)
