@@ -49,6 +49,10 @@ CORRECTED: Final[dict[str, str]] = {
         f"zetcdctl.commands.{name}.parameters.--ttl.type was 'number', is 'seconds'": "a unit may follow the number"
         for name in ("lock", "put")
     },
+    **{
+        f"zetcd.commands.recover.parameters.--{name}.required is gone": "without options, it prints a plan"
+        for name in ("history", "survivor", "min-index")
+    },
     "zetcd.commands.grant.parameters.--prefix.required is gone": "--admin may stand for it",
     "zetcd.commands.backup.commands.run.parameters.config_file.required is gone": "--data-dir may stand for the file",
     **{

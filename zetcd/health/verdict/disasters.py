@@ -42,7 +42,8 @@ def address_step() -> Step:
 def _lost_address(roster: Roster) -> Iterator[Finding]:
     address = roster.own.condition.lost_address
     # The members of a new cluster have no data yet, and a member that is heard is probably behind NAT.
-    if not address or roster.own.is_recovering or sum(each.answers for each in roster.members) > 1:
+    is_new = roster.own.is_recovering and not roster.own.is_outdated
+    if not address or is_new or sum(each.answers for each in roster.members) > 1:
         return
     names = (argument(each, roster.members) for each in roster.members if each.name)
     steps = (
