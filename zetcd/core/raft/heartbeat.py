@@ -15,9 +15,7 @@ if TYPE_CHECKING:
 
 def broadcast_heartbeat(r: Raft) -> None:
     """Send a heartbeat to every peer. This also retransmits any ReadIndex round that is in progress."""
-    # Without peers, no other log holds this term, and the record would keep the member from starting on a full disk.
-    if r.progress:
-        divergence.store_terms(r, divergence.term_starts(r), r.log.committed)
+    divergence.store_terms(r, divergence.term_starts(r), r.log.committed)
     known = old_logs.known_logs(r)
     for peer in r.progress:
         send_heartbeat(r, peer, known)

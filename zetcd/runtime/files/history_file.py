@@ -127,8 +127,11 @@ def _replace_files(
 
 
 def without_hints(state: HistoryState) -> HistoryState:
-    """Return the part of ``state`` that the member has promised to remember."""
-    return replace(state, known_logs=replace(state.known_logs, acknowledged=()))
+    """Return the part of ``state`` that the member has promised to remember.
+
+    Acknowledged indexes and term starts are recorded after the fact, and only help to detect old copies.
+    """
+    return replace(state, known_logs=replace(state.known_logs, acknowledged=(), terms=()))
 
 
 def renew_history(filesystem: FileSystem, directory: str, log_id: int, state: HistoryState) -> None:

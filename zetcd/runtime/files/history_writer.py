@@ -1,8 +1,8 @@
 """Keeps the history file of an open log up to date.
 
 Invariant: a state is durable when `HistoryWriter.write` returns, unless it differs from the previous one only in the
-acknowledged indexes. These hints change once a minute (`zetcd.core.raft.old_logs`), so no batch waits for them,
-and they are dropped if the disk is full.
+acknowledged indexes. These hints change once a minute (`zetcd.core.raft.old_logs`), so no batch waits for them.
+If the disk is full, a state that differs only in those or in the term starts is dropped.
 """
 
 from __future__ import annotations
@@ -29,10 +29,12 @@ class HistoryWriter:
         """Store ``state``. Without the ``previous`` state, no thread is used."""
         if self._pending is not None:
             self._pending.result()
-        if previous is not None and _differs_in_hints(previous, state):
-            self._pending = in_background(lambda: self._write(log_id, state, is_hint=True))
-        else:
+        if previous is None or not _differs_in_hints(previous, state):
             self._write(log_id, state)
+        elif previous.known_logs.terms != state.known_logs.terms:
+            self._write(log_id, state, is_hint=True)
+        else:
+            self._pending = in_background(lambda: self._write(log_id, state, is_hint=True))
 
     def _write(self, log_id: int, state: HistoryState, *, is_hint: bool = False) -> None:
         files, directory = self._filesystem, self._directory
