@@ -95,13 +95,14 @@ def _truncate(wal_dir: Path, name: str, offset: int) -> str:
 
 
 def _move_later_checkpoints(paths: MemberPaths, log: LogContent) -> None:
-    """Move aside any checkpoints that are ahead of the log.
+    """Move aside the checkpoints that may be left over from the state that the copy replaces.
 
-    They are left over from the state that the copy replaces, and a store that is rebuilt from one would bring it back.
+    A store that is rebuilt from one would bring that state back.
     """
     directory = paths.checkpoint_dir
     names = CheckpointFiles(OSFileSystem(), str(directory), log.cluster_id).names()
-    later = [str(each) for each in names if each.index > log.index.last_index]
+    end = log.own_checkpoints_end([each.index for each in names])
+    later = [str(each) for each in names if each.index > end]
     _move_aside(directory, later, directory.parent)
 
 

@@ -150,11 +150,11 @@ class Survey:
                 each.close()
 
     def _ignore_leftovers(self) -> None:
-        """Ignore everything beyond the end of the copy's log, as `zetcd.offline.overwritten` does."""
+        """Ignore whatever may be left of the state that the copy replaces, as `zetcd.offline.overwritten` does."""
         copied, *later = self.runs
         for run in later:
             self.runs.pop(run).close()
-        end = copied.last_index
+        end = self.runs[copied].own_checkpoints_end([each.index for each in self.checkpoints])
         self._stores = [each for each in self._stores if each.index <= end]
         self.checkpoints = {key: each for key, each in self.checkpoints.items() if key.index <= end}
 

@@ -12,15 +12,14 @@ from zetcd.offline.rejoin import move_data_aside
 from zetcd.runtime.files.stamps import MemberDirectories, is_overwritten, stamp_start, stamp_stop
 
 
-def test_an_only_member_does_not_start_from_a_checkpoint_beyond_its_log(tmp_path):
+def test_an_only_member_starts_from_no_checkpoint_that_its_log_does_not_name(tmp_path):
     log = log_of(MEMBERS[0])
     files = files_of(tmp_path, log[:10])
-    copied, later = files.write_checkpoint(log[:10]), files.write_checkpoint(log)
+    leftovers = {files.write_checkpoint(each).name for each in (log[:8], log)}
     for _ in range(2):
         roll_back_to_copy(files.paths)
-        assert list(files.paths.checkpoint_dir.iterdir()) == [copied]
-    (kept,) = files.paths.data_dir.glob("member/overwritten-*/*")
-    assert kept.name == later.name
+        assert not any(files.paths.checkpoint_dir.iterdir())
+    assert {each.name for each in files.paths.data_dir.glob("member/overwritten-*/*")} == leftovers
 
 
 def test_a_member_of_three_rolls_back_behind_a_later_checkpoint(tmp_path):

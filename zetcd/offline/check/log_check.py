@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -70,6 +70,15 @@ class LogContent:
         if self.index.log_identity.is_recovering and not self.index.log_identity.restored_revision:
             return "the log is new, and the other members have not yet admitted this member to the quorum"
         return ""
+
+    def own_checkpoints_end(self, indexes: Collection[Index]) -> Index:
+        """Return the highest checkpoint index to trust after this log was copied over another state's files.
+
+        A checkpoint beyond the one that the log names may be a leftover with other writes at the same indexes. It is
+        trusted only if the log cannot do without it, as in a live copy that missed the named one.
+        """
+        named = self.index.snapshot.index
+        return named if named in indexes or self.index.first_index == 1 else self.index.last_index
 
     def is_too_short_for(self, conf: ConfState, applied_index: Index) -> bool:
         """Return whether the member would refuse this log beside a store with that membership and index."""
