@@ -1,4 +1,4 @@
-"""Builds an /opt/zetcd for simulated machines from the checkout, without a wheel or a package index.
+"""Builds an /opt/zetcd for simulated machines from the build under test, without a package index.
 
 It contains this release and, if asked, 0.5.0, whose units and files differ from those of later releases. Each machine
 selects its release with a symbolic link.
@@ -14,6 +14,7 @@ from contextlib import suppress
 from importlib import metadata
 from pathlib import Path
 
+import zetcd
 from tests.compatibility import released
 from tests.compatibility.record import RELEASES
 from tests.manual.machines import Machine
@@ -33,7 +34,10 @@ def build(directory: Path, *, with_previous: bool) -> None:
         with suppress(metadata.PackageNotFoundError):
             _copy_package(name, packages)
     (packages / "zetcd.pth").write_text(f"{_LINK}\n")
-    shutil.copytree(ROOT / "zetcd", directory / CURRENT / "zetcd")
+    package = Path(zetcd.__file__).parent
+    shutil.copytree(package, directory / CURRENT / "zetcd")
+    for library in package.parent.glob("*.so"):
+        shutil.copy(library, directory / CURRENT)
     if with_previous:
         released.unpack(directory / PREVIOUS, RELEASES[PREVIOUS])
     for release in (CURRENT, PREVIOUS)[: 1 + with_previous]:
