@@ -243,7 +243,7 @@ class Administrator:
                 self.scene.are_all_voters, "all members vote", _PATIENCE_SECONDS, pause=_pause
             )
             return True
-        return "needs no recovery" in said and self.scene.are_all_voters()
+        return "The cluster has a quorum" in said and self.scene.are_all_voters()
 
     def choose(self, said: str) -> str:
         """Return the offered command that keeps the wanted copy, or nothing to go on with this plan."""

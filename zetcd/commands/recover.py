@@ -148,8 +148,9 @@ def recover_command(  # noqa: PLR0913 - one for each option
 def _recover(
     config: Config, choice: RecoveryChoice, bump: int | None, *, is_confirmed: bool
 ) -> None:
+    from zetcd.health.survivor import BUMP_REVISION  # noqa: PLC0415
     from zetcd.offline.check.member_lock import MemberPaths  # noqa: PLC0415
-    from zetcd.offline.lone_member import BUMP_REVISION, force_single_member  # noqa: PLC0415
+    from zetcd.offline.lone_member import force_single_member  # noqa: PLC0415
     from zetcd.offline.rejoin import RecoveryTask, move_data_aside, task_of  # noqa: PLC0415
 
     paths, bump = MemberPaths.of_config(config), bump or BUMP_REVISION

@@ -19,7 +19,7 @@ from zetcd.commands.survivor import config_of, default_source, format_table, mem
 from zetcd.config.installation import setup_directory
 from zetcd.errors import DataDirMismatch, ExitCode, NotArchived, WalCorruption, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
-from zetcd.offline.candidates import Candidate, Candidates, merge_candidates
+from zetcd.offline.candidates import Candidate, Candidates, merge_candidates, unheard_members
 from zetcd.offline.plan import Remedy, end_of, plan_for, propose
 from zetcd.setup.report import SetupError
 from zetcd.supervision.status_query import query_running
@@ -50,6 +50,8 @@ def show_plan(
         if keep is None
         else plan_for(keep, seen.found, seen.folders)
     )
+    if plan.remedy is Remedy.FORCE and unheard_members(seen.found):
+        plan = plan._replace(remedy=Remedy.FIND)
     click.echo("\n".join(map(printable, (*_overview(seen), "", *plan_lines(plan, seen)))))
     is_open = plan.remedy in (Remedy.WAIT, Remedy.FIND, Remedy.CHOOSE)
     return ExitCode.FAILED if is_open else ExitCode.OK
@@ -78,6 +80,7 @@ def _read_members(seen: Situation, sources: Sequence[Path], wal_dir: str | None)
             else:
                 if source.suffix != ".json":
                     seen.local = seen.local or reports[-1].members[0]
+    _refuse_twins(reports)
     if reports and seen.local and seen.config and not seen.source.is_dir() and len(sources) == 1:
         # A power failure leaves no store, which has the names.
         reports.insert(
@@ -85,6 +88,16 @@ def _read_members(seen: Situation, sources: Sequence[Path], wal_dir: str | None)
         )
     if reports:
         seen.found = merge_candidates(reports)
+
+
+def _refuse_twins(reports: Sequence[Candidates]) -> None:
+    """Refuse two copies of one member, because a plan has one row for each member."""
+    directories: dict[str, str] = {}
+    for each in (member for report in reports for member in report.members if member.data_dir):
+        if (first := directories.setdefault(each.id, each.data_dir)) != each.data_dir:
+            raise click.UsageError(
+                f"{first} and {each.data_dir} are copies of one member; name one at a time"
+            )
 
 
 def _read_archive(seen: Situation) -> None:

@@ -86,11 +86,16 @@ def plan_lines(plan: Plan, seen: Situation) -> Iterator[str]:
 
 
 def _serving(plan: Plan, seen: Situation) -> Iterator[str]:
-    yield "The cluster has a quorum, and needs no recovery. For details, run: zetcdctl status"
+    # A folder that the cluster has just begun cannot be compared yet.
+    rivals = [
+        e for e in plan.rivals if isinstance(e, Candidate) or e.kinship is not Kinship.UNKNOWN
+    ]
+    state = "but it may have lost acknowledged writes" if rivals else "and needs no recovery"
+    yield f"The cluster has a quorum, {state}. For details, run: zetcdctl status"
     if absent := _names(each for each in seen.found.members if not each.is_running):
         yield f"If its disks are old copies, {absent} may have newer data. Start every member, and run this again."
-    for each in plan.rivals:
-        yield f"However, {_names([each])} may have writes that it lacks. To go back to them: {seen.keeping(each)}"
+    for each in rivals:
+        yield f"To go back to the writes that only {_names([each])} may have: {seen.keeping(each)}"
     # An only member has a quorum at any address.
     if (
         seen.config
@@ -179,6 +184,8 @@ def _steps(plan: Plan, seen: Situation) -> Iterator[str]:
         where = f"On {_names(each for each in seen.found.members if each.contradicts)}"
         yield from seen.service_step(f"{where}, stop the member", "stop")
         yield from _move_aside(where, seen, _suffix())
+        if seen.setup is None:
+            yield f"{where}, set initial-cluster-state to existing, and list every member in initial-cluster."
         yield from seen.service_step(f"{where}, start the member", "start")
     else:
         yield from seen.service_step("On every machine, stop the member", "stop")
@@ -214,11 +221,18 @@ def _suffix() -> str:
     return f".{BEFORE_RECOVERY_NAME}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
 
 
+def _move_line(directory: Path, suffix: str) -> str:
+    old, new = shlex.quote(str(directory)), shlex.quote(f"{directory}{suffix}")
+    if not directory.is_mount():
+        return f"mv -T {old} {new}"
+    return f"mkdir -m 700 {new} && find {old} -mindepth 1 -maxdepth 1 -exec mv -t {new} {{}} +"
+
+
 def _move_aside(where: str, seen: Situation, suffix: str, *more: Path) -> Iterator[str]:
     config = seen.config
     paths = [*more, *map(Path, (config.data_dir, config.wal_dir) if config else ["DIRECTORY"])]
     outer = [each for each in dict.fromkeys(paths) if set(each.parents).isdisjoint(paths)]
-    moves = (shlex.join(["mv", "-T", str(each), f"{each}{suffix}"]) for each in outer)
+    moves = (_move_line(each, suffix) for each in outer)
     yield from _step(f"{where}, move the member's files aside, with that member's paths", *moves)
 
 

@@ -216,7 +216,7 @@ def unheard_text(members: list[Candidate]) -> str:
 
 
 def _limits(kept: Candidate) -> list[str]:
-    from zetcd.offline.plan import revision_increase  # noqa: PLC0415
+    from zetcd.health.survivor import revision_increase  # noqa: PLC0415
 
     assert kept.recoverable is not None
     increase = revision_increase(time.time())

@@ -76,6 +76,7 @@ MOVED = {
 SPLIT = {
     "zetcd.core.membership.versions": ("zetcd.compat.old_peers",),
     "zetcd.gateway.etcd.endpoints": ("zetcd.gateway.etcd.console_files",),
+    "zetcd.offline.lone_member": ("zetcd.health.survivor",),
     "zetcd.runtime.files.log_storage": ("zetcd.runtime.files.log_options",),
     "zetcd.runtime.lmdb.defragmentation": ("zetcd.runtime.lmdb.placement",),
     "zetcd.runtime.lmdb.pages": ("zetcd.compat.page_copy",),

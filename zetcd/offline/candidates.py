@@ -47,6 +47,8 @@ class Candidate(msgspec.Struct, frozen=True):
     configured_urls: tuple[str, ...] = ()
     #: The codes of the health findings that name this member.
     findings: tuple[str, ...] = ()
+    #: The ids of the voters according to the member's own files, if they were read.
+    voters: tuple[str, ...] = ()
 
     @property
     def label(self) -> str:
@@ -124,6 +126,7 @@ def _survey_member(member: Candidate, survey: Survey) -> Candidate:
         recoverable=replace(end, revision=survey.revisions.get(end.index, 0)),
         data_dir=str(data_dir),
         wal_dir=str(wal_dir),
+        voters=tuple(f"{each:x}" for each in _logged_voters(survey)),
     )
 
 
@@ -139,9 +142,7 @@ def _stopped_candidates(paths: MemberPaths, progress: Progress) -> Candidates:
             for e in survey.members.values()
             if e.name
         )
-        unnamed = (
-            Candidate(f"{each:x}") for each in _logged_voters(survey) if each not in survey.members
-        )
+        unnamed = (Candidate(each) for each in own.voters if int(each, 16) not in survey.members)
         return Candidates(f"{survey.identity.cluster_id:x}", (own, *listed, *unnamed))
 
 
@@ -186,9 +187,9 @@ def _running_candidates(paths: MemberPaths, status: NodeStatus, progress: Progre
     ]
     has_quorum = verdict is not None and verdict.writes in (Writes.WORK, Writes.REFUSED)
     with closing(Survey(paths, progress, status.states)) as survey:
-        # A member that has not loaded its store yet must not pass for the only member.
-        reported = reported or [Candidate(f"{each:x}") for each in _logged_voters(survey)]
-        members = (_survey_member(own, survey), *reported)
+        own = _survey_member(own, survey)
+    # A member that has not loaded its store yet must not pass for the only member.
+    members = (own, *(reported or map(Candidate, own.voters)))
     return Candidates(f"{int(status.cluster_id, 16):x}", members, has_quorum=has_quorum)
 
 

@@ -35,7 +35,7 @@ from zetcd.core.raft import quorum
 from zetcd.core.raft.lone_member import conf_after, other_members, sole_voter_append, successor
 from zetcd.core.wal.segment import parse_segment_name
 from zetcd.errors import DataDirMismatch, ForceRefused, WalCorruption, ZetcdError
-from zetcd.health.survivor import RecoverySource
+from zetcd.health.survivor import BUMP_REVISION, RecoverySource
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import RevisionBumpRequest
@@ -65,11 +65,6 @@ from zetcd.supervision.repair_files import LEDGER_NAME, OTHER_VOTERS_NAME
 _MAP_BYTES: Final = 1 << 40
 #: The connection timeout used to determine whether another member is running.
 _RESPONSE_SECONDS: Final = 2.0
-#: The default revision bump. It corresponds to about one day at 10,000 writes per second, which is more than a survivor
-#: could have missed.
-BUMP_REVISION: Final = 1_000_000_000
-#: The maximum revision bump. It is well below 2**53, beyond which JavaScript clients cannot represent integers exactly.
-BUMP_REVISION_MAX: Final = 10**15
 _FILES: Final = OSFileSystem()
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from enum import Enum, StrEnum, auto
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from zetcd.common.scalars import Index, Revision
 from zetcd.errors import InvalidArgument
@@ -16,11 +16,6 @@ from zetcd.health.survivor import has_diverged, rank_survivors
 from zetcd.health.verdict import quorum_of
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates
-from zetcd.offline.lone_member import BUMP_REVISION, BUMP_REVISION_MAX
-
-#: The beginning of 2026 in Unix time.
-_EPOCH_SECONDS: Final = 1_767_225_600
-_REVISIONS_PER_SECOND: Final = 10_000
 
 
 class Kinship(StrEnum):
@@ -79,12 +74,6 @@ class Plan(NamedTuple):
     rivals: tuple[Copy, ...] = ()
 
 
-def revision_increase(now: float) -> int:
-    """Return an increase that grows with time, so that two recoveries from one copy share no new revision."""
-    increase = int(now - _EPOCH_SECONDS) * _REVISIONS_PER_SECOND
-    return min(max(increase, BUMP_REVISION), BUMP_REVISION_MAX)
-
-
 def end_of(member: Candidate) -> Recoverable:
     """Return a member's recoverable data, which is empty if it is unknown."""
     return member.recoverable or Recoverable()
@@ -118,8 +107,7 @@ def propose(found: Candidates, folders: Sequence[ArchiveEnd]) -> Plan:
         return Plan(Remedy.WAIT)
     if best is None or unknown:
         return Plan(Remedy.FIND if unknown else Remedy.CHOOSE, best, rivals)
-    contenders = [each for each in rivals if not _is_older_fork(each, best)]
-    match contenders:
+    match rivals:
         case []:
             plan = plan_for(best.id, found, folders)
             is_electing = plan.remedy is Remedy.START and all(e.is_running for e in found.members)
@@ -127,13 +115,6 @@ def propose(found: Candidates, folders: Sequence[ArchiveEnd]) -> Plan:
         case [ArchiveEnd(kinship=Kinship.SAME) as ahead]:
             return plan_for(ahead.label, found, folders)
     return Plan(Remedy.CHOOSE, best, rivals)
-
-
-def _is_older_fork(copy: Copy, best: Candidate) -> bool:
-    """Return whether ``copy`` is an older image that has had a leader since, but is still shorter than ``best``."""
-    if isinstance(copy, ArchiveEnd) or copy.contradicts:
-        return False
-    return end_of(copy).term > end_of(best).term and end_of(copy).index < end_of(best).committed
 
 
 def plan_for(name: str, found: Candidates, folders: Sequence[ArchiveEnd]) -> Plan:
@@ -166,12 +147,18 @@ def _remedy(kept: Candidate, found: Candidates, rivals: Sequence[Copy]) -> Remed
         return Remedy.WAIT
     intact = [each for each in members if end_of(each).is_intact and not each.contradicts]
     is_agreed = kept in intact and not any(isinstance(each, Candidate) for each in rivals)
-    # A majority that lacks committed entries could elect one of its own.
+    voters = next((e.voters for e in (kept, *members) if e.voters), tuple(e.id for e in members))
+    # Copies that lack committed entries could elect one of their own, even by an older list of voters.
     behind = [each for each in intact if end_of(each).index < end_of(kept).committed]
-    if is_agreed and len(behind) < quorum_of(len(members)) <= len(intact):
+    could_split = any(_is_majority(behind, each.voters or voters) for each in behind)
+    if is_agreed and _is_majority(intact, voters) and not could_split:
         return Remedy.START
     are_all_there = all(each.recoverable or each.is_running for each in members)
     return Remedy.REJOIN if are_all_there and len(members) > 1 else Remedy.FORCE
+
+
+def _is_majority(members: Sequence[Candidate], voters: Sequence[str]) -> bool:
+    return sum(each.id in voters for each in members) >= quorum_of(len(voters))
 
 
 def _rivals(kept: Copy, found: Candidates, folders: Sequence[ArchiveEnd]) -> tuple[Copy, ...]:

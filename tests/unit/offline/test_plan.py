@@ -8,10 +8,10 @@ import pytest
 from msgspec.structs import replace
 
 from zetcd.errors import InvalidArgument
+from zetcd.health.survivor import BUMP_REVISION, revision_increase
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates, merge_candidates
-from zetcd.offline.lone_member import BUMP_REVISION
-from zetcd.offline.plan import ArchiveEnd, Kinship, Remedy, plan_for, propose, revision_increase
+from zetcd.offline.plan import ArchiveEnd, Kinship, Remedy, plan_for, propose
 
 
 def member(name, index, *starts, is_intact=False, findings=()):
@@ -51,7 +51,7 @@ def test_the_archive_is_compared_by_history_before_index(kinship, index, expecte
 @pytest.mark.parametrize(
     ("index", "newest", "expected"),
     [
-        (23, OLD[2], (Remedy.REJOIN, "c", "ab")),
+        (23, OLD[2], (Remedy.CHOOSE, "c", "ab")),
         (90, OLD[2], (Remedy.CHOOSE, "a", "c")),
         (90, member("c", 40, (3, 21, "another")), (Remedy.CHOOSE, "a", "c")),
         (90, member("c", 20), (Remedy.REJOIN, "a", "")),
@@ -111,3 +111,17 @@ def test_no_plan_empties_a_contradicting_member_before_it_has_reported():
         *OLD[:2], Candidate("c", "c", findings=("member-contradicts",)), has_quorum=True
     )
     assert propose(found, []).remedy is plan_for("a", found, []).remedy is Remedy.WAIT
+
+
+def intact(name, index, voters):
+    return replace(member(name, index, is_intact=True), voters=tuple(voters))
+
+
+def test_a_copy_from_before_the_cluster_grew_is_not_simply_started():
+    found = cluster(intact("a", 7, "a"), intact("b", 37, "abc"), intact("c", 37, "abc"))
+    assert summary(propose(found, [])) == (Remedy.REJOIN, "b", "")
+
+
+def test_a_learner_does_not_replace_a_lost_voter():
+    found = cluster(Candidate("a", "a"), intact("b", 37, "ab"), intact("c", 37, "ab"))
+    assert plan_for("b", found, []).remedy is Remedy.FORCE

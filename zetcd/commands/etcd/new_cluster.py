@@ -15,8 +15,9 @@ import structlog
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
 from zetcd.errors import InvalidArgument
+from zetcd.health.survivor import BUMP_REVISION
 from zetcd.offline.check.member_lock import MemberPaths
-from zetcd.offline.lone_member import BUMP_REVISION, force_single_member
+from zetcd.offline.lone_member import force_single_member
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.etcd_files import refuse_etcd_data
 

@@ -27,10 +27,11 @@ from zetcd.common.go_text import duration_text, os_error_text, size_text
 from zetcd.common.keys.encryption import EXPORT_NOTE, keys_of_environment
 from zetcd.core.etcd_snapshot import ImportOptions, hash_kv, status_of
 from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError, cause_of
+from zetcd.health.survivor import BUMP_REVISION, BUMP_REVISION_MAX
 from zetcd.messages.raft import HistoryOrigin
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.etcd_source import default_wal_dir, has_log, missing_members, missing_writes
-from zetcd.offline.lone_member import BUMP_REVISION, BUMP_REVISION_MAX, force_single_member
+from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.new_history import dismiss
 from zetcd.offline.restore import restore, restore_standby
 from zetcd.offline.stopped import defragment, export
