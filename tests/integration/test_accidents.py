@@ -6,13 +6,16 @@ import re
 import shlex
 import shutil
 import subprocess
+import time
 
 import pytest
 
 from tests.integration.cluster import Cluster, client_of, wait_until
 from tests.integration.devices import require_devices
+from zetcd.commands.recovery_steps import _move_line
 from zetcd.commands.zetcdutl.main import run
 from zetcd.errors import ExitCode
+from zetcd.health.survivor import revision_increase
 from zetcd.offline.check import CheckResult, MemberPaths, check_member
 from zetcd.offline.check.member_lock import lock_directories
 
@@ -54,18 +57,26 @@ def test_an_only_member_serves_and_restarts_on_a_full_disk(small_disk, tmp_path_
                 assert client.get(b"key").kvs[0].version == version
 
 
+def test_the_printed_command_moves_a_data_directory_that_is_a_mount_point(small_disk):
+    (small_disk / "wal").mkdir()
+    subprocess.run(["sh", "-c", _move_line(small_disk, ".old")], check=True)
+    assert not any(small_disk.iterdir())
+    assert (small_disk.with_suffix(".old") / "wal").is_dir()
+
+
 def follow_advice(cluster):
     """Check that the member refuses its files, run the command that it prints, and return the keys."""
     (node,) = cluster.nodes
     assert check_member(MemberPaths.of_config(node.config)).verdict is CheckResult.CORRUPT
     segments = {each: each.read_bytes() for each in node.data_dir.glob("wal/*.wal")}
+    increase = revision_increase(time.time())
     code, said = node.run_refused()
     assert code == ExitCode.CORRUPTION, said
     assert all(each.read_bytes() == content for each, content in segments.items())
     assert run(shlex.split(re.search(r"`zetcdutl (.+?)`", said)[1])) == 0
     node.start_serving()
     with client_of(cluster) as client:
-        client.put(b"new", b"")
+        assert client.put(b"new", b"").header.revision > increase
         return {each.key for each in client.get_prefix(b"").kvs}
 
 

@@ -154,14 +154,17 @@ def test_the_printed_plan_records_new_addresses_and_its_revision_increase(files,
         assert load_state(transaction).current_revision == 17 + increase
 
 
-@pytest.mark.parametrize("command", [recover_command, survivor_command])
-def test_a_member_that_was_left_out_is_not_told_to_found_a_cluster(tmp_path, command):
+@pytest.mark.parametrize(
+    ("command", "flags"),
+    [(recover_command, []), (recover_command, ["--keep=a1"]), (survivor_command, [])],
+)
+def test_a_member_that_was_left_out_is_not_told_to_found_a_cluster(tmp_path, command, flags):
     with socket.create_server(("127.0.0.1", 0)) as peer:
         running = Member(0xB2, "b", (f"http://127.0.0.1:{peer.getsockname()[1]}",))
         log = log_of(APART[0], running, APART[2])
         made = files_of(tmp_path, log)
         made.write_store(log)
-        said = CliRunner().invoke(command, [str(made.paths.data_dir)]).output
+        said = CliRunner().invoke(command, [str(made.paths.data_dir), *flags]).output
     assert "second cluster" in said
     assert not re.search("force-new-cluster|--keep", said)
 
@@ -174,3 +177,9 @@ def test_the_plan_forces_a_cluster_without_the_other_members_only_on_request(fil
     assert "Could not read the archive" in first.output
     chosen = CliRunner().invoke(recover_command, shlex.split(first.output.splitlines()[-1])[2:])
     assert (chosen.exit_code, "force-new-cluster" in chosen.output) == (0, True)
+
+
+def test_the_plan_refuses_two_copies_of_one_member(files, tmp_path_factory):
+    copy = shutil.copytree(files.paths.data_dir, tmp_path_factory.mktemp("copy") / "data")
+    result = CliRunner().invoke(recover_command, [str(files.paths.data_dir), str(copy)])
+    assert (result.exit_code, str(copy) in result.output) == (2, True)
