@@ -22,7 +22,8 @@ let last = null;
  */
 export function stepView(step) {
   const [name, title] = PAGES.get(step.command) ?? [];
-  const text = step.text.split(/`(zetcd manual [a-z-]+)`/).map((part, place) => (place % 2 ? command(part) : part));
+  const parts = step.text.split(/`(zetcd manual [a-z-]+|zetcd recover)`/);
+  const text = parts.map((part, place) => (place % 2 ? command(part) : part));
   return [text, step.command && [" ", title ? h("a", { href: `#/${name}` }, title) : command(step.command)]];
 }
 
