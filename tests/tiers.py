@@ -90,7 +90,7 @@ OVERLAPPING = {
     f"{_CASE}[writes_and_snapshots": "tests/unit/runtime/peers/test_links.py",
     f"{_CASE}[a_snapshot_crosses": "tests/unit/core/checkpoint/test_receiving.py",
     f"{_CASE}[the_log_crosses": "tests/unit/core/raft/test_replication.py",
-    f"{_CASE}[a_distant_follower": "tests/unit/gateway/test_service_cluster.py",
+    f"{_CASE}[a_distant_follower": "tests/unit/gateway/test_request_pipeline_cluster.py",
     f"{_MEMORY}::test_a_small_store_leaves_room_for_lists_and_a_backlog[256": (
         f"{_MEMORY}::test_a_small_store_leaves_room_for_lists_and_a_backlog[512"
     ),

@@ -118,6 +118,8 @@ def test_every_released_benchmark_command_still_exists(release):
         "from zetcd.messages.raft import Life, LogIdentity; assert Life is LogIdentity",
         "from zetcd.membership import cutover",
         "from zetcd.health import text",
+        "from zetcd.gateway.service import RequestPipeline, Service",
+        "from zetcd.actors.apply import answers; answers.Answers",
         "from zetcd.ctl import go_text",
         "from zetcd.commands.utl import main; assert callable(main)",
     ],

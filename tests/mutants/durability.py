@@ -174,7 +174,7 @@ DURABILITY: Final = (
         "the results of a batch go to whoever now is in the place of its proposer",
         (
             Edit(
-                "zetcd/actors/apply/answers.py",
+                "zetcd/actors/apply/pending_responses.py",
                 "if is_of_this_start and self._mailbox.incarnation_of(to) == origin.incarnation:",
                 "if is_of_this_start:",
             ),

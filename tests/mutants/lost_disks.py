@@ -93,7 +93,7 @@ LOST_DISKS: Final = (
         "a member that counts incarnations anew is told the results of its old batches",
         (
             Edit(
-                "zetcd/actors/apply/answers.py",
+                "zetcd/actors/apply/pending_responses.py",
                 "is_of_this_start = origin.start_id == self._config.start_id",
                 "is_of_this_start = True",
             ),

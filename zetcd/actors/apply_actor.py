@@ -30,7 +30,6 @@ from zetcd.actors.actor import (
     gateway_addresses,
     wait_and_run_once,
 )
-from zetcd.actors.apply.answers import PendingResponses
 from zetcd.actors.apply.background_work import Store
 from zetcd.actors.apply.entry_mark import EntryMark
 from zetcd.actors.apply.leader_duties import LeaderTasks
@@ -39,6 +38,7 @@ from zetcd.actors.apply.long_entry import Interrupted, LongEntry
 from zetcd.actors.apply.members import Members
 from zetcd.actors.apply.metrics import ApplyMetrics
 from zetcd.actors.apply.parts import leases_part, members_part, responses_part, standby_part
+from zetcd.actors.apply.pending_responses import PendingResponses
 from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.apply.standby import StandbyTasks
 from zetcd.actors.apply.store_encryption import encryption_of

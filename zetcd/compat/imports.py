@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 #: Maps old module paths to new ones. An entry for a package also applies to its submodules, and the resulting path may
 #: itself be remapped.
 MOVED = {
+    "zetcd.actors.apply.answers": "zetcd.actors.apply.pending_responses",
     "zetcd.actors.snapshot.divergence_check": "zetcd.actors.repair.divergence_check",
     "zetcd.actors.snapshot.scrubber": "zetcd.actors.repair.scrubber",
     "zetcd.http2": "zetcd.api.http2",
@@ -52,7 +53,13 @@ MOVED = {
     "zetcd.core.membership.cutover": "zetcd.core.standby",
     "zetcd.wal": "zetcd.core.wal",
     "zetcd.watch": "zetcd.core.watch",
+    "zetcd.gateway.auth.admission": "zetcd.gateway.auth.auth_interceptor",
+    "zetcd.gateway.auth.guard": "zetcd.gateway.auth.authorizer",
     "zetcd.console": "zetcd.gateway.console",
+    "zetcd.gateway.etcd.turning_away": "zetcd.gateway.etcd.client_redirector",
+    "zetcd.gateway.leader_questions": "zetcd.gateway.lease_forwarder",
+    "zetcd.gateway.service": "zetcd.gateway.request_pipeline",
+    "zetcd.gateway.destinations": "zetcd.gateway.request_queues",
     "zetcd.health.events": "zetcd.health.overview.events",
     "zetcd.health.overview_text": "zetcd.health.overview.text",
     "zetcd.health.timeline": "zetcd.health.overview.timeline",

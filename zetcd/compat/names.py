@@ -3,11 +3,11 @@
 #: For each module, its ``old=new`` pairs. They are kept as text because every program loads this table.
 RENAMED = {
     "zetcd.actors.actor": "MESSAGES_PER_TURN_MAX=MESSAGES_PER_ITERATION_MAX wait_and_turn=wait_and_run_once",
-    "zetcd.actors.apply.answers": "Answers=PendingResponses",
     "zetcd.actors.apply.leader_duties": "LeaderDuties=LeaderTasks",
     "zetcd.actors.apply.log_lines": "say_auth_changes=log_auth_changes",
     "zetcd.actors.apply.pace": "OWED_MAX=BACKLOG_MAX Pace=SlicePacer",
     "zetcd.actors.apply.parts": "answers_part=responses_part",
+    "zetcd.actors.apply.pending_responses": "Answers=PendingResponses",
     "zetcd.actors.apply.standby": "StandbyDuties=StandbyTasks",
     "zetcd.actors.apply.store_failures": "leave_report=write_report",
     "zetcd.actors.apply.store_opening": "Shortfall=DamagedFiles",
@@ -191,14 +191,14 @@ RENAMED = {
     "zetcd.gateway": "Service=RequestPipeline",
     "zetcd.gateway.audit.backlog": "Backlog=AuditBacklog",
     "zetcd.gateway.audit.lines": "described=describe_request",
-    "zetcd.gateway.auth.admission": "Admission=AuthInterceptor",
-    "zetcd.gateway.auth.guard": "Guard=Authorizer",
+    "zetcd.gateway.auth.auth_interceptor": "Admission=AuthInterceptor",
+    "zetcd.gateway.auth.authorizer": "Guard=Authorizer",
     "zetcd.gateway.auth.limit_accounts": "Rate=RateLimiter",
     "zetcd.gateway.auth.user_answers": "Question=AuthQuery answer=build_response",
     "zetcd.gateway.auth.written_bytes": "Payment=WriteCharge",
     "zetcd.gateway.batching": "AGAIN_SECONDS=RETRY_SECONDS AskAgain=Resubmit BULKY_REQUEST_BYTES=HUGE_REQUEST_BYTES "
     "wants_user=is_missing_user",
-    "zetcd.gateway.destinations": "Destinations=RequestQueues Overviews=OverviewRequests",
+    "zetcd.gateway.etcd.client_redirector": "TurningAway=ClientRedirector",
     "zetcd.gateway.etcd.debug": "Process=ProcessInfo pprof_answer=pprof_response vars_answer=vars_response",
     "zetcd.gateway.etcd.endpoints": "Probed=ProbeTarget check_answer=check_response health_answer=health_response",
     "zetcd.gateway.etcd.local_answers": "LOCAL_ANSWERS=LOCAL_HANDLERS LocalAnswer=LocalHandler",
@@ -209,14 +209,13 @@ RENAMED = {
     "RangeAsker=RangeResponder RangeStreamAsker=RangeStreamResponder SecondReading=SecondPassResponder "
     "WholeReading=BufferedRangeResponder",
     "zetcd.gateway.etcd.responses": "Responses=ResponseEncoder",
-    "zetcd.gateway.etcd.turning_away": "TurningAway=ClientRedirector",
     "zetcd.gateway.etcd.unary": "Unary=UnaryMethod UnaryAsker=UnaryResponder",
     "zetcd.gateway.etcd.waiting_calls": "BULKY=HUGE",
     "zetcd.gateway.gate": "Admitted=AdmitCallback Confirmed=ConfirmCallback Gate=ReadinessGate "
     "RESTS_ON_STATE=STATE_DEPENDENT_ERRORS can_move=can_redirect need_of=requirement_of "
     "passes_writes=can_bypass_writes unconfirmed=unconfirmed_error",
     "zetcd.gateway.gateway": "Gateway=ProtocolGateway",
-    "zetcd.gateway.leader_questions": "LeaderQuestions=LeaseForwarder "
+    "zetcd.gateway.lease_forwarder": "LeaderQuestions=LeaseForwarder "
     "QUESTIONS_PER_MESSAGE_MAX=REQUESTS_PER_MESSAGE_MAX",
     "zetcd.gateway.native.replies": "TURN_BYTES_MAX=ITERATION_BYTES_MAX",
     "zetcd.gateway.native.watch_frames": "Dismiss=CloseSession",
@@ -228,8 +227,9 @@ RENAMED = {
     "zetcd.gateway.reads.records": "answer_about_users=read_auth_info",
     "zetcd.gateway.reads.turn": "Moment=RevisionBounds Turn=ReadIteration",
     "zetcd.gateway.reads.walk": "Walk=IndexScan",
+    "zetcd.gateway.request_pipeline": "Service=RequestPipeline",
+    "zetcd.gateway.request_queues": "Destinations=RequestQueues Overviews=OverviewRequests",
     "zetcd.gateway.routing": "Routing=RequestRouter",
-    "zetcd.gateway.service": "Service=RequestPipeline",
     "zetcd.gateway.timeouts": "EXPIRY_GRAIN_SECONDS=EXPIRY_RESOLUTION_SECONDS",
     "zetcd.gateway.traffic": "Traffic=TrafficSampler",
     "zetcd.gateway.transport.grpc": "Ending=CloseReason Sent=SendResult",

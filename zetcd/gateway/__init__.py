@@ -13,7 +13,7 @@ How it works
         keep-alives     → one query for all of them → the leader's lessor
         watch frames    → watch and back; events are decoded only for the etcd API
 
-    `service` is protocol-independent. It receives client requests through `submit`, and messages from the node's other
+    `request_pipeline` is protocol-independent. It receives client requests through `submit`, and messages from other
     actors through `step`. `native` implements the native protocol, and `etcd` implements the etcd API.
 
 Worked example
@@ -36,6 +36,6 @@ Limits
 """
 
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.service import RequestPipeline
+from zetcd.gateway.request_pipeline import RequestPipeline
 
 __all__ = ["GatewayOptions", "RequestPipeline"]

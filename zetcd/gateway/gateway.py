@@ -9,7 +9,7 @@ from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.gate import is_for_any_member, requirement_of
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Replies
-from zetcd.gateway.service import RequestPipeline
+from zetcd.gateway.request_pipeline import RequestPipeline
 from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import Watches

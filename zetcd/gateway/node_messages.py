@@ -16,11 +16,11 @@ from zetcd.errors import (
     UnknownOutcome,
     ZetcdError,
 )
-from zetcd.gateway.destinations import RequestQueues, ToApply, ToRaft
 from zetcd.gateway.gate import Confirmation
 from zetcd.gateway.leader_absence import LeaderAbsence
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
+from zetcd.gateway.request_queues import RequestQueues, ToApply, ToRaft
 from zetcd.gateway.routing import RequestRouter
 from zetcd.gateway.timeouts import Timeouts
 from zetcd.health.serving import Requirement

@@ -37,7 +37,7 @@ from zetcd.core.mvcc.state import StoreState, load_state
 from zetcd.core.mvcc.view import View
 from zetcd.errors import Compacted, PermissionDenied, ZetcdError
 from zetcd.gateway.auth import user_answers
-from zetcd.gateway.auth.guard import Authorizer
+from zetcd.gateway.auth.authorizer import Authorizer
 from zetcd.gateway.gate import ReadinessGate
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INTERNAL_CREDENTIALS, EncodedRangeRecipient, Pending, Replies

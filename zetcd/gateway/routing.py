@@ -16,12 +16,12 @@ from zetcd.core.auth import has_budget, is_extended
 from zetcd.core.membership.cluster_version import proposal_for, would_convert
 from zetcd.errors import CannotEncrypt, NotCapable, Unhealthy
 from zetcd.gateway import checks
-from zetcd.gateway.destinations import RequestQueues
 from zetcd.gateway.fencing import fence_of
 from zetcd.gateway.gate import Step
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.reads.pages import check_page
+from zetcd.gateway.request_queues import RequestQueues
 from zetcd.messages.auth import (
     AuthChange,
     AuthEnableRequest,

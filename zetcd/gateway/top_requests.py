@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from zetcd.gateway.auth.admission import AuthInterceptor
+from zetcd.gateway.auth.auth_interceptor import AuthInterceptor
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.health.top import top_of
 from zetcd.messages.kv import ResponseHeader

@@ -18,9 +18,9 @@ from typing import Final
 
 from zetcd.errors import CannotAudit, CannotEncrypt, Code, RetryClass, Timeout, ZetcdError
 from zetcd.gateway.audit.lines import is_read
-from zetcd.gateway.destinations import RequestQueues
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
+from zetcd.gateway.request_queues import RequestQueues
 from zetcd.health.serving import Obstacle, Requirement
 from zetcd.health.verdict.evidence import Cause
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, PutTTLRequest, TxnRequest

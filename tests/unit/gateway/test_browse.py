@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.unit.gateway.auth.test_guard import ENABLE, GRANT, SCENE, GuardedStage
+from tests.unit.gateway.auth.test_authorizer import ENABLE, GRANT, SCENE, GuardedStage
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import ALICE, BOB, Stage
 from zetcd.errors import (

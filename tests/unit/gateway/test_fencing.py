@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.gateway.auth.test_guard import ENABLE, SCENE, GuardedStage
+from tests.unit.gateway.auth.test_authorizer import ENABLE, SCENE, GuardedStage
 from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, NODE, Stage
 from zetcd.core.apply import Applier, ApplierOptions
 from zetcd.core.lease import Lessor

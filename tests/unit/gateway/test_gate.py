@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 
 from tests.doubles.backend import MemoryBackend
-from tests.unit.gateway.auth.test_guard import ENABLE, GRANT, SCENE, GuardedStage
+from tests.unit.gateway.auth.test_authorizer import ENABLE, GRANT, SCENE, GuardedStage
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, NODE, TERM, Stage, options_of
 from tests.unit.gateway.test_fencing import ASKING, members_of

@@ -16,9 +16,9 @@ from zetcd.api.http2.frames import (
     pack_settings,
 )
 from zetcd.errors import Code, RequestTooManyRequests, RetryClass
+from zetcd.gateway.etcd.client_redirector import keeps_retrying
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.etcd.turning_away import keeps_retrying
 from zetcd.gateway.etcd.watch_calls import STREAM
 from zetcd.gateway.transport.grpc import Head
 from zetcd.messages.codec import encode

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from zetcd.actors.actor import GATEWAY_ROLES, RAFT, WATCH
-from zetcd.actors.apply.answers import PendingResponses
 from zetcd.actors.apply.leader_duties import LeaderTasks
 from zetcd.actors.apply.members import Members
+from zetcd.actors.apply.pending_responses import PendingResponses
 from zetcd.actors.apply.standby import StandbyTasks
 from zetcd.actors.parts import NEVER, Part, plain, timed
 from zetcd.core.apply import Applier

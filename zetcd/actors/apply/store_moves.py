@@ -12,8 +12,8 @@ from typing import Final
 
 import structlog
 
-from zetcd.actors.apply.answers import PendingResponses
 from zetcd.actors.apply.background_work import BackgroundWork, Store
+from zetcd.actors.apply.pending_responses import PendingResponses
 from zetcd.actors.apply.store_return import ReturnRule
 from zetcd.core.mvcc.backend import Table
 from zetcd.messages.node import MetricSample

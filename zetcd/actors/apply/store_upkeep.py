@@ -7,9 +7,9 @@ Only one defragmentation can run at a time.
 from __future__ import annotations
 
 from zetcd.actors.actor import SNAPSHOT
-from zetcd.actors.apply.answers import PendingResponses
 from zetcd.actors.apply.background_work import BackgroundWork, Store
 from zetcd.actors.apply.metrics import ApplyMetrics
+from zetcd.actors.apply.pending_responses import PendingResponses
 from zetcd.actors.apply.store_conversion import StoreConversion
 from zetcd.actors.apply.store_encryption import StoreEncryption
 from zetcd.actors.apply.store_moves import memory_samples, moves_of

@@ -40,10 +40,10 @@ from zetcd.core.membership import is_started
 from zetcd.errors import NotCapable
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.audit.backlog import AuditBacklog
-from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials
+from zetcd.gateway.request_queues import ToApply, ToRaft
 from zetcd.gateway.traffic_report import report_of
 from zetcd.gateway.watches.pacing import Pacing
 from zetcd.gateway.watches.watches import ToWatch

@@ -17,8 +17,8 @@ from zetcd.api.calls import AuditPolicy, kinds_with
 from zetcd.errors import CannotAudit, Code, ZetcdError
 from zetcd.gateway.audit.backlog import AuditBacklog, LineClass
 from zetcd.gateway.audit.lines import describe_request, has_written, is_read, is_vital, text_of
+from zetcd.gateway.auth.authorizer import CallerCallback
 from zetcd.gateway.auth.failure_log import no_origin, no_user
-from zetcd.gateway.auth.guard import CallerCallback
 from zetcd.gateway.pending import INTERNAL_CREDENTIALS, NO_CREDENTIALS, Credentials, Pending
 from zetcd.messages.auth import AuthenticateRequest, Caller
 from zetcd.messages.base import Message

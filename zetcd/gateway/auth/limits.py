@@ -36,8 +36,8 @@ from zetcd.core.apply.tables import load_lease
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.mvcc.prefix_map import PrefixMap
 from zetcd.errors import LimitReached, ZetcdError
+from zetcd.gateway.auth.authorizer import Authorizer
 from zetcd.gateway.auth.budgets import Budgets
-from zetcd.gateway.auth.guard import Authorizer
 from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.limit_accounts import Account, RateLimiter
 from zetcd.gateway.auth.written_bytes import WriteCharge, WrittenBytes, has_copy

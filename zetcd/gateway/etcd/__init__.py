@@ -6,8 +6,8 @@ How it works
     converted to the request type that the native protocol uses, and passed to the gateway's `RequestPipeline`, which
     handles batching, validation and reads for both protocols:
 
-        bytes ─► Call ─► pb.PutRequest ─► PutRequest ─► Service ─► Propose  ─► raft … apply
-        bytes ◄─ answer ◄─ pb.PutResponse ◄─ PutResponse ◄─ replies ◄─ ApplyResults ◄─┘
+        bytes ─► Call ─► pb.PutRequest ─► PutRequest ─► RequestPipeline ─► Propose ─► raft … apply
+        bytes ◄─ respond_unary ◄─ pb.PutResponse ◄─ PutResponse ◄─ replies ◄─ ApplyResults ◄─┘
 
     Calls that arrive in the same event loop iteration are batched. The writes share a single proposal, and the reads
     share a single ReadIndex.
@@ -20,7 +20,7 @@ Worked example
     ``Call(token=7, head(Put), b"\n\x01a\x12\x011")``. `unary` parses the Put and selects its response handler. A
     `Pending` whose id is the token is added to the current proposal. When the apply actor responds, `replies` looks up
     the `Pending` by its batch. `responses` then builds the response. Without prev_kv, this is just a header containing
-    the revision, the term and the ids. Finally, ``transport.answer(7, …)`` completes the call.
+    the revision, the term and the ids. Finally, ``transport.respond_unary(7, …)`` completes the call.
 
 The four kinds of calls
     one request         `unary`: most methods; `ranges` for lists of any size

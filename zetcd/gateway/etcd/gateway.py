@@ -2,7 +2,7 @@
 
 This module is the core of the etcd gateway and does no socket I/O. It consumes transport events and messages from other
 actors. Responses are written to the `Transport`, and outgoing messages are returned by `ready`. As in the native
-gateway, requests are processed by `zetcd.gateway.service`.
+gateway, requests are processed by `zetcd.gateway.request_pipeline`.
 
 Invariants
     - Client input never causes an unhandled exception. Even a call that triggers a bug finishes with a status.
@@ -24,8 +24,13 @@ from zetcd.errors import NoLeader, RequestTooManyRequests, Stopped, Unhealthy, Z
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.batching import SMALL_REQUEST_BYTES
 from zetcd.gateway.checks import check_size
-from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.etcd.call_transport import SplitTransport
+from zetcd.gateway.etcd.client_redirector import (
+    HANDSHAKE_DELAY_SECONDS,
+    ClientRedirector,
+    is_own_client,
+    keeps_retrying,
+)
 from zetcd.gateway.etcd.endpoints import Endpoints, endpoints
 from zetcd.gateway.etcd.keep_alives import KeepAlives
 from zetcd.gateway.etcd.key_messages import encoded_kv
@@ -41,12 +46,6 @@ from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.etcd.requests import read_large_txn
 from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import malformed, status_of
-from zetcd.gateway.etcd.turning_away import (
-    HANDSHAKE_DELAY_SECONDS,
-    ClientRedirector,
-    is_own_client,
-    keeps_retrying,
-)
 from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, UnaryMethod, unary_methods
 from zetcd.gateway.etcd.waiting_calls import HUGE, LARGE, SMALL, WaitingCalls
 from zetcd.gateway.etcd.watch_calls import WatchCall, WatchCalls
@@ -54,6 +53,7 @@ from zetcd.gateway.gate import can_bypass_writes, can_redirect
 from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, as_safe_to_retry
+from zetcd.gateway.request_queues import ToApply, ToRaft
 from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.transport.grpc import (
     Call,

@@ -10,7 +10,7 @@ from zetcd.gateway.etcd.metrics import identity_metrics, zero_call_metrics
 from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.service import RequestPipeline
+from zetcd.gateway.request_pipeline import RequestPipeline
 from zetcd.gateway.transport.grpc import Method
 from zetcd.gateway.transport.http import HttpResponse
 from zetcd.messages.cluster import AlarmType

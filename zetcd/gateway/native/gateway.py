@@ -31,7 +31,6 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway.audit.slow_requests import SlowRequests
-from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.fencing import INDEX_PING, new_secret, write_id_start
 from zetcd.gateway.gate import can_bypass_writes, can_redirect
 from zetcd.gateway.gateway import ProtocolGateway
@@ -41,6 +40,7 @@ from zetcd.gateway.native.session import Session
 from zetcd.gateway.native.watch_frames import WatchFrames
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, as_safe_to_retry
+from zetcd.gateway.request_queues import ToApply, ToRaft
 from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import ToWatch

@@ -25,7 +25,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.service import RequestPipeline
+from zetcd.gateway.request_pipeline import RequestPipeline
 from zetcd.gateway.watches.body import NO_EVENTS, decode_body
 from zetcd.gateway.watches.position import Watcher
 from zetcd.gateway.watches.session import QueuedRequest, Request, Stream, WatchSession, bytes_of

@@ -43,7 +43,7 @@ def assess(view: ClusterView, now: float) -> Verdict:
     elif standby is None:
         summary = _working_summary(roster, status, tolerated)
     else:
-        writes, summary = Writes.REFUSED, _serving_state_by(roster, status, tolerated, standby)
+        writes, summary = Writes.REFUSED, _standby_summary(roster, status, tolerated, standby)
     return Verdict(
         status=status,
         writes=writes,
@@ -180,7 +180,7 @@ def _working_summary(roster: Roster, status: Status, tolerated: int) -> str:
     return " ".join(filter(None, (head, state, spare)))
 
 
-def _serving_state_by(roster: Roster, status: Status, tolerated: int, standby: Standby) -> str:
+def _standby_summary(roster: Roster, status: Status, tolerated: int, standby: Standby) -> str:
     heads = {Status.HEALTHY: "Healthy standby.", Status.WARNING: "This standby has a problem."}
     counting = sum(each.counts for each in roster.voters)
     return (

@@ -15,7 +15,7 @@ How it works
 Worked example
     After an fdatasync call that takes 3 ms, the wal actor calls `Histogram.observe(0.003)`, which searches the 14
     bucket bounds. The actor's next report includes
-    ``Figure("etcd_disk_wal_fsync_duration_seconds", 0.003, (), (0, 0, 1, …))``, which is rendered as follows:
+    ``MetricSample("etcd_disk_wal_fsync_duration_seconds", 0.003, (), (0, 0, 1, …))``, which is rendered as follows:
 
     >>> from zetcd.telemetry.metrics import Histogram, exposition, histogram_sample
     >>> histogram = Histogram.of("etcd_disk_wal_fsync_duration_seconds")

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.gateway.auth.test_guard import ENABLE, SCENE, GuardedStage
+from tests.unit.gateway.auth.test_authorizer import ENABLE, SCENE, GuardedStage
 from tests.unit.gateway.auth.test_limits import watch
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import options_of

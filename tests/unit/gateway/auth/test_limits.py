@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.unit.gateway.auth.test_guard import ENABLE, GRANT, SCENE, GuardedStage
+from tests.unit.gateway.auth.test_authorizer import ENABLE, GRANT, SCENE, GuardedStage
 from tests.unit.gateway.stage import ALICE, BOB, Stage
 from tests.wording import mentions
 from zetcd.errors import (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.gateway.auth.test_guard import ENABLE, GRANT, SCENE, GuardedStage
+from tests.unit.gateway.auth.test_authorizer import ENABLE, GRANT, SCENE, GuardedStage
 from tests.unit.gateway.auth.test_limits import LARGE, limit, refusal
 from tests.unit.gateway.stage import ALICE, Stage
 from zetcd.errors import NoLeader, RateLimited

@@ -16,7 +16,7 @@ from zetcd.gateway import batching
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.service import RequestPipeline
+from zetcd.gateway.request_pipeline import RequestPipeline
 from zetcd.gateway.transport.grpc import Transport
 from zetcd.messages.base import Message
 from zetcd.messages.codec import decoder_of

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import cast
 
-from zetcd.gateway.auth.admission import AuthInterceptor
-from zetcd.gateway.auth.guard import Authorizer
+from zetcd.gateway.auth.auth_interceptor import AuthInterceptor
+from zetcd.gateway.auth.authorizer import Authorizer
 from zetcd.gateway.auth.logins import Logins
 from zetcd.gateway.batching import ProposalQueue
 from zetcd.gateway.gate import ReadinessGate
-from zetcd.gateway.leader_questions import LeaseForwarder
+from zetcd.gateway.lease_forwarder import LeaseForwarder
 from zetcd.gateway.maintenance import Maintenance
 from zetcd.gateway.member_changes import MemberChanges
 from zetcd.gateway.options import GatewayOptions

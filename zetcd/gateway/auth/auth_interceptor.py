@@ -16,8 +16,8 @@ from functools import partial
 
 from zetcd.errors import LimitReached, UserEmpty, ZetcdError
 from zetcd.gateway import checks
+from zetcd.gateway.auth.authorizer import Authorizer, CallerCallback
 from zetcd.gateway.auth.budgets import Budgets
-from zetcd.gateway.auth.guard import Authorizer, CallerCallback
 from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.limits import IsConnected, Limits, OpenWatches
 from zetcd.gateway.gate import ReadinessGate, unconfirmed_error

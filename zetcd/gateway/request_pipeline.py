@@ -27,14 +27,14 @@ from zetcd.common.version import LOG_VERSION_FENCES
 from zetcd.core.mvcc.backend import Backend
 from zetcd.errors import Unhealthy, ZetcdError
 from zetcd.gateway import checks
-from zetcd.gateway.auth.admission import AuthInterceptor
+from zetcd.gateway.auth.auth_interceptor import AuthInterceptor
 from zetcd.gateway.auth.limits import IsConnected, OpenWatches, is_never_open
-from zetcd.gateway.destinations import RequestQueues, ToApply, ToRaft
 from zetcd.gateway.gate import ReadinessGate, requirement_of
 from zetcd.gateway.node_messages import NodeMessageHandler
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INTERNAL_CREDENTIALS, Pending, Replies
 from zetcd.gateway.read_rounds import ReadRounds
+from zetcd.gateway.request_queues import RequestQueues, ToApply, ToRaft
 from zetcd.gateway.routing import RequestRouter
 from zetcd.gateway.timeouts import Timeouts
 from zetcd.gateway.traffic import CALL_BYTES, TrafficSampler
