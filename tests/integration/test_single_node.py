@@ -143,14 +143,10 @@ def _has_metrics(node: Node) -> bool:
 @pytest.mark.skipif(
     os.sched_getscheduler(0) != os.SCHED_OTHER, reason="these tests run under a policy of their own"
 )
-def test_consensus_is_woken_up_before_the_log_and_what_serves_clients(running: Node) -> None:
-    actors = running.actors()
-    policies = {name: os.sched_getscheduler(pid) for name, pid in actors.items()}
-    assert policies["raft-0"] == os.SCHED_OTHER
-    for name in ("wal-0", "apply-0", "watch-0", "snapshot-0", "gateway-0", "etcd-gateway-0"):
-        threads = [int(each.name) for each in Path(f"/proc/{actors[name]}/task").iterdir()]
-        assert len(threads) > 1, "ZeroMQ has threads of its own"
-        assert {os.sched_getscheduler(each) for each in threads} == {os.SCHED_BATCH}
+def test_only_the_background_actors_wait_for_a_busy_neighbour(running: Node) -> None:
+    for name, pid in running.actors().items():
+        expected = os.SCHED_BATCH if name in ("snapshot-0", "password-0") else os.SCHED_OTHER
+        assert os.sched_getscheduler(pid) == expected, name
 
 
 def test_the_api_end_to_end(running: Node) -> None:

@@ -52,23 +52,9 @@ MODULES: Final = {
     ActorRole.AUDIT: "zetcd.actors.audit_actor",
 }
 
-#: The actors that do not preempt a running process when they wake up. When the CPU is busy, they are scheduled later
-#: and process larger batches. The raft actor is not included, so that client work does not delay heartbeats
-#: (docs/decisions/0091-consensus-runs-first.md).
-_BATCH_SCHEDULED: Final = frozenset(
-    {
-        ActorRole.WAL,
-        ActorRole.APPLY,
-        ActorRole.WATCH,
-        ActorRole.SNAPSHOT,
-        ActorRole.GATEWAY,
-        ActorRole.ETCD_GATEWAY,
-        ActorRole.PASSWORD,
-        ActorRole.AUDIT,
-    }
-)
 #: Low-priority actors, which get about a third of the normal CPU share on a busy core. Their work, such as checking
-#: passwords and copying the store, is CPU-intensive but not urgent.
+#: passwords and copying the store, is CPU-intensive but not urgent. They also do not preempt a running process when they
+#: wake up (docs/decisions/0091-consensus-runs-first.md).
 _LOW_PRIORITY: Final = frozenset({ActorRole.PASSWORD, ActorRole.SNAPSHOT})
 _LOW_PRIORITY_NICE: Final = 5
 
@@ -135,10 +121,9 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
     # order.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    if address.role in _BATCH_SCHEDULED:
+    if address.role in _LOW_PRIORITY:
         # Set the scheduling policy before ZeroMQ starts its threads, so that they inherit it.
         use_batch_scheduling()
-    if address.role in _LOW_PRIORITY:
         os.nice(_LOW_PRIORITY_NICE)
     if address.role in _ENTRY_COPYING_ROLES:
         reuse_large_buffers()

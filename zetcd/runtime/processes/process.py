@@ -30,10 +30,16 @@ _START_FIELD: Final = 19
 #: The state codes in /proc/<pid>/stat for stopped, zombie and dead processes.
 _STOPPED_STATES: Final = (b"T", b"Z", b"X")
 
+#: Sets the scheduling policy through pthreads, as libzmq does. musl does not implement the ``sched_*`` functions.
 _SCHEDULING_CALLS: Final = """
-import os
+import ctypes, os, threading
 os.nice(0)
-os.sched_setscheduler(0, os.sched_getscheduler(0), os.sched_getparam(0))
+libc, thread = ctypes.CDLL(None), ctypes.c_ulong(threading.get_ident())
+policy, parameters = ctypes.c_int(), ctypes.create_string_buffer(256)
+raise SystemExit(
+    libc.pthread_getschedparam(thread, ctypes.byref(policy), parameters)
+    or libc.pthread_setschedparam(thread, policy, parameters)
+)
 """
 _LIBC: Final = ctypes.CDLL(None)
 
@@ -84,9 +90,9 @@ def use_batch_scheduling() -> None:
     """Prevent this process from preempting others when it wakes up. See SCHED_BATCH in sched(7).
 
     Threads started later inherit the scheduling policy. If an administrator has already set a different policy for this
-    process, it is left unchanged.
+    process, it is left unchanged. With musl, the functions fail or are missing, and the policy stays as it is too.
     """
-    with contextlib.suppress(OSError):
+    with contextlib.suppress(OSError, AttributeError):
         if os.sched_getscheduler(0) == os.SCHED_OTHER:
             os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 

@@ -90,3 +90,12 @@ def test_a_policy_that_somebody_has_chosen_is_left_alone() -> None:
     choose = "os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))"
     chosen = program.format(f"{choose}; use_batch_scheduling()")
     assert int(run(chosen).stdout) == os.SCHED_IDLE
+
+
+def test_a_python_without_the_scheduling_functions_starts_and_finds_no_filter() -> None:
+    program = (
+        "import os; from zetcd.runtime.processes import process;"
+        "del os.sched_getscheduler, os.sched_setscheduler, os.sched_getparam;"
+        "process.use_batch_scheduling(); exec(process._SCHEDULING_CALLS)"
+    )
+    assert run(program).returncode == 0
