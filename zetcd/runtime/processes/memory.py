@@ -34,6 +34,8 @@ class Memory:
         """Find this process's cgroup and its ancestors. In a container, the container's cgroup is the root."""
         self._meminfo = proc / "meminfo"
         self._arcstats = proc / "spl/kstat/zfs/arcstats"
+        # LXC mounts a meminfo that describes only the container. Shrinking the host's cache frees none of its memory.
+        self._counts_arc = _share_file_system(self._meminfo, self._arcstats)
         self._groups: list[tuple[Path, _Names]] = []
         for line in _text(proc / "self/cgroup").splitlines():
             _, controllers, name = line.split(":", 2)
@@ -47,7 +49,7 @@ class Memory:
     def machine_free_bytes(self) -> int:
         """Return the amount of memory available on the machine, ignoring any limits."""
         # MemAvailable omits ZFS's cache (the ARC), which shrinks on demand until it reaches its minimum size.
-        arc = _text(self._arcstats)
+        arc = _text(self._arcstats) if self._counts_arc else ""
         reclaimable = max(0, _field(arc, "size", column=1) - _field(arc, "c_min", column=1))
         return 1024 * _field(_text(self._meminfo), "MemAvailable:") + reclaimable
 
@@ -66,6 +68,13 @@ class Memory:
                 shared = max(0, _field(stat, names.shared) - own_bytes)
                 free = min(free, limit - private - shared)
         return free
+
+
+def _share_file_system(one: Path, other: Path) -> bool:
+    try:
+        return one.stat().st_dev == other.stat().st_dev
+    except OSError:
+        return False
 
 
 def _limit(group: Path, names: _Names) -> int:

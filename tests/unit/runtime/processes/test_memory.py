@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -48,3 +49,14 @@ def test_the_cache_of_zfs_is_free_down_to_its_minimum(tmp_path: Path, size, free
     arcstats.write_text("".join(f"{name:<32}4    {value}\n" for name, value in rows.items()))
     (tmp_path / "meminfo").write_text("MemAvailable:   2 kB\n")
     assert Memory(tmp_path, tmp_path).free_bytes(own_bytes=0) == free
+
+
+def test_the_hosts_cache_of_zfs_is_not_free_in_a_container(tmp_path: Path) -> None:
+    """As in an LXC container, meminfo comes from another file system than the rest of /proc."""
+    arcstats = tmp_path / "spl/kstat/zfs/arcstats"
+    arcstats.parent.mkdir(parents=True)
+    arcstats.write_text("c_min 4 1000\nsize 4 5000\n")
+    with tempfile.NamedTemporaryFile(dir="/dev/shm", buffering=0) as meminfo:
+        meminfo.write(b"MemAvailable:   2 kB\n")
+        (tmp_path / "meminfo").symlink_to(meminfo.name)
+        assert Memory(tmp_path, tmp_path).free_bytes(own_bytes=0) == 2048
