@@ -5,6 +5,7 @@ Version 0.4.0 only supports on-disk stores, so it rebuilds a store that was left
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -14,8 +15,10 @@ from tests.compatibility.directories import unpack
 from tests.compatibility.record import REVISION, recorded
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster
 from tests.integration.test_restart_paths import last_opened
+from tests.robustness.faults.mounts import Tmpfs, mount_missing
 from zetcd.client import Client
 from zetcd.runtime.lmdb import trust
+from zetcd.runtime.lmdb.memory_directory import memory_directories
 from zetcd.runtime.lmdb.places import StoreDirectories
 
 
@@ -55,3 +58,31 @@ def test_each_release_uses_the_newest_store_and_never_a_stale_one(
             with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
                 assert len(client.get_prefix(b"key/").kvs) == number + 1
         assert "damage found" not in node.log()
+
+
+@pytest.mark.integration
+def test_a_killed_members_store_moves_between_run_and_shared_memory(tmp_path: Path) -> None:
+    """Under the same unit, 0.6.0 keeps its store in the small /run, and the current version in /dev/shm."""
+    if not released.is_in_history():
+        pytest.skip(f"{REVISION} is not in this clone's history")
+    if missing := mount_missing():
+        pytest.skip(missing)
+    runtime, shared = tmp_path / "run/zetcd", Path("/dev/shm")
+    cluster = Cluster(tmp_path, 1)
+    (node,) = cluster.nodes
+    node.machine_environment = {"RUNTIME_DIRECTORY": str(runtime)}
+    node.environment = earlier = released.environment_of("0.6.0")
+    with closing(Tmpfs(runtime.parent, 16 << 20)):
+        runtime.mkdir()
+        with cluster:
+            for number, (environment, base) in enumerate((({}, shared), (earlier, runtime))):
+                with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
+                    client.put(b"key/%d" % number, b"")
+                node.kill()
+                node.environment = environment
+                node.start_serving()
+                assert last_opened(node)["is_trusted"]
+                found = memory_directories([runtime, shared])
+                assert [e.parent for e, disk in found if disk.is_relative_to(tmp_path)] == [base]
+                with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
+                    assert len(client.get_prefix(b"key/").kvs) == number + 1

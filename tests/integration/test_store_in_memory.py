@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -26,6 +27,8 @@ from zetcd.commands.zetcdutl.main import run
 from zetcd.config.sections import MIB
 from zetcd.errors import ZetcdError
 from zetcd.runtime.lmdb.memory_budget import reserve_bytes
+from zetcd.runtime.lmdb.memory_directory import default_bases
+from zetcd.setup.install import print_memory_budget
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -121,6 +124,26 @@ def container(tmp_path: Path, request) -> Iterator[dict[str, str]]:
         yield {"RUNTIME_DIRECTORY": str(tmp_path / "memory")}
 
 
+@pytest.mark.parametrize(
+    ("container", "user", "name", "is_preferred"),
+    [
+        pytest.param(8, 999, "zetcd", False, id="a small run"),
+        pytest.param(1 << 24, 999, "zetcd", True, id="a large run"),
+        pytest.param(0, 999, "zetcd", True, id="an unlimited run"),
+        pytest.param(8, 1000, "zetcd", True, id="a user who can log out"),
+        pytest.param(8, 999, "", True, id="a tmpfs of its own"),
+    ],
+    indirect=["container"],
+)
+def test_a_system_user_gets_the_larger_tmpfs(container, monkeypatch, user, name, is_preferred):
+    runtime, shared = Path(container["RUNTIME_DIRECTORY"], name), Path("/dev/shm")
+    runtime.mkdir(exist_ok=True)
+    with monkeypatch.context() as patch:
+        patch.setenv("RUNTIME_DIRECTORY", str(runtime))
+        patch.setattr(os, "geteuid", lambda: user)
+        assert default_bases() == ([runtime, shared] if is_preferred else [shared, runtime])
+
+
 @pytest.mark.parametrize("container", [8], indirect=True)
 @pytest.mark.parametrize(("expected", "count"), [("memory", 10_000), ("disk", 19_000)])
 def test_deleting_many_small_keys_does_not_fill_the_tmpfs(
@@ -166,13 +189,17 @@ def test_a_store_is_in_memory_after_a_snapshot_that_did_not_fit_beside_it(
         wait_until(lambda: place(follower) == "memory", "the store is in memory")
 
 
-def test_a_store_outgrows_a_small_tmpfs_without_failing_a_call(tmp_path: Path, container) -> None:
+def test_a_store_outgrows_a_small_tmpfs_without_failing_a_call(
+    tmp_path: Path, container, capsys
+) -> None:
     cluster = Cluster(tmp_path, 1)
     (node,) = cluster.nodes
     node.environment = container
     with cluster, client_of(node) as client, ThreadPoolExecutor(8) as pool:
         node.wait_settled()
         before = node.actors()
+        print_memory_budget(node.config)
+        assert 28 < float(re.search(r"([\d.]+) MiB", capsys.readouterr().out)[1]) <= 32
         fill(client, range(28))
         assert place(node) == "memory"
 

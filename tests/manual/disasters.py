@@ -179,7 +179,7 @@ class Scene:
 
     def come_back(self) -> None:
         lost = "" if self.disaster.is_over_old else self.disk
-        self.everywhere(f"rm -rf /run/zetcd {lost}; tar -C / -xf copy.tar")
+        self.everywhere(f"rm -rf /run/zetcd /dev/shm/zetcd-store-* {lost}; tar -C / -xf copy.tar")
         if self.disaster.has_new_addresses:
             self.subnet = "10.1.0"
             for each in self.machines:

@@ -158,7 +158,7 @@ def test_the_members_user_reads_no_signing_key(site):
         hidden = {Path(each).name for each in site[name].run(find).split()}
         assert hidden == {"join.secret", "archive.env", "root.crt", "root.key", "root.env"}
         site[name].run("! grep -rs AGE-SECRET /etc/zetcd /etc/systemd/system")
-        site[name].run("! grep -rs hello /var/lib/zetcd /run/zetcd")
+        site[name].run("! grep -rs hello /var/lib/zetcd /run/zetcd /dev/shm")
 
 
 def test_an_application_connects_with_both_protocols(site):

@@ -43,7 +43,7 @@ def test_the_standby_is_set_up(site, tmp_path):
     site.type([Block("node4", BUCKET), *CHAPTERS["Set up"]])
     grant(site)
     assert_replicates(site, "node1", "node4", "confidential")
-    site["node4"].run("! grep -rs confidential /var/lib/zetcd /run/zetcd")
+    site["node4"].run("! grep -rs confidential /var/lib/zetcd /run/zetcd /dev/shm")
 
 
 def test_the_keys_are_replaced_in_both_regions(site):

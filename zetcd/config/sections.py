@@ -106,9 +106,9 @@ class ApplyConfig:
     """``[apply]``: state machine and lease settings."""
 
     #: Location of the store while the member is running. ``auto`` keeps the store in memory as long as it fits, so that
-    #: a slow disk does not delay requests. It uses systemd's runtime directory if available, and ``/dev/shm``
-    #: otherwise. An absolute path behaves like ``auto`` but uses the specified directory, which must be on a tmpfs.
-    #: ``disk`` always keeps the store in the data directory.
+    #: a slow disk does not delay requests. It normally uses the larger of systemd's runtime directory and
+    #: ``/dev/shm``. An absolute path behaves like ``auto`` but uses the specified directory, which must be on a
+    #: tmpfs. ``disk`` always keeps the store in the data directory.
     store_location: str = setting("auto")
     #: Maximum number of log entries executed in one LMDB transaction.
     batch_entries_max: int = setting(256, "entries", low=1, high=10_000)

@@ -317,6 +317,7 @@ def _print_summary(host: Host, config: Config, recovery_file: Path) -> None:
     print_line(
         f"\n{config.name} {'serves' if host.is_system else 'is set up'} at {config.advertise_client_urls[0]}."
     )
+    install.print_memory_budget(config)
     if recovery_file.is_file():
         print_line(
             f"Move {recovery_file} to a safe location outside the cluster. You cannot restore from the archive "

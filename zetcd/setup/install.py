@@ -20,6 +20,7 @@ from zetcd.backup.stores.directory import ROOT_SQUASH_ADVICE
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.installation import KEYS_FOLDER
 from zetcd.errors import ExitCode
+from zetcd.health.words import mebibytes
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
 from zetcd.setup import archiving, checks, member_config, units
 from zetcd.setup.credentials import write_credentials
@@ -27,6 +28,7 @@ from zetcd.setup.host import USER, FileMode, Host, program
 from zetcd.setup.member_config import MemberAddress
 from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ArchiveAccess, ClusterSecret, read_secret
+from zetcd.supervision.status_query import query_status
 
 #: If a directory contains any of these files but no ``join.secret``, the member was installed manually.
 _OWN_FILES: Final = (
@@ -208,3 +210,13 @@ def start(host: Host, secret: ClusterSecret) -> None:
         "To use zetcdctl, load the administrator's credentials into your shell:\n"
         f"  set -a; . {shlex.quote(str(host.directory / 'root.env'))}; set +a"
     )
+
+
+def print_memory_budget(config: Config) -> None:
+    """Print how large a store stays in memory. Only a running member knows, because its limits may differ from ours."""
+    status = query_status(config).status
+    if status and status.states.apply and (budget := status.states.apply.memory_budget_bytes):
+        print_line(
+            f"On this machine, a store of up to {mebibytes(budget)} stays in memory, and a larger one moves to disk. "
+            'See "The budget" in: zetcd manual store-in-memory'
+        )

@@ -69,6 +69,7 @@ def join(host: Host, place: MemberAddress, secret_file: Path, replaced: str) -> 
         ):
             _promote(client, replace(own, name=config.name))
     archiving.confirm(host, secret, config)
+    install.print_memory_budget(config)
     # With --dir, the given secret file may belong to another member on this machine.
     is_in_use = not host.is_system and secret_file.with_name(host.config_file.name).exists()
     if not (host.is_dry_run or is_in_use or secret_file.samefile(host.secret_file)):

@@ -12,6 +12,7 @@ from __future__ import annotations
 import fcntl
 import os
 import shutil
+import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
@@ -30,6 +31,8 @@ from zetcd.runtime.lmdb.trust import is_tmpfs
 _PREFIX: Final = "zetcd-store-"
 _OWNER_NAME: Final = "owner"
 _SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - directories there are private, with random names
+#: The highest id of a system user. systemd deletes any other user's files from /dev/shm at logout (``RemoveIPC=``).
+_SYSTEM_UID_MAX: Final = 999
 
 
 @contextmanager
@@ -106,10 +109,15 @@ def save_store(config: Config) -> None:
 
 
 def default_bases() -> list[Path]:
-    """Return systemd's runtime directory and /dev/shm, in that order, omitting either one if it is unusable."""
+    """Return systemd's runtime directory and /dev/shm, the preferred one first, omitting any that is unusable."""
     given = os.environ.get("RUNTIME_DIRECTORY", "").split(":")[0]
     candidates = (Path(given), _SHARED_MEMORY)
-    return [each for each in candidates if each.is_absolute() and _is_usable(each)]
+    bases = [each for each in candidates if each.is_absolute() and _is_usable(each)]
+    # A runtime directory that has a tmpfs of its own was sized deliberately. Otherwise, it shares the small /run.
+    if os.geteuid() <= _SYSTEM_UID_MAX and not os.path.ismount(given):
+        # A tmpfs without a limit reports no blocks.
+        bases.sort(key=lambda each: os.statvfs(each).f_blocks or sys.maxsize, reverse=True)
+    return bases
 
 
 def memory_directories(bases: Sequence[Path]) -> Iterator[tuple[Path, Path]]:
