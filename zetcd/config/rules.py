@@ -48,6 +48,9 @@ class Rule:
     accepts_number: bool = False
     #: The unit of a numeric setting whose name does not contain it. See `unit_of`.
     unit: str = ""
+    #: Whether ``zetcd join`` copies the value from an existing member. Members report shared values to clients, so
+    #: a shared setting must not contain a path, an address or a secret.
+    shared: bool = False
 
     def limit(self) -> str:
         """Return a human-readable description of the allowed values."""
@@ -77,9 +80,10 @@ def setting(  # noqa: PLR0913 - one keyword per column of a rule
     is_duration: bool = False,
     accepts_number: bool = False,
     unit: str = "",
+    shared: bool = False,
 ) -> T:
     """Declare a setting with a default value, a description and inclusive bounds."""
-    rule = Rule(why, low, high, choices, is_duration, accepts_number, unit)
+    rule = Rule(why, low, high, choices, is_duration, accepts_number, unit, shared)
     # Make the type checker infer the attribute's type from its default value.
     declared: Any = field(default=default, metadata={"rule": rule})
     return cast(T, declared)

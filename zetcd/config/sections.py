@@ -24,25 +24,25 @@ class RaftConfig:
     #: less likely to coincide.
     ticks_per_heartbeat: int = setting(5, "Raft clock resolution", low=1, high=100)
     #: Maximum total size, in bytes, of the entries in a single append message to a peer (etcd: 1 MiB).
-    append_bytes_max: int = setting(1 * MIB, "bytes", low=4 * KIB, high=16 * MIB)
+    append_bytes_max: int = setting(1 * MIB, "bytes", low=4 * KIB, high=16 * MIB, shared=True)
     #: Maximum number of in-flight append messages per peer (etcd: 512). Messages that the peer has received but not yet
     #: written to disk count only toward ``inflight-bytes-max``.
-    inflight_messages_max: int = setting(8192, "messages", low=1, high=65_536)
+    inflight_messages_max: int = setting(8192, "messages", low=1, high=65_536, shared=True)
     #: Maximum total size, in bytes, of in-flight entries per peer. A follower with a stalled disk continues to serve
     #: requests until twice this amount is waiting to be written.
-    inflight_bytes_max: int = setting(64 * MIB, "bytes", low=64 * KIB, high=1 * GIB)
+    inflight_bytes_max: int = setting(64 * MIB, "bytes", low=64 * KIB, high=1 * GIB, shared=True)
     #: Maximum total size, in bytes, of uncommitted entries. New writes are blocked while this limit is exceeded.
-    uncommitted_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB)
+    uncommitted_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB, shared=True)
     #: Maximum total size, in bytes, of the entries waiting to be written to the leader's own disk. If this limit is
     #: exceeded, the leader transfers leadership.
-    unstable_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB)
+    unstable_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB, shared=True)
     #: Like ``unstable-bytes-max``, but limits the number of pending disk writes. Once 1,024 writes are pending,
     #: additional entries are combined into 1 MiB writes.
-    unstable_writes_max: int = setting(8192, "writes", low=16, high=16_384)
+    unstable_writes_max: int = setting(8192, "writes", low=16, high=16_384, shared=True)
     #: How long a write to the leader's own disk may remain pending before the leader transfers leadership. In the
     #: meantime, the leader relies on its followers' disks to commit entries, so clients are not delayed.
     unstable_seconds_max: float = setting(
-        10.0, "s; twice the maximum tolerated fdatasync latency", low=0.5, high=600
+        10.0, "s; twice the maximum tolerated fdatasync latency", low=0.5, high=600, shared=True
     )
     #: This member's leadership priority. The leader transfers leadership to a higher-priority member once that member
     #: has stayed up to date for ten election timeouts. Priorities do not affect elections, and a member with a stalled
@@ -52,19 +52,21 @@ class RaftConfig:
     )
     #: Maximum size, in bytes, of the in-memory cache of persisted entries, which is used for followers that are
     #: slightly behind. Older entries are read from disk.
-    log_tail_bytes_max: int = setting(64 * MIB, "bytes", low=0, high=4 * GIB)
+    log_tail_bytes_max: int = setting(64 * MIB, "bytes", low=0, high=4 * GIB, shared=True)
     #: Maximum total size, in bytes, of the entries sent to the apply actor at one time. This limit keeps the actor
     #: responsive.
-    apply_bytes_max: int = setting(4 * MIB, "bytes", low=64 * KIB, high=64 * MIB)
+    apply_bytes_max: int = setting(4 * MIB, "bytes", low=64 * KIB, high=64 * MIB, shared=True)
     #: Maximum total size, in bytes, of the entries that have been sent to the apply actor but not yet applied.
-    applying_bytes_max: int = setting(32 * MIB, "bytes", low=64 * KIB, high=1 * GIB)
+    applying_bytes_max: int = setting(32 * MIB, "bytes", low=64 * KIB, high=1 * GIB, shared=True)
     #: Maximum number of linearizable read rounds that can be waiting for confirmation from a quorum.
-    reads_waiting_max: int = setting(4096, "read rounds", low=1, high=1_000_000)
+    reads_waiting_max: int = setting(4096, "read rounds", low=1, high=1_000_000, shared=True)
     #: Maximum number of messages handled per event loop iteration. This limits how long a heartbeat can be delayed.
-    messages_per_turn_max: int = setting(256, "messages", low=1, high=65_536)
+    messages_per_turn_max: int = setting(256, "messages", low=1, high=65_536, shared=True)
     #: Maximum size of a frame sent between peers. It must be large enough to hold ``append-bytes-max`` plus one
     #: additional entry.
-    peer_frame_bytes_max: int = setting(16 * MIB, "bytes", low=64 * KIB, high=256 * MIB)
+    peer_frame_bytes_max: int = setting(
+        16 * MIB, "bytes", low=64 * KIB, high=256 * MIB, shared=True
+    )
     #: How long, in seconds, an initial member without a log will wait to be contacted by a running cluster before
     #: bootstrapping a new one. This allows a member that has lost its disk to rejoin its cluster. A longer wait is
     #: safer but delays the first startup. If the peers are on other hosts, the wait is extended by one second plus two
@@ -142,13 +144,13 @@ class WatchConfig:
     """``[watch]``: event delivery settings. A slow client does not delay other clients."""
 
     #: Maximum flow-control credit that a client may have outstanding on one stream, in messages.
-    credit_messages_max: int = setting(65_536, "messages", low=1, high=1 << 30)
+    credit_messages_max: int = setting(65_536, "messages", low=1, high=1 << 30, shared=True)
     #: Maximum flow-control credit that a client may have outstanding on one stream, in bytes.
-    credit_bytes_max: int = setting(64 * MIB, "bytes", low=64 * KIB, high=4 * GIB)
+    credit_bytes_max: int = setting(64 * MIB, "bytes", low=64 * KIB, high=4 * GIB, shared=True)
     #: Maximum number of unsynced watchers to process per catch-up round (etcd: 512).
-    sync_watchers_max: int = setting(512, "watchers", low=1, high=100_000)
+    sync_watchers_max: int = setting(512, "watchers", low=1, high=100_000, shared=True)
     #: Maximum number of revisions to read per catch-up round for unsynced watchers (etcd: 1000).
-    sync_revisions_max: int = setting(1000, "revisions", low=1, high=100_000)
+    sync_revisions_max: int = setting(1000, "revisions", low=1, high=100_000, shared=True)
     #: Delay between catch-up rounds for unsynced watchers (etcd: 100 ms).
     sync_interval: float = setting(0.1, "pause", low=0.001, high=10, is_duration=True)
     #: Delay before retrying event delivery to a blocked stream (etcd: 10 ms).
@@ -156,9 +158,9 @@ class WatchConfig:
     #: Maximum size, in bytes, of the events from one revision that are sent in a single response. Larger revisions are
     #: split into fragments, even if the watcher did not request fragmentation. etcd's Go client and the native clients
     #: reassemble the fragments.
-    response_bytes_max: int = setting(32 * MIB, "bytes", low=64 * KIB, high=2 * GIB)
+    response_bytes_max: int = setting(32 * MIB, "bytes", low=64 * KIB, high=2 * GIB, shared=True)
     #: Maximum total size, in bytes, of the events queued for each gateway.
-    queue_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB)
+    queue_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB, shared=True)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -171,38 +173,40 @@ class GatewayConfig:
     #: Number of gateway processes for the etcd API, all of which share the same port. Set to 0 to disable the API.
     etcd_processes: int = setting(1, "processes", low=0, high=16)
     #: Maximum number of requests in one proposal.
-    batch_requests_max: int = setting(256, "requests", low=1, high=10_000)
+    batch_requests_max: int = setting(256, "requests", low=1, high=10_000, shared=True)
     #: Maximum total size, in bytes, of the requests in one proposal. A request that exceeds this size is proposed on
     #: its own.
-    batch_bytes_max: int = setting(1 * MIB, "bytes", low=4 * KIB, high=16 * MIB)
+    batch_bytes_max: int = setting(1 * MIB, "bytes", low=4 * KIB, high=16 * MIB, shared=True)
     #: Maximum number of in-flight proposals. When this limit is reached, new requests are queued and combined into
     #: larger batches. While rounds are slow, a few more small proposals are spread over each round, unless this is 1.
-    batches_inflight_max: int = setting(4, "proposals", low=1, high=1024)
+    batches_inflight_max: int = setting(4, "proposals", low=1, high=1024, shared=True)
     #: Maximum number of concurrent connections, counted separately for gRPC and HTTP. Each connection uses 4 to 10 kB
     #: of memory, not including its socket.
-    connections_max: int = setting(100_000, "connections", low=1, high=10_000_000)
+    connections_max: int = setting(100_000, "connections", low=1, high=10_000_000, shared=True)
     #: Maximum number of open gRPC calls across all connections. While this limit is exceeded, connections that are
     #: using more than their fair share cannot start new calls.
-    streams_max: int = setting(1_000_000, "calls", low=1, high=100_000_000)
+    streams_max: int = setting(1_000_000, "calls", low=1, high=100_000_000, shared=True)
     #: Maximum memory used by etcd API requests that are waiting to be processed. When usage reaches one eighth of this
     #: limit, gRPC clients are slowed down by flow control. While the limit is exceeded, requests are rejected on
     #: connections that are using more than their fair share.
-    request_memory_bytes_max: int = setting(1 * GIB, "bytes", low=8 * MIB, high=1024 * GIB)
+    request_memory_bytes_max: int = setting(
+        1 * GIB, "bytes", low=8 * MIB, high=1024 * GIB, shared=True
+    )
     #: Maximum number of concurrent native sessions. Each session uses about 30 kB of memory.
-    sessions_max: int = setting(10_000, "sessions", low=1, high=1_000_000)
+    sessions_max: int = setting(10_000, "sessions", low=1, high=1_000_000, shared=True)
     #: Maximum number of requests in progress. Requests beyond this limit are queued in the etcd API gateway or in the
     #: native client.
-    pending_requests_max: int = setting(20_000, "requests", low=1, high=1_000_000)
+    pending_requests_max: int = setting(20_000, "requests", low=1, high=1_000_000, shared=True)
     #: Maximum number of requests in progress per session.
-    session_requests_max: int = setting(4096, "requests", low=1, high=1_000_000)
+    session_requests_max: int = setting(4096, "requests", low=1, high=1_000_000, shared=True)
     #: Maximum number of watches per native session or etcd API stream. Note that etcd's Go client uses a single stream
     #: for all of its watches.
-    session_watches_max: int = setting(500_000, "watches", low=1, high=100_000_000)
+    session_watches_max: int = setting(500_000, "watches", low=1, high=100_000_000, shared=True)
     #: Maximum number of watches per gateway, across all sessions. Each watch uses about 1.5 kB of memory.
-    watches_max: int = setting(1_000_000, "watches", low=1, high=100_000_000)
+    watches_max: int = setting(1_000_000, "watches", low=1, high=100_000_000, shared=True)
     #: Maximum size of a frame received from a client. It must be large enough to hold the largest request allowed by
     #: ``max-request-bytes``.
-    frame_bytes_max: int = setting(2 * MIB, "bytes", low=4 * KIB, high=64 * MIB)
+    frame_bytes_max: int = setting(2 * MIB, "bytes", low=4 * KIB, high=64 * MIB, shared=True)
     #: Request timeout. If 0, the timeout is 5 seconds plus twice ``election-timeout``, as in etcd.
     request_timeout: float = setting(
         0.0, "0 = same timeout as etcd", low=0, high=3600, is_duration=True
@@ -216,19 +220,23 @@ class GatewayConfig:
     #: Size of each fragment of a streamed range response.
     fragment_bytes: int = setting(1 * MIB, "bytes", low=4 * KIB, high=16 * MIB)
     #: Maximum number of live keys that one request may read, compare or delete.
-    request_keys_max: int = setting(10_000_000, "keys", low=1, high=1 << 40)
+    request_keys_max: int = setting(10_000_000, "keys", low=1, high=1 << 40, shared=True)
     #: Maximum total size, in bytes, of the keys and values returned by a single read. gRPC does not support responses
     #: larger than the default value.
-    response_bytes_max: int = setting(2 * GIB, "bytes", low=1 * KIB, high=1024 * GIB)
+    response_bytes_max: int = setting(2 * GIB, "bytes", low=1 * KIB, high=1024 * GIB, shared=True)
     #: Like ``response-bytes-max``, but for requests that go through the log, such as a delete with ``prev_kv``. These
     #: responses are built entirely in memory. The limit also applies to read-only transactions and to requests that
     #: list leases or the keys attached to a lease.
-    write_response_bytes_max: int = setting(1 * GIB, "bytes", low=1 * KIB, high=2 * GIB)
+    write_response_bytes_max: int = setting(
+        1 * GIB, "bytes", low=1 * KIB, high=2 * GIB, shared=True
+    )
     #: Maximum memory used to sort the results of a single read. Larger results are sorted in multiple passes. When the
     #: combined memory usage of a gateway's reads reaches half of this limit, all but the largest read are paused.
-    read_memory_bytes_max: int = setting(256 * MIB, "bytes", low=64 * KIB, high=2 * GIB)
+    read_memory_bytes_max: int = setting(
+        256 * MIB, "bytes", low=64 * KIB, high=2 * GIB, shared=True
+    )
     #: Maximum nesting depth of transactions.
-    txn_depth_max: int = setting(32, "levels", low=1, high=64)
+    txn_depth_max: int = setting(32, "levels", low=1, high=64, shared=True)
     #: How long to wait for a response to a read index request before retrying (etcd: 500 ms).
     read_retry_interval: float = setting(0.5, "pause", low=0.01, high=60, is_duration=True)
 
@@ -241,12 +249,16 @@ class SnapshotConfig:
     #: minimum is this value or a quarter of the store size, whichever is larger, so checkpoints write at most four
     #: times as much data as the log.
     log_bytes_min: int = setting(
-        64 * MIB, "bytes; limits the disk writes caused by checkpoints", low=0, high=64 * GIB
+        64 * MIB,
+        "bytes; limits the disk writes caused by checkpoints",
+        low=0,
+        high=64 * GIB,
+        shared=True,
     )
     #: Amount of new log data, in bytes, that triggers a checkpoint even if ``snapshot-count`` has not been reached.
     #: Without this limit, large entries would make the log very large and slow to replay after a restart.
     log_bytes_max: int = setting(
-        1 * GIB, "bytes; limits log replay time", low=64 * KIB, high=1024 * GIB
+        1 * GIB, "bytes; limits log replay time", low=64 * KIB, high=1024 * GIB, shared=True
     )
     #: Number of checkpoints to retain. The log is retained back to the oldest checkpoint, so a member can start from an
     #: older checkpoint if the latest one is damaged. If 0, two checkpoints are retained for stores of up to 128 MiB,
@@ -255,7 +267,7 @@ class SnapshotConfig:
     #: Maximum amount of log data, in bytes, retained for a member that is receiving a snapshot. If this limit is
     #: exceeded, the retained entries are deleted and the member will need another snapshot.
     log_held_bytes_max: int = setting(
-        4 * GIB, "bytes; limits log growth", low=1 * MIB, high=1024 * GIB
+        4 * GIB, "bytes; limits log growth", low=1 * MIB, high=1024 * GIB, shared=True
     )
     #: Maximum rate at which checkpoints and client-requested snapshots are written. This limit reserves disk bandwidth
     #: for the log.
@@ -270,9 +282,9 @@ class SnapshotConfig:
     chunk_bytes: int = setting(1 * MIB, "bytes", low=4 * KIB, high=16 * MIB)
     #: Maximum number of snapshot chunks that a receiver requests in advance. A higher value helps on slow networks but
     #: uses more memory.
-    requests_inflight_max: int = setting(8, "requests", low=1, high=64)
+    requests_inflight_max: int = setting(8, "requests", low=1, high=64, shared=True)
     #: Maximum number of peers that can fetch a snapshot at the same time.
-    receivers_max: int = setting(16, "peers", low=1, high=1024)
+    receivers_max: int = setting(16, "peers", low=1, high=1024, shared=True)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -282,7 +294,11 @@ class BackupConfig:
     #: Maximum amount of log data, in bytes, that is retained while waiting to be archived. If this limit is exceeded,
     #: the retained entries are deleted, leaving a gap in the archive.
     held_bytes_max: int = setting(
-        1 * GIB, "bytes; the retained log is read on restart", low=1 * MIB, high=1024 * GIB
+        1 * GIB,
+        "bytes; the retained log is read on restart",
+        low=1 * MIB,
+        high=1024 * GIB,
+        shared=True,
     )
 
 

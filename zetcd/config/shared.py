@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import re
+from dataclasses import fields
 from typing import Final
 
 from zetcd.config.rules import key_of, toml_of, write_section
 from zetcd.config.tree import SECTIONS, Config
 
-#: The settings that should be equal on all members. None of them contains a path, an address or a secret.
-_SHARED: Final = re.compile(
-    r"quota-backend-bytes|max-.*|auto-.*|compaction-.*|snapshot-.*|heartbeat-interval|election-timeout|pre-vote"
-    r"|grpc-keepalive-.*|watch-progress-.*|corrupt-check-time|strict-reconfig-check|console|enable-grpc-gateway"
-    r"|cipher-suites|tls-m..-version|auth-token-ttl|bcrypt-cost|password-length-min"
-    r"|(raft|gateway|watch|snapshot|backup)\..*-(max|min)"
+_SHARED: Final = frozenset(
+    key_of(f"{section}.{each.name}" if section else each.name)
+    for section, kind in {"": Config, **SECTIONS}.items()
+    for each in fields(kind)
+    if "rule" in each.metadata and each.metadata["rule"].shared
 )
 #: ``init`` changes these settings, so a return to the default must be passed on as well.
 _ALWAYS: Final = ("auto-compaction-retention", "auto-disarm-nospace")
@@ -21,7 +20,7 @@ _ALWAYS: Final = ("auto-compaction-retention", "auto-disarm-nospace")
 
 def is_shared(name: str) -> bool:
     """Return whether a new member should take this setting, such as ``gateway.sessions-max``, from the others."""
-    return _SHARED.fullmatch(name) is not None
+    return name in _SHARED
 
 
 def changed_settings(config: Config) -> dict[str, str]:

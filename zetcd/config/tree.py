@@ -121,10 +121,10 @@ class Config:
     #: Additional URLs that serve only /metrics, /health, /livez and /readyz.
     listen_metrics_urls: tuple[str, ...] = setting(())
     #: Whether to also serve the etcd API as JSON under ``/v3/``.
-    enable_grpc_gateway: bool = setting(True)
+    enable_grpc_gateway: bool = setting(True, shared=True)
     #: Access mode for the web console at ``/console/``. Set to ``"edit"`` to allow console users to modify keys. The
     #: console requires ``enable-grpc-gateway``.
-    console: str = setting("read", choices=("off", "read", "edit"))
+    console: str = setting("read", choices=("off", "read", "edit"), shared=True)
     #: Origins that may make cross-origin (CORS) requests. ``"*"`` allows any origin.
     cors: tuple[str, ...] = setting(("*",))
     #: Host names that are accepted in non-TLS HTTP requests. ``"*"`` allows any host.
@@ -134,36 +134,44 @@ class Config:
     #: Level of detail for /metrics. ``extensive`` adds a latency histogram for each gRPC method.
     metrics: str = setting("basic", choices=("basic", "extensive"))
     #: Interval between leader heartbeats, in milliseconds. Set this to roughly the round-trip time between members.
-    heartbeat_interval: int = setting(100, "ms", low=1, high=10_000, unit="milliseconds")
+    heartbeat_interval: int = setting(
+        100, "ms", low=1, high=10_000, unit="milliseconds", shared=True
+    )
     #: How long, in milliseconds, a follower waits without hearing from a leader before starting an election. As in
     #: etcd, this must be at least five times ``heartbeat-interval``.
-    election_timeout: int = setting(1000, "ms", low=5, high=50_000, unit="milliseconds")
+    election_timeout: int = setting(
+        1000, "ms", low=5, high=50_000, unit="milliseconds", shared=True
+    )
     #: Whether a member that has just started may campaign without waiting for a full election timeout.
     initial_election_tick_advance: bool = setting(True)
     #: Whether a member checks that it could win an election before incrementing its term.
-    pre_vote: bool = setting(True)
+    pre_vote: bool = setting(True, shared=True)
     #: Minimum number of applied entries between checkpoints. A checkpoint also waits until the log has grown by
     #: ``[snapshot] log-bytes-min``.
-    snapshot_count: int = setting(10_000, "entries", low=1, high=100_000_000)
+    snapshot_count: int = setting(10_000, "entries", low=1, high=100_000_000, shared=True)
     #: Number of log entries to retain from before a checkpoint, so that slow followers can catch up.
-    snapshot_catchup_entries: int = setting(5000, "entries", low=0, high=100_000_000)
+    snapshot_catchup_entries: int = setting(5000, "entries", low=0, high=100_000_000, shared=True)
     #: Raise the NOSPACE alarm when the total size of keys, values and history reaches this many bytes. If 0, the quota
     #: is 2 GiB. A negative value disables the quota.
-    quota_backend_bytes: int = setting(0, "bytes", high=1 << 46)
+    quota_backend_bytes: int = setting(0, "bytes", high=1 << 46, shared=True)
     #: Automatically clear the NOSPACE alarm once every member is using less than 80% of its quota. This option does not
     #: exist in etcd.
-    auto_disarm_nospace: bool = setting(False)
+    auto_disarm_nospace: bool = setting(False, shared=True)
     #: Maximum size of a request (etcd: 1.5 MiB). Requests larger than 10 MiB can delay heartbeats and cause elections.
     max_request_bytes: int = setting(
-        1536 * KIB, "bytes; a request must fit in a single batch", low=1 * KIB, high=32 * MIB
+        1536 * KIB,
+        "bytes; a request must fit in a single batch",
+        low=1 * KIB,
+        high=32 * MIB,
+        shared=True,
     )
     #: Maximum number of operations in one transaction.
-    max_txn_ops: int = setting(128, "operations", low=1, high=1_000_000)
+    max_txn_ops: int = setting(128, "operations", low=1, high=1_000_000, shared=True)
     #: Maximum number of learners (non-voting members). A learner puts as much load on the leader as a voter does.
-    max_learners: int = setting(1, "members", low=0, high=64)
+    max_learners: int = setting(1, "members", low=0, high=64, shared=True)
 
     #: Maximum number of concurrent calls per etcd API connection.
-    max_concurrent_streams: int = setting(2**32 - 1, "calls", low=1, high=2**32 - 1)
+    max_concurrent_streams: int = setting(2**32 - 1, "calls", low=1, high=2**32 - 1, shared=True)
     #: Minimum interval that an etcd API client must wait between pings. Clients that repeatedly ping more often are
     #: disconnected.
     grpc_keepalive_min_time: float = setting(
@@ -172,13 +180,16 @@ class Config:
         low=0,
         high=86_400,
         is_duration=True,
+        shared=True,
     )
     #: How long an etcd API connection may be idle before the member pings the client.
     grpc_keepalive_interval: float = setting(
-        7200.0, "liveness", low=1, high=31_536_000, is_duration=True
+        7200.0, "liveness", low=1, high=31_536_000, is_duration=True, shared=True
     )
     #: How long to wait for a client to respond to a keep-alive ping.
-    grpc_keepalive_timeout: float = setting(20.0, "liveness", low=1, high=86_400, is_duration=True)
+    grpc_keepalive_timeout: float = setting(
+        20.0, "liveness", low=1, high=86_400, is_duration=True, shared=True
+    )
 
     # --- clustering -----------------------------------------------------------------------
 
@@ -201,24 +212,26 @@ class Config:
     #: URLs.
     initial_cluster_token: str = setting("etcd-cluster")
     #: Reject membership changes that would cause a loss of quorum.
-    strict_reconfig_check: bool = setting(True)
+    strict_reconfig_check: bool = setting(True, shared=True)
 
     # --- compaction and watches ---------------------------------------------------------------
 
     #: Whether ``auto-compaction-retention`` is interpreted as a duration or as a number of revisions.
-    auto_compaction_mode: str = setting("periodic", choices=("periodic", "revision"))
+    auto_compaction_mode: str = setting("periodic", choices=("periodic", "revision"), shared=True)
     #: Amount of history that automatic compaction retains. In ``revision`` mode, this is a number of revisions. In
     #: ``periodic`` mode, it is either a duration such as ``"7d"`` or a number of hours. Set to ``"0"`` to disable
     #: automatic compaction.
-    auto_compaction_retention: str = setting("0", accepts_number=True)
+    auto_compaction_retention: str = setting("0", accepts_number=True, shared=True)
     #: Maximum number of revisions removed per compaction batch. Most batches are kept smaller than this because writes
     #: are blocked while a batch is running.
-    compaction_batch_limit: int = setting(1000, "revisions", low=1, high=1_000_000)
+    compaction_batch_limit: int = setting(1000, "revisions", low=1, high=1_000_000, shared=True)
     #: How long to pause after a full compaction batch. Smaller batches are followed by a shorter pause.
-    compaction_sleep_interval: float = setting(0.01, "pause", low=0, high=86_400, is_duration=True)
+    compaction_sleep_interval: float = setting(
+        0.01, "pause", low=0, high=86_400, is_duration=True, shared=True
+    )
     #: Interval at which progress notifications are sent to idle watchers that have requested them.
     watch_progress_notify_interval: float = setting(
-        600.0, "etcd's minimum is 100ms", low=0.1, high=86_400, is_duration=True
+        600.0, "etcd's minimum is 100ms", low=0.1, high=86_400, is_duration=True, shared=True
     )
 
     #: Maximum interval between corruption checks, in which the leader compares the members' stores. Set to ``"0s"`` to
@@ -230,16 +243,17 @@ class Config:
         low=0,
         high=86_400,
         is_duration=True,
+        shared=True,
     )
 
     # --- TLS for clients and members ----------------------------------------------------------
 
     #: Cipher suites allowed for TLS 1.2, specified by their Go names. If empty, OpenSSL's defaults are used.
-    cipher_suites: tuple[str, ...] = setting(())
+    cipher_suites: tuple[str, ...] = setting((), shared=True)
     #: Minimum TLS version to accept.
-    tls_min_version: str = setting("TLS1.2", choices=("TLS1.2", "TLS1.3"))
+    tls_min_version: str = setting("TLS1.2", choices=("TLS1.2", "TLS1.3"), shared=True)
     #: Maximum TLS version to accept. If empty, there is no maximum.
-    tls_max_version: str = setting("", choices=("", "TLS1.2", "TLS1.3"))
+    tls_max_version: str = setting("", choices=("", "TLS1.2", "TLS1.3"), shared=True)
     #: Validity period, in years, of the certificates generated by ``auto-tls``.
     self_signed_cert_validity: int = setting(1, "years", low=1, high=100, unit="years")
 
@@ -249,15 +263,17 @@ class Config:
     #: ``"jwt,sign-method=RS256,pub-key=/path,priv-key=/path,ttl=10m"``. If empty, password logins are disabled.
     auth_token: str = setting("simple")
     #: How long, in seconds, a simple token may go unused before it expires.
-    auth_token_ttl: int = setting(300, "seconds", low=1, high=31_536_000, unit="seconds")
+    auth_token_ttl: int = setting(
+        300, "seconds", low=1, high=31_536_000, unit="seconds", shared=True
+    )
     #: The bcrypt cost factor for hashing new passwords. Increasing the cost by one doubles the login time.
-    bcrypt_cost: int = setting(10, "the range supported by bcrypt", low=4, high=31)
+    bcrypt_cost: int = setting(10, "the range supported by bcrypt", low=4, high=31, shared=True)
     #: Number of passwords that can be verified concurrently. If 0, one worker is used per core, up to a maximum of 8
     #: and subject to the CPU quota.
     password_workers: int = setting(0, "threads", low=0, high=256)
     #: Minimum number of characters in a new password. 0 means no minimum, as in etcd.
     password_length_min: int = setting(
-        0, "characters; bcrypt uses only the first 72 bytes", low=0, high=72
+        0, "characters; bcrypt uses only the first 72 bytes", low=0, high=72, shared=True
     )
 
     # --- logging and unsafe settings ------------------------------------------------------

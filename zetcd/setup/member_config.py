@@ -7,14 +7,11 @@ import re
 import secrets
 import tomllib
 from collections.abc import Mapping, Sequence
-from dataclasses import fields
 from typing import Any, Final, NamedTuple
 
 from zetcd.common.name_lookup import in_url
 from zetcd.config import Config
-from zetcd.config.rules import key_of
 from zetcd.config.shared import is_shared
-from zetcd.config.tree import SECTIONS
 from zetcd.config.urls import PEER_SCHEMES, HostPort, parse_url
 from zetcd.errors import ExitCode
 from zetcd.setup.host import Host
@@ -79,11 +76,9 @@ def settings_of(
 
 def with_shared(settings: Mapping[str, object], shared: Mapping[str, str]) -> dict[str, object]:
     """Add an existing member's quota and limits. Settings that only a later release knows are left out."""
-    kinds = {"": Config} | {f"{key_of(name)}.": kind for name, kind in SECTIONS.items()}
-    known = {prefix + key_of(e.name) for prefix, kind in kinds.items() for e in fields(kind)}
     result: dict[str, Any] = dict(settings)
     for name, text in shared.items():
-        if text and name in known and is_shared(name):
+        if text and is_shared(name):
             section, _, key = name.rpartition(".")
             table = result.setdefault(section, {}) if section else result
             table[key] = tomllib.loads(f"value = {text}")["value"]
