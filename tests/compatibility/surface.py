@@ -1,4 +1,4 @@
-"""Extracts the public interface from the code: names, signatures, options, settings, errors and messages.
+"""Extracts the public interface from the code: names, signatures, options, settings, errors, findings and messages.
 
 When run as a script, this module prints the entire interface. `record.py` runs it against a released version.
 """
@@ -10,8 +10,10 @@ import importlib
 import inspect
 import json
 import pkgutil
+import re
 from collections.abc import Iterator
 from enum import Enum
+from pathlib import Path
 from typing import Any
 
 import click
@@ -58,6 +60,7 @@ def surface() -> Tree:
             for key, rule in _settings(kind).items()
         },
         "metrics": {each.name: [each.kind.name, *each.labels] for each in DEFINITIONS.values()},
+        "findings": {"codes": finding_codes()},
     }
     # Round-trip through JSON so that values with the same JSON form compare equal.
     return json.loads(json.dumps(found, default=_plain))  # type: ignore[no-any-return]
@@ -180,6 +183,26 @@ def _settings(section: type[Any]) -> Tree:
                 name: limit for name, limit in limits.items() if limit is not None
             }
     return found
+
+
+# --- findings ---------------------------------------------------------------------------------------
+
+
+def finding_codes() -> list[str]:
+    """Return the declared finding codes, in alphabetical order."""
+    try:
+        codes = importlib.import_module("zetcd.health.verdict.codes")
+    except ImportError:  # Before 0.7.0, only the manual listed them.
+        page = Path(zetcd.__file__).parents[1] / "docs/monitoring.md"
+        return documented_codes(page) if page.exists() else []
+    return sorted(code for name, code in vars(codes).items() if name.isupper())
+
+
+def documented_codes(page: Path) -> list[str]:
+    """Return the codes in a page's table of findings, in alphabetical order."""
+    section = page.read_text().partition("### Findings\n")[2].partition("\n#")[0]
+    rows = [line.split("|") for line in section.splitlines() if line.startswith("|")][2:]
+    return sorted(code for row in rows for code in re.findall(r"`(.+?)`", row[2]))
 
 
 if __name__ == "__main__":

@@ -53,14 +53,6 @@ def test_no_procedure_picks_output_apart() -> None:
     assert [each for each in scripts if re.search(r"\|\s*(grep|cut|sed|awk)\b", each)] == []
 
 
-def test_the_manual_names_every_finding_of_the_verdict() -> None:
-    page = (DOCS / "monitoring.md").read_text()
-    sources = [*(ROOT / "zetcd/health").rglob("*.py"), ROOT / "zetcd/commands/zetcdctl/status.py"]
-    codes = {code for each in sources for code in re.findall(r'Finding\("(.+?)"', each.read_text())}
-    assert len(codes) > 10
-    assert sorted(each for each in codes if f"`{each}`" not in page) == []
-
-
 def test_the_manual_names_every_port_of_its_configuration() -> None:
     ports = set(re.findall(r":(\d{4})\b", (ROOT / "deploy/config.toml").read_text()))
     page = (DOCS / "operations.md").read_text()

@@ -11,6 +11,7 @@ from pathlib import Path
 from zetcd.commands.survivor import SERVICE_CONFIG, force_line, recover_line, unheard_text
 from zetcd.config import Config
 from zetcd.config.installation import CREDENTIALS_NAME
+from zetcd.health.verdict import codes
 from zetcd.offline.candidates import Candidate, Candidates, unheard_members
 from zetcd.offline.plan import ArchiveEnd, Copy, Kinship, Plan, Remedy, end_of, usable_members
 from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME
@@ -122,7 +123,7 @@ def _find(plan: Plan, seen: Situation) -> Iterator[str]:
         return
     unknown = _names(each for each in members if each.recoverable is None)
     yield f"Could not read {unknown}, whose data may be newer."
-    if any("address-lost" in each.findings for each in members) and not seen.source.is_dir():
+    if any(codes.ADDRESS_LOST in each.findings for each in members) and not seen.source.is_dir():
         yield from _readdress(seen)
     else:
         yield from seen.service_step(

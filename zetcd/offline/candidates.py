@@ -15,6 +15,7 @@ from zetcd.core.raft.lone_member import conf_after
 from zetcd.errors import DataDirMismatch, InvalidArgument, WalCorruption
 from zetcd.health import MemberState, Writes
 from zetcd.health.survivor import rank_survivors, with_terms
+from zetcd.health.verdict import codes
 from zetcd.messages.raft import ConfState
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.check.log_check import Progress
@@ -26,7 +27,7 @@ from zetcd.runtime.files.history_file import read_history_file
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import query_status
 
-CONTRADICTS: Final = "member-contradicts"
+CONTRADICTS: Final = codes.MEMBER_CONTRADICTS
 
 
 class Candidate(msgspec.Struct, frozen=True):
@@ -107,7 +108,9 @@ def unheard_members(found: Candidates) -> list[Candidate]:
     """Return the members that run but were not compared. They may have been recovered without this one."""
     unknown = (each for each in found.members if each.recoverable is None and not each.is_running)
     return [
-        e for e in unknown if "foreign-history" in e.findings or any(map(is_listening, e.peer_urls))
+        e
+        for e in unknown
+        if codes.FOREIGN_HISTORY in e.findings or any(map(is_listening, e.peer_urls))
     ]
 
 

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from zetcd.common.scalars import Index, Revision
 from zetcd.errors import InvalidArgument
 from zetcd.health.survivor import has_diverged, rank_survivors
-from zetcd.health.verdict import quorum_of
+from zetcd.health.verdict import codes, quorum_of
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates
 
@@ -89,7 +89,7 @@ def usable_members(found: Candidates) -> list[Candidate]:
 def _is_serving(member: Candidate, found: Candidates) -> bool:
     # A member that has contradicted the leader cannot see the quorum, but those that follow one report no data.
     has_leader = member.recoverable is None and any(each.contradicts for each in found.members)
-    is_excluded = member.contradicts or "logs-outdated" in member.findings
+    is_excluded = member.contradicts or codes.LOGS_OUTDATED in member.findings
     return member.is_running and not is_excluded and (found.has_quorum or has_leader)
 
 

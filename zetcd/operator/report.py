@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.common.durations import parse_duration
-from zetcd.health.verdict import Severity, Writes
+from zetcd.health.verdict import Severity, Writes, codes
 from zetcd.health.verdict.evidence import BACKUP_DISPUTED
 from zetcd.health.words import timestamp
 from zetcd.operator.actions import State, Step
@@ -31,7 +31,7 @@ Problem = tuple[str, str] | None
 
 #: How much archive lag is tolerated on top of ``backup.every``. This matches the ZetcdArchiveBehind alert.
 _LAG_SECONDS: Final = 50
-_SPACE_REASONS: Final = {"alarm-nospace": "AlarmNoSpace", "space-low": "QuotaNear"}
+_SPACE_REASONS: Final = {codes.ALARM_NOSPACE: "AlarmNoSpace", codes.SPACE_LOW: "QuotaNear"}
 
 
 def status_without_cluster(state: State, text: str, refusal: SpecRefusal | None) -> Json:

@@ -28,7 +28,7 @@ from zetcd.errors import (
 )
 from zetcd.health import Verdict, Writes
 from zetcd.health.replacement import Action, ReplaceRequest, ReplaceStep, next_step
-from zetcd.health.verdict import from_json
+from zetcd.health.verdict import codes, from_json
 from zetcd.messages.cluster import (
     HealthRequest,
     HealthResponse,
@@ -306,7 +306,7 @@ def why_unusable(verdict: Verdict) -> str:
     undone.
     """
     for each in verdict.findings:
-        if each.code == "different-clusters":
+        if each.code == codes.DIFFERENT_CLUSTERS:
             return "\n  ".join([each.text, *(printable(step.text) for step in each.steps)])
     found = [each.text for each in verdict.findings if not verdict.seen_by]
     return " ".join(["cannot reach any member that has a quorum.", verdict.summary, *found])

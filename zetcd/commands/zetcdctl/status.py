@@ -18,7 +18,7 @@ from zetcd.commands.zetcdctl.printer import unsupported
 from zetcd.commands.zetcdctl.top import program_of
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health import Finding, Severity, Status, Step, Verdict, most_informed, unknown_verdict
-from zetcd.health.verdict import EXIT_CODES
+from zetcd.health.verdict import EXIT_CODES, codes
 from zetcd.health.verdict.text import verdict_text
 from zetcd.messages.request_text import printable
 
@@ -61,7 +61,7 @@ def combine_verdicts(responses: list[EndpointResponse]) -> Verdict:
     verdicts = [each.verdict for each in responses if each.verdict is not None]
     notes = [
         Finding(
-            "no-verdict",
+            codes.NO_VERDICT,
             Severity.NOTE,
             f"Could not get a health report from {each.endpoint}: {each.error}",
         )

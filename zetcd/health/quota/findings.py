@@ -16,7 +16,7 @@ from zetcd.health.quota.disarm import (
     percent_used,
     refusal_of,
 )
-from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
+from zetcd.health.verdict import Finding, MemberHealth, Severity, Step, codes
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.words import join_names, label, mebibytes, pluralize
 from zetcd.messages.cluster import AlarmType
@@ -25,7 +25,7 @@ from zetcd.messages.request_text import printable
 from zetcd.messages.top import StorePressure
 
 #: The codes of the findings about store space.
-SPACE_CODES: Final = ("alarm-nospace", "space-low")
+SPACE_CODES: Final = (codes.ALARM_NOSPACE, codes.SPACE_LOW)
 #: Compaction is suggested only if it would free at least this percentage of the quota. Disarming the alarm is suggested
 #: only if at least the same percentage is free.
 _RECLAIMABLE_PERCENT_MIN: Final = 5
@@ -57,7 +57,7 @@ def space_findings(roster: Roster) -> Iterator[Finding]:
         space = _space_of(member, roster)
         text = _join_sentences(_usage(member, space), _growth(space))
         ids = tuple(each.id for each in low)
-        yield Finding("space-low", Severity.WARNING, text, _prevention(member, space), ids)
+        yield Finding(codes.SPACE_LOW, Severity.WARNING, text, _prevention(member, space), ids)
 
 
 def pressure_of(roster: Roster) -> StorePressure | None:
@@ -165,7 +165,7 @@ def _alarm(roster: Roster) -> Finding:
     # Disarming would also clear CORRUPT, and nothing can be deleted while that alarm is active.
     is_corrupt = any(each.alarm is AlarmType.CORRUPT for each in roster.alarms)
     is_possible = roster.has_quorum and not is_corrupt
-    return Finding("alarm-nospace", Severity.CRITICAL, text, steps if is_possible else ())
+    return Finding(codes.ALARM_NOSPACE, Severity.CRITICAL, text, steps if is_possible else ())
 
 
 def _has_auto_disarm(roster: Roster) -> bool:

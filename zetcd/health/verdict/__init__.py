@@ -137,7 +137,7 @@ class Step(msgspec.Struct, frozen=True):
 class Finding(msgspec.Struct, frozen=True):
     """A problem or noteworthy condition in the cluster."""
 
-    #: A machine-readable code, such as ``member-missing``.
+    #: A machine-readable code from `zetcd.health.verdict.codes`, such as ``member-missing``.
     code: str
     severity: Severity
     text: str

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from zetcd.health.verdict import Finding, Severity, Standby, Status, Step, Verdict, Writes
+from zetcd.health.verdict import Finding, Severity, Standby, Status, Step, Verdict, Writes, codes
 from zetcd.health.verdict.counterpart import replicators_of
 from zetcd.health.verdict.evidence import failures_of, reason_of
 from zetcd.health.verdict.findings import findings_of, is_leader_busy
@@ -105,7 +105,7 @@ def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
         step = Step(
             'Do not delete data on any member. See "Two histories" in `zetcd manual troubleshooting`.'
         )
-        foreign = [each for each in best.findings if each.code == "foreign-history"]
+        foreign = [each for each in best.findings if each.code == codes.FOREIGN_HISTORY]
         reason = f"The members that responded have different histories. The table shows history {best.history}."
         both = unknown_verdict(reason, (_split_finding("histories", sides, step), *foreign))
         return replace(both, members=best.members)
@@ -138,7 +138,7 @@ def _split_finding(what: str, sides: Mapping[str, Sequence[Verdict]], last: Step
         }
         lines.append(Step(f"{name} ({', '.join(sorted(observers))}): {_best(verdicts).summary}"))
     text = f"The queried members belong to different {what}."
-    return Finding("different-clusters", Severity.CRITICAL, text, (*lines, last))
+    return Finding(codes.DIFFERENT_CLUSTERS, Severity.CRITICAL, text, (*lines, last))
 
 
 def _writes(roster: Roster) -> Writes:

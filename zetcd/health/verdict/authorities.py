@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from zetcd.health.verdict import Finding, Severity, Step
+from zetcd.health.verdict import Finding, Severity, Step, codes
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.words import label
 from zetcd.messages.request_text import printable
@@ -47,4 +47,6 @@ def authority_findings(roster: Roster) -> Iterator[Finding]:
                 f"on {name}, and restart the member."
             ),
         )
-        yield Finding("certificate-authority-changed", Severity.WARNING, text, steps, (member.id,))
+        yield Finding(
+            codes.CERTIFICATE_AUTHORITY_CHANGED, Severity.WARNING, text, steps, (member.id,)
+        )

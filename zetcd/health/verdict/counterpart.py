@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from zetcd.health.verdict import Finding, Replicator, Severity, Step
+from zetcd.health.verdict import Finding, Replicator, Severity, Step, codes
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.verdict.standby import ReplicationObstacle
 from zetcd.messages.request_text import printable
@@ -53,7 +53,7 @@ def conflict_findings(roster: Roster) -> Iterator[Finding]:
             ),
             Step(f"Save a snapshot of that cluster, {_SEED}"),
         )
-        yield Finding("two-primaries", Severity.CRITICAL, text, steps)
+        yield Finding(codes.TWO_PRIMARIES, Severity.CRITICAL, text, steps)
     elif Conflict.REPLACED in others:
         other = f"cluster {others[Conflict.REPLACED]:x}"
         old, new = ("this cluster", other) if is_standby else (other, "this cluster")
@@ -62,7 +62,7 @@ def conflict_findings(roster: Roster) -> Iterator[Finding]:
             "cannot replicate from the new one. Some writes on the old cluster may be missing from the new one."
         )
         yield Finding(
-            "primary-replaced",
+            codes.PRIMARY_REPLACED,
             Severity.CRITICAL,
             text,
             (Step(f"Save a snapshot of {old}, {_SEED}"),),

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
+from zetcd.health.verdict import Finding, MemberHealth, Severity, Step, codes
 from zetcd.health.verdict.repairs import is_repairing
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.verdict.survivors import PLAN_STEP
@@ -59,7 +59,7 @@ def _lost_address(roster: Roster) -> Iterator[Finding]:
         Step(f"For members that are started with etcd's flags, see {_NEW_ADDRESSES}."),
     )
     text = f"{printable(roster.own.name)} advertises {printable(address)}, but its machine does not have that address."
-    yield Finding("address-lost", Severity.CRITICAL, text, steps, (f"{roster.own.id:x}",))
+    yield Finding(codes.ADDRESS_LOST, Severity.CRITICAL, text, steps, (f"{roster.own.id:x}",))
 
 
 def outdated_majority(roster: Roster) -> list[MemberHealth]:
@@ -77,7 +77,9 @@ def _outdated_logs(roster: Roster) -> Iterator[Finding]:
         "restored from backups. No leader will be elected until you choose the data to continue from."
     )
     steps = (PLAN_STEP, Step(f"See {_OLD_COPIES}."))
-    yield Finding("logs-outdated", Severity.CRITICAL, text, steps, tuple(each.id for each in old))
+    yield Finding(
+        codes.LOGS_OUTDATED, Severity.CRITICAL, text, steps, tuple(each.id for each in old)
+    )
 
 
 def _unrecorded_addresses(roster: Roster) -> Iterator[Finding]:
@@ -88,4 +90,4 @@ def _unrecorded_addresses(roster: Roster) -> Iterator[Finding]:
             text = f"The member list has {format_locations([member])}, but that member answers at {urls}."
             command = f"zetcdctl member update {member.id} --peer-urls={shlex.quote(urls)}"
             step = Step("Record the new address:", command)
-            yield Finding("address-unrecorded", Severity.NOTE, text, (step,), (member.id,))
+            yield Finding(codes.ADDRESS_UNRECORDED, Severity.NOTE, text, (step,), (member.id,))

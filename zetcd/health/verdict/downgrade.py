@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from typing import Final
 
 from zetcd.common.version import LOG_VERSION_PREVIOUS, first_release_with, minor_of
-from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
+from zetcd.health.verdict import Finding, MemberHealth, Severity, Step, codes
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.words import join_names, label
 from zetcd.messages.request_text import printable
 
 #: Codes for the downgrade findings.
-READY: Final = "downgrade-ready"
-WAITING: Final = "downgrade-waiting"
+READY: Final = codes.DOWNGRADE_READY
+WAITING: Final = codes.DOWNGRADE_WAITING
 _TARGET: Final = first_release_with(LOG_VERSION_PREVIOUS)
 
 

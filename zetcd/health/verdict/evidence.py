@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from enum import StrEnum
 from typing import Final
 
-from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
+from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step, codes
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.verdict.service import READ_LOG
 from zetcd.health.words import join_names, label, timestamp
@@ -17,7 +17,7 @@ from zetcd.messages.request_text import printable
 #: The keys that `zetcd status` uses to report why a gateway's clients cannot write.
 CAUSE_FACT: Final = "writes_fail"
 DETAIL_FACT: Final = "writes_fail_detail"
-BACKUP_DISPUTED: Final = "backup-disputed"
+BACKUP_DISPUTED: Final = codes.BACKUP_DISPUTED
 _REPAIR: Final = "zetcd rotate archive"
 _END: Final = "zetcd backup end CONFIG_FILE"
 
@@ -25,11 +25,11 @@ _END: Final = "zetcd backup end CONFIG_FILE"
 class Cause(StrEnum):
     """A reason why a gateway's clients cannot write. The value is used as the finding code."""
 
-    AUDIT = "audit-blocked"
-    QUOTA = "quota-reached"
-    LISTENER = "listener-closed"
-    HELD = "cutover-stuck"
-    UNKNOWN = "writes-fail"
+    AUDIT = codes.AUDIT_BLOCKED
+    QUOTA = codes.QUOTA_REACHED
+    LISTENER = codes.LISTENER_CLOSED
+    HELD = codes.CUTOVER_STUCK
+    UNKNOWN = codes.WRITES_FAIL
 
 
 def failures_of(roster: Roster, report: MemberReport) -> list[WriteFailure]:
@@ -135,7 +135,7 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
         )
         step = Step('Save a snapshot. Then see "Run a trial restore" in `zetcd manual backups`.')
         ids = tuple(each.id for each in failed)
-        yield Finding("backup-proof-failed", Severity.WARNING, text, (step,), ids)
+        yield Finding(codes.BACKUP_PROOF_FAILED, Severity.WARNING, text, (step,), ids)
 
 
 def _dispute(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding]:
@@ -171,7 +171,7 @@ def _unrestorable(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Fi
                 "Run this on that machine. To keep a new place for the archive, add --to URL:",
                 _REPAIR,
             )
-            yield Finding("backup-unrestorable", Severity.WARNING, text, (step,), (member.id,))
+            yield Finding(codes.BACKUP_UNRESTORABLE, Severity.WARNING, text, (step,), (member.id,))
 
 
 def _lost_archiver(roster: Roster) -> Iterator[Finding]:
@@ -205,7 +205,7 @@ def _lost_archiver(roster: Roster) -> Iterator[Finding]:
             "If you no longer want to archive the cluster, run this on any member's machine:", _END
         ),
     )
-    yield Finding("backup-missing", Severity.WARNING, text, steps)
+    yield Finding(codes.BACKUP_MISSING, Severity.WARNING, text, steps)
 
 
 def _backup(
@@ -216,17 +216,17 @@ def _backup(
         Step("To find the cause, check the log of the archiver (zetcd backup run) on that machine.")
     ]
     if archive.silent_seconds:
-        code = "backup-stopped"
+        code = codes.BACKUP_STOPPED
         text = f"The archiver on {name} has been inactive for {archive.silent_seconds:,} s."
         steps.append(Step("Restart the archiver."))
     elif archive.behind_seconds:
-        code = "backup-behind"
+        code = codes.BACKUP_BEHIND
         text = (
             f"The archiver on {name} has fallen behind. Changes have been waiting to be archived for "
             f"{archive.behind_seconds:,} s."
         )
     else:
-        code, text = "backup-fails", f"The archiver on {name} has exited."
+        code, text = codes.BACKUP_FAILS, f"The archiver on {name} has exited."
     if archive.error:
         text += f" Its last error was: {printable(archive.error)}."
     steps.append(Step(f"If you no longer want to archive {name}, run this on its machine:", _END))

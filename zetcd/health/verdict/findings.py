@@ -8,7 +8,7 @@ from typing import Final
 from zetcd.health.quota.findings import space_findings
 from zetcd.health.replacement import refusal_to_replace
 from zetcd.health.serving import Requirement
-from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
+from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step, codes
 from zetcd.health.verdict.authorities import authority_findings
 from zetcd.health.verdict.counterpart import conflict_findings
 from zetcd.health.verdict.disasters import (
@@ -41,6 +41,11 @@ _CERTIFICATE_WARNING_SECONDS: Final = 7 * 86_400
 _START: Final = START
 _READ_LOG: Final = READ_LOG
 _OLD_DISK: Final = '"An old disk" in `zetcd manual troubleshooting`'
+_STATE_CODES: Final = {
+    MemberState.RECOVERING: codes.MEMBER_RECOVERING,
+    MemberState.BEHIND: codes.MEMBER_BEHIND,
+    MemberState.SLOW: codes.MEMBER_SLOW,
+}
 
 
 def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
@@ -99,7 +104,7 @@ def _histories(roster: Roster) -> Iterator[Finding]:
             f"than {printable(roster.own.name)} ({own}). Clients may read different data depending on which "
             "member they use."
         )
-        yield Finding("foreign-history", severity, text, steps, tuple(ids))
+        yield Finding(codes.FOREIGN_HISTORY, severity, text, steps, tuple(ids))
 
 
 def _contradictions(roster: Roster) -> Iterator[Finding]:
@@ -116,7 +121,7 @@ def _contradictions(roster: Roster) -> Iterator[Finding]:
                 PLAN_STEP,
                 Step(f"See {_OLD_DISK}."),
             )
-            yield Finding("member-contradicts", Severity.CRITICAL, text, steps, (member.id,))
+            yield Finding(codes.MEMBER_CONTRADICTS, Severity.CRITICAL, text, steps, (member.id,))
 
 
 def _leadership(roster: Roster) -> Iterator[Finding]:
@@ -129,18 +134,20 @@ def _leadership(roster: Roster) -> Iterator[Finding]:
             "If this persists, check that the two members can reach each other on the peer port."
         )
         text = f"{printable(roster.own.name)} cannot reach the leader {label(elsewhere)}."
-        yield Finding("leader-unreachable", Severity.CRITICAL, text, (step,), (elsewhere.id,))
+        yield Finding(codes.LEADER_UNREACHABLE, Severity.CRITICAL, text, (step,), (elsewhere.id,))
     elif roster.voting_count < roster.quorum:
         yield _no_quorum(roster)
     elif roster.leader is None:
         step = Step(
             "If no leader is elected within a few seconds, check each member's log:", _READ_LOG
         )
-        yield Finding("no-leader", Severity.CRITICAL, "No leader has been elected yet.", (step,))
+        yield Finding(
+            codes.NO_LEADER, Severity.CRITICAL, "No leader has been elected yet.", (step,)
+        )
     elif lead is not None and lead.stalled_seconds >= STALLED_SECONDS:
         step = Step("Check each member's disk and log:", _READ_LOG)
         text = f"No write has been acknowledged by a quorum for {lead.stalled_seconds} s."
-        yield Finding("commits-stalled", Severity.CRITICAL, text, (step,))
+        yield Finding(codes.COMMITS_STALLED, Severity.CRITICAL, text, (step,))
 
 
 def _leader_elsewhere(roster: Roster) -> MemberHealth | None:
@@ -186,7 +193,7 @@ def _no_quorum(roster: Roster) -> Finding:
     if not (foreign or outdated_majority(roster)) and (holders or survivors_of(roster.members)):
         steps.append(survivor_step(roster.members))
     ids = _ids([*absent, *recovering, *foreign])
-    return Finding("no-quorum", Severity.CRITICAL, " ".join(texts), tuple(steps), ids)
+    return Finding(codes.NO_QUORUM, Severity.CRITICAL, " ".join(texts), tuple(steps), ids)
 
 
 def _alarms(roster: Roster) -> Iterator[Finding]:
@@ -197,7 +204,7 @@ def _alarms(roster: Roster) -> Iterator[Finding]:
         step = Step(
             'Follow "Members that differ" in `zetcd manual troubleshooting` before you disarm the alarm.'
         )
-        yield Finding("alarm-corrupt", Severity.CRITICAL, text, (step,), _ids(named))
+        yield Finding(codes.ALARM_CORRUPT, Severity.CRITICAL, text, (step,), _ids(named))
 
 
 # --- individual members ---------------------------------------------------------------------------
@@ -227,7 +234,7 @@ def _absent(member: MemberHealth, roster: Roster) -> Finding:
         step = Step(
             f"If {name} is running, check that the leader and that member can reach each other on the peer port."
         )
-        return Finding("member-missing", Severity.WARNING, text, (step,), (member.id,))
+        return Finding(codes.MEMBER_MISSING, Severity.WARNING, text, (step,), (member.id,))
     is_unstarted = member.state is MemberState.UNSTARTED
     steps = [Step("Start the member on its machine:", _START)]
     if not is_unstarted:
@@ -243,17 +250,20 @@ def _absent(member: MemberHealth, roster: Roster) -> Finding:
             Step("If it is permanently lost, replace it:", f"zetcdctl member replace {typed}")
         )
     who = f"The learner {name}" if member.is_learner else name
-    code, text = "member-missing", f"{who} is not responding."
+    code, text = codes.MEMBER_MISSING, f"{who} is not responding."
     if is_unstarted:
         who = "learner" if member.is_learner else "member"
-        code, text = "member-unstarted", f"The {who} {name} has been added but has not started yet."
+        code, text = (
+            codes.MEMBER_UNSTARTED,
+            f"The {who} {name} has been added but has not started yet.",
+        )
     return Finding(code, Severity.WARNING, text, tuple(steps), (member.id,))
 
 
 def _learner(member: MemberHealth, roster: Roster) -> Finding:
     text = f"{label(member)} is a learner and cannot vote."
     if not roster.has_quorum or not all(each.counts for each in roster.voters):
-        return Finding("learner", Severity.NOTE, text, (), (member.id,))
+        return Finding(codes.LEARNER, Severity.NOTE, text, (), (member.id,))
     when = (
         "To make it a voting member"
         if member.state is MemberState.OK
@@ -262,7 +272,7 @@ def _learner(member: MemberHealth, roster: Roster) -> Finding:
     step = Step(f"{when}:", f"zetcdctl member promote {argument(member, roster.members)}")
     # With an even number of voters, promoting the learner would let the cluster survive one more failure.
     severity = Severity.NOTE if len(roster.voters) % 2 else Severity.WARNING
-    return Finding("learner", severity, text, (step,), (member.id,))
+    return Finding(codes.LEARNER, severity, text, (step,), (member.id,))
 
 
 def _not_counting(member: MemberHealth, report: MemberReport | None) -> Finding:
@@ -283,7 +293,7 @@ def _not_counting(member: MemberHealth, report: MemberReport | None) -> Finding:
         Step("Wait for the member to catch up, and do not stop any other member in the meantime."),
         Step(f"If this persists, check the log on {name}:", _READ_LOG),
     )
-    code = f"member-{member.state}"
+    code = _STATE_CODES[member.state]
     return Finding(code, Severity.WARNING, texts[member.state], steps, (member.id,))
 
 
@@ -311,7 +321,7 @@ def _long_entries(roster: Roster) -> Iterator[Finding]:
             "request again from the beginning."
         )
         severity = Severity.CRITICAL if is_leader_busy(roster) else Severity.WARNING
-        yield Finding("long-entry", severity, text, (step,), _ids(list(busy)))
+        yield Finding(codes.LONG_ENTRY, severity, text, (step,), _ids(list(busy)))
 
 
 def _encryption(roster: Roster) -> Iterator[Finding]:
@@ -330,7 +340,7 @@ def _encryption(roster: Roster) -> Iterator[Finding]:
             ),
         )
         severity = Severity.CRITICAL if roster.waits_for_keys else Severity.NOTE
-        yield Finding("encryption-waits", severity, text, steps)
+        yield Finding(codes.ENCRYPTION_WAITS, severity, text, steps)
 
 
 def _disks(roster: Roster) -> Iterator[Finding]:
@@ -346,10 +356,10 @@ def _disks(roster: Roster) -> Iterator[Finding]:
     steps = (Step('See "A slow disk" in `zetcd manual troubleshooting`.'),)
     if roster.voting_count - len(slow) < roster.quorum:
         text = f"All writes are being delayed by a slow disk. Time per fdatasync: {times}."
-        yield Finding("writes-slow", Severity.WARNING, text, steps, _ids(list(slow)))
+        yield Finding(codes.WRITES_SLOW, Severity.WARNING, text, steps, _ids(list(slow)))
     else:
         text = f"Some disks are slow, but they are not currently delaying writes. Time per fdatasync: {times}."
-        yield Finding("disk-slow", Severity.NOTE, text, steps, _ids(list(slow)))
+        yield Finding(codes.DISK_SLOW, Severity.NOTE, text, steps, _ids(list(slow)))
 
 
 def _restarts(roster: Roster) -> Iterator[Finding]:
@@ -360,7 +370,7 @@ def _restarts(roster: Roster) -> Iterator[Finding]:
                 who = f"The {printable(actor)} process on {label(member)}"
                 text = f"{who} has restarted {count} times in the last 15 minutes."
                 step = Step(f"Check the log on {label(member)} for the cause:", _READ_LOG)
-                yield Finding("restarts", Severity.WARNING, text, (step,), (member.id,))
+                yield Finding(codes.RESTARTS, Severity.WARNING, text, (step,), (member.id,))
     elections = max(each.elections for each in roster.reports.values())
     if elections >= _MANY_ELECTIONS:
         # Frequent elections are reported only as a note. A rolling restart also causes frequent elections, and it must
@@ -369,7 +379,7 @@ def _restarts(roster: Roster) -> Iterator[Finding]:
             "If this was not caused by restarts, check the members' CPU load and the network between them."
         )
         text = f"There have been {elections} leader elections in the last 15 minutes."
-        yield Finding("elections", Severity.NOTE, text, (step,))
+        yield Finding(codes.ELECTIONS, Severity.NOTE, text, (step,))
 
 
 def _certificates(roster: Roster, now: float) -> Iterator[Finding]:
@@ -383,19 +393,20 @@ def _certificates(roster: Roster, now: float) -> Iterator[Finding]:
             if report.condition.service.is_set_up:
                 step = Step("Correct that machine's clock, and then run there:", "zetcd renew")
             yield Finding(
-                "certificate-not-yet-valid", Severity.WARNING, text, (step,), (member.id,)
+                codes.CERTIFICATE_NOT_YET_VALID, Severity.WARNING, text, (step,), (member.id,)
             )
         use, expires = min(report.condition.certificates, key=lambda each: each[1])
         left = expires - now
         if left >= _CERTIFICATE_NOTE_SECONDS:
             continue
-        code, verb = ("expiring", "expires") if left > 0 else ("expired", "expired")
+        code = codes.CERTIFICATE_EXPIRING if left > 0 else codes.CERTIFICATE_EXPIRED
+        verb = "expires" if left > 0 else "expired"
         text = (
             f"A certificate on {label(member)} ({printable(use)}) {verb} at {timestamp(expires)}."
         )
         severity = Severity.WARNING if left < _CERTIFICATE_WARNING_SECONDS else Severity.NOTE
         step = Step("Renew the certificate as described in `zetcd manual security`.")
-        yield Finding(f"certificate-{code}", severity, text, (step,), (member.id,))
+        yield Finding(code, severity, text, (step,), (member.id,))
 
 
 def _versions(roster: Roster) -> Iterator[Finding]:
@@ -407,10 +418,10 @@ def _versions(roster: Roster) -> Iterator[Finding]:
         )
         if roster.leader in silent:
             text += " Lagging members cannot be detected without the leader's report."
-        yield Finding("no-report", Severity.NOTE, text, (), _ids(silent))
+        yield Finding(codes.NO_REPORT, Severity.NOTE, text, (), _ids(silent))
     versions = sorted(
         {e.version for e in roster.members if e.answers and not e.is_version_assumed} - {""}
     )
     if len(versions) > 1:
         text = f"The members are running different versions: {printable(', '.join(versions))}."
-        yield Finding("mixed-versions", Severity.NOTE, text)
+        yield Finding(codes.MIXED_VERSIONS, Severity.NOTE, text)

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator
 from typing import Final
 
-from zetcd.health.verdict import Finding, Severity, Step
+from zetcd.health.verdict import Finding, Severity, Step, codes
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.words import label
 
@@ -45,7 +45,7 @@ def _clocks(roster: Roster) -> Iterator[Finding]:
         )
         step = Step("Check that the clock is synchronized on both machines:", "timedatectl")
         severity = Severity.WARNING if abs(difference) >= _CLOCK_WARNING_MS else Severity.NOTE
-        yield Finding("clock-off", severity, text, (step,), (member.id,))
+        yield Finding(codes.CLOCK_OFF, severity, text, (step,), (member.id,))
 
 
 def _round_trips(roster: Roster) -> Iterator[Finding]:
@@ -70,4 +70,4 @@ def _round_trips(roster: Roster) -> Iterator[Finding]:
         f"{advised // _TRIPS_ADVISED} on every member, and restart the members one at a time."
     )
     severity = Severity.WARNING if trips < _TRIPS_WARNING else Severity.NOTE
-    yield Finding("round-trip-long", severity, text, (step,), tuple(sorted((one, other))))
+    yield Finding(codes.ROUND_TRIP_LONG, severity, text, (step,), tuple(sorted((one, other))))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
+from zetcd.health.verdict import Finding, MemberHealth, Severity, Step, codes
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.verdict.service import READ_LOG
 from zetcd.health.words import argument, label, pluralize
@@ -13,7 +13,7 @@ from zetcd.messages.damage import Part
 from zetcd.messages.health import MemberReport
 from zetcd.messages.request_text import printable
 
-REPAIRING: Final = "member-repairing"
+REPAIRING: Final = codes.MEMBER_REPAIRING
 _RUNBOOK: Final = '"Damaged data" in `zetcd manual troubleshooting`'
 _SHARED_DAMAGE: Final = '"Damage in every member" in `zetcd manual earlier-releases`'
 #: Leaders running these versions do not send a snapshot to a member whose log is intact.
@@ -119,7 +119,7 @@ def _repaired_finding(member: MemberHealth, report: MemberReport) -> Finding:
         f"Check the disk and memory on {name}. The member's log shows what was damaged:", READ_LOG
     )
     severity = Severity.WARNING if repair.is_at_limit else Severity.NOTE
-    return Finding("member-repaired", severity, text, (step,), (member.id,))
+    return Finding(codes.MEMBER_REPAIRED, severity, text, (step,), (member.id,))
 
 
 def _abandoned_finding(member: MemberHealth, roster: Roster) -> Finding:
@@ -129,4 +129,4 @@ def _abandoned_finding(member: MemberHealth, roster: Roster) -> Finding:
     if roster.has_quorum:
         command = f"zetcdctl member replace {argument(member, roster.members)}"
         steps.append(Step("If the member gave up on repairs, move it to another machine:", command))
-    return Finding("member-gave-up", Severity.WARNING, text, tuple(steps), (member.id,))
+    return Finding(codes.MEMBER_GAVE_UP, Severity.WARNING, text, tuple(steps), (member.id,))

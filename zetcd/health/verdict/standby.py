@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from enum import StrEnum
 from typing import Final
 
-from zetcd.health.verdict import Finding, MemberHealth, Severity, Standby, Step
+from zetcd.health.verdict import Finding, MemberHealth, Severity, Standby, Step, codes
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.words import join_names
 from zetcd.messages.health import ReplicatorReport
@@ -20,14 +20,14 @@ BEHIND_SECONDS: Final = 10
 class ReplicationObstacle(StrEnum):
     """A reason why a replicator is not following its source. The value is used as the finding code."""
 
-    ABSENT = "standby-no-replicator"
-    UNREACHABLE = "standby-source-unreachable"
-    DENIED = "standby-denied"
-    WRONG_SOURCE = "standby-wrong-source"
-    COMPACTED = "standby-source-compacted"
-    DIVERGED = "standby-diverged"
-    TOO_LARGE = "standby-revision-too-large"
-    REFUSED = "standby-refused"
+    ABSENT = codes.STANDBY_NO_REPLICATOR
+    UNREACHABLE = codes.STANDBY_SOURCE_UNREACHABLE
+    DENIED = codes.STANDBY_DENIED
+    WRONG_SOURCE = codes.STANDBY_WRONG_SOURCE
+    COMPACTED = codes.STANDBY_SOURCE_COMPACTED
+    DIVERGED = codes.STANDBY_DIVERGED
+    TOO_LARGE = codes.STANDBY_REVISION_TOO_LARGE
+    REFUSED = codes.STANDBY_REFUSED
 
 
 _SEED: Final = (
@@ -148,4 +148,4 @@ def standby_findings(roster: Roster) -> Iterator[Finding]:
             "the source now would mean losing these changes."
         )
         advice = Step("If the lag does not decrease, check the standby's CPU, disks and network.")
-        yield Finding("standby-behind", Severity.WARNING, text, (advice,))
+        yield Finding(codes.STANDBY_BEHIND, Severity.WARNING, text, (advice,))

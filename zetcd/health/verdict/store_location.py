@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from zetcd.health.verdict import Finding, Severity, Step
+from zetcd.health.verdict import Finding, Severity, Step, codes
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.words import join_names, label
 from zetcd.messages.health import Shortage
@@ -58,4 +58,4 @@ def store_findings(roster: Roster, slow_fsync_ms: int) -> Iterator[Finding]:
             steps.append(Step(remedy.format(join_names(members))))
     severity = Severity.WARNING if slow else Severity.NOTE
     ids = tuple(each.id for each in conditions)
-    yield Finding("store-on-disk", severity, text, (*steps, _MANUAL), ids)
+    yield Finding(codes.STORE_ON_DISK, severity, text, (*steps, _MANUAL), ids)
