@@ -13,6 +13,9 @@ from xdist.scheduler import LoadScopeScheduling  # type: ignore[import-untyped]
 from tests import crashes, skips, tiers
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
+# The helper modules of these suites contain assertions, which should also show their values when they fail.
+pytest.register_assert_rewrite("tests.charts", "tests.integration", "tests.unit")
+
 # Disable deadlines, because they cause spurious failures on a busy machine.
 _SHARED = {"deadline": None, "print_blob": True, "suppress_health_check": [HealthCheck.too_slow]}
 settings.register_profile("dev", max_examples=50, **_SHARED)  # type: ignore[arg-type]

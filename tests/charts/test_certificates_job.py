@@ -8,8 +8,7 @@ import sys
 import pytest
 from cryptography import x509
 
-from tests.charts.test_platforms import install, template
-from tests.charts.test_zetcd import objects_of, render
+from tests.charts.rendering import install, objects_of, render, template
 
 pytestmark = pytest.mark.charts
 

@@ -17,8 +17,7 @@ import yaml
 from lightkube.utils.quantity import parse_quantity
 
 from tests.charts import operator_objects
-from tests.charts.test_platforms import install, template
-from tests.charts.test_zetcd import ROOT, objects_of
+from tests.charts.rendering import ROOT, install, objects_of, template
 from tests.compatibility.record import RELEASES
 from tests.compatibility.released import environment_of, is_in_history, open_archive
 

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 import yaml
 
-from tests.charts.test_zetcd import ROOT
+from tests.charts.rendering import ROOT
 from tools.release.__main__ import package_chart
 
 

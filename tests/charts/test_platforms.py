@@ -6,41 +6,24 @@ import shutil
 import pytest
 import yaml
 
-from tests.charts.test_zetcd import (
+from tests.charts.rendering import (
     BUCKET,
     CHART,
     PROVIDED,
     configs_of,
     containers_of,
     helm,
+    install,
     objects_of,
     pod_of,
     render,
+    template,
 )
 from zetcd.operator.spec import bytes_of
 
 pytestmark = pytest.mark.charts
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-
-
-def template(apiserver=None, chart=CHART, **values):
-    """Render a chart offline like Argo CD or, if an apiserver is given, like `helm upgrade`."""
-    seeing = apiserver and (
-        *("--dry-run=server", f"--kubeconfig={apiserver.kubeconfig}", "--kube-version=1.34.0"),
-        "--disable-openapi-validation",
-    )
-    return helm("template", "main", values=values, chart=chart, options=seeing or ())
-
-
-def install(apiserver, objects):
-    for each in objects.values():
-        each["metadata"].setdefault("annotations", {})
-        each["metadata"]["annotations"] |= {
-            "meta.helm.sh/release-name": "main",
-            "meta.helm.sh/release-namespace": "team",
-        }
-        apiserver.put(each)
 
 
 @pytest.fixture

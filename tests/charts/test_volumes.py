@@ -15,7 +15,7 @@ import httpx2
 import psutil
 import pytest
 
-from tests.charts.test_zetcd import containers_of, pod_of, render
+from tests.charts.rendering import containers_of, pod_of, render
 from tests.compatibility.released import environment_of, is_in_history
 from tests.integration.cluster import has_ended, wait_until
 from tests.ports import free_ports

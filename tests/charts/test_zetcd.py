@@ -4,26 +4,31 @@ import base64
 import json
 import re
 import subprocess
-from pathlib import Path
 
 import pytest
 import yaml
 from cryptography import x509
 
+from tests.charts.rendering import (
+    BUCKET,
+    CHART,
+    PROVIDED,
+    ROOT,
+    configs_of,
+    containers_of,
+    helm,
+    pod_of,
+    render,
+)
 from zetcd import __version__
 from zetcd.commands.backup.commands import backup_group
-from zetcd.config import parse_config
 from zetcd.config.warnings import config_warnings
 from zetcd.operator.manifests import KEEP_ARCHIVING
 
 pytestmark = pytest.mark.charts
 
-ROOT = Path(__file__).parents[2]
-CHART = ROOT / "charts/zetcd"
-BUCKET = "s3://bucket/prod"
 RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 AWKWARD = "a\"b'c\\d: #e\n[f] $(POD_NAME) {{ .Release.Name }}"
-PROVIDED = {"mode": "Provided", "secrets": {"peer": "p", "server": "s", "client": "c"}}
 MATRIX = {
     "defaults": {},
     "one member without TLS": {"replicas": 1, "tls": {"mode": "Disabled"}},
@@ -60,38 +65,6 @@ MATRIX = {
         "monitoring": {"enabled": True, "dashboard": True},
     },
 }
-
-
-def helm(*arguments, values, chart=CHART, options=("--set=tls.newAuthorities=true",)):
-    command = ["helm", *arguments, str(chart), "--namespace=team", "--values=-", *options]
-    return subprocess.run(
-        command, input=json.dumps(values), capture_output=True, text=True, check=False
-    )
-
-
-def render(**values):
-    """Render the chart and return its objects, keyed by kind and name."""
-    return objects_of(helm("template", "main", values=values))
-
-
-def objects_of(done):
-    assert done.returncode == 0, done.stderr
-    found = filter(None, yaml.load_all(done.stdout, yaml.CSafeLoader))
-    return {f"{each['kind']}/{each['metadata']['name']}": each for each in found}
-
-
-def pod_of(objects):
-    return objects["StatefulSet/main"]["spec"]["template"]
-
-
-def containers_of(objects):
-    spec = pod_of(objects)["spec"]
-    return {each["name"]: each for each in (*spec.get("initContainers", ()), *spec["containers"])}
-
-
-def configs_of(objects):
-    annotations = pod_of(objects)["metadata"]["annotations"]
-    return [parse_config(text) for key, text in annotations.items() if key.endswith(".toml")]
 
 
 def test_the_chart_has_the_version_of_zetcd():

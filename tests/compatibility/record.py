@@ -8,11 +8,13 @@ CHECKOUT is a checkout of that release, including its ``.venv``. Each file is re
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 #: The git commit for each release.
 RELEASES: Final = {
@@ -66,6 +68,11 @@ def record(release: str, checkout: Path, name: str) -> None:
     done = subprocess.run(command, env=environment, check=True, stdout=subprocess.PIPE)
     recorded(release, name).write_bytes(done.stdout)
     print(f"{recorded(release, name)}: {len(done.stdout)} bytes")
+
+
+@cache
+def surface_of(release: str) -> list[dict[str, Any]]:
+    return [json.loads(line) for line in recorded(release, "surface").read_text().splitlines()]
 
 
 if __name__ == "__main__":

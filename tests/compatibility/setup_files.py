@@ -19,7 +19,7 @@ from contextlib import chdir
 from pathlib import Path
 from typing import Final
 
-from tests.integration.test_setup import Site
+from tests.integration.sites import Site
 from zetcd import __version__
 
 VALUES: Final = {b"/shop/1": b"before the rotation", b"/shop/2": b"during the rotation"}

@@ -14,7 +14,7 @@ from tests.compatibility.directories import FixedCluster, contents_of, unpack
 from tests.compatibility.record import recorded
 from tests.compatibility.restored import NAME as RESTORED
 from tests.integration.cluster import PATIENCE_SECONDS, Node, client_of
-from tests.integration.test_membership import join, new_node
+from tests.integration.joining import join, new_node
 from zetcd.client import Client
 from zetcd.errors import ExitCode
 

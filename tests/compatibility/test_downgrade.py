@@ -18,7 +18,7 @@ from tests.compatibility import released
 from tests.compatibility.features import write_fenced
 from tests.compatibility.record import DOWNGRADE_TARGET, OLDER_FORMATS, PREVIOUS_RELEASE
 from tests.integration.cluster import Cluster, Node, assert_same_history, client_of, wait_until
-from tests.integration.test_membership import new_node, write_joining_config
+from tests.integration.joining import new_node, write_joining_config
 from zetcd.client import Client
 from zetcd.core.wal.segment import SEGMENT_HEADER_BYTES, decode_segment_header
 from zetcd.errors import ExitCode, ZetcdError

@@ -9,6 +9,7 @@ import pytest
 
 from tests.compatibility import released
 from tests.compatibility.record import RELEASES, REVISION
+from tests.compatibility.restarts import restart, upgrade
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
 from tests.integration.stores import store_to_open
 from zetcd.client import Client
@@ -16,16 +17,6 @@ from zetcd.core.apply.tables import Capabilities, load_capabilities
 from zetcd.errors import NotCapable
 from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
 from zetcd.runtime.lmdb.backend import LmdbBackend
-
-
-def upgrade(node: Node) -> None:
-    restart(node, {})
-
-
-def restart(node: Node, environment: dict[str, str]) -> None:
-    assert node.stop() == 0
-    node.environment = environment
-    node.start_serving()
 
 
 def stored_version(node: Node, other: Node) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.compatibility.test_surface import surface_of
+from tests.compatibility.record import surface_of
 from zetcd.actors.raft.versions import PeerVersions
 from zetcd.messages.codec import encode
 from zetcd.messages.node import MemberVersion, PeerIntroduction, RunningVersions

@@ -10,7 +10,7 @@ import pytest
 from tests.compatibility.directories import unpack
 from tests.compatibility.record import recorded
 from tests.compatibility.setup_files import SELECTION, VALUES
-from tests.integration.test_setup import Site
+from tests.integration.sites import Site
 from zetcd.errors import PermissionDenied
 from zetcd.setup import recovery, rotate, units
 from zetcd.setup.host import Host

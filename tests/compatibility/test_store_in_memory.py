@@ -13,8 +13,8 @@ import pytest
 from tests.compatibility import released
 from tests.compatibility.directories import unpack
 from tests.compatibility.record import REVISION, recorded
+from tests.integration.checkpointing import last_opened
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster
-from tests.integration.test_restart_paths import last_opened
 from tests.robustness.faults.mounts import Tmpfs, mount_missing
 from zetcd.client import Client
 from zetcd.runtime.lmdb import trust

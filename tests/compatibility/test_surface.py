@@ -5,20 +5,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from functools import cache
 from typing import Any, Final
 
 import pytest
 
-from tests.compatibility.record import RELEASES, recorded
+from tests.compatibility.record import RELEASES, surface_of
 from tests.compatibility.surface import surface
 from zetcd.compat.names import RENAMED
-
-
-@cache
-def surface_of(release: str) -> list[dict[str, Any]]:
-    return [json.loads(line) for line in recorded(release, "surface").read_text().splitlines()]
-
 
 RELEASED: Final = [each for release in RELEASES for each in surface_of(release)]
 SECTIONS: Final = list(dict.fromkeys(each["section"] for each in RELEASED))

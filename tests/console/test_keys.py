@@ -9,15 +9,9 @@ import yaml
 from playwright.sync_api import expect
 
 from tests.console.browser import OBJECTS, press, put_objects, url_of
-from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
+from tests.console.clients import put_all
 
 pytestmark = pytest.mark.timeout(600)
-
-
-def put_all(client, keys):
-    for at in range(0, len(keys), 100):
-        puts = tuple(PutRequest(key) for key in keys[at : at + 100])
-        client.call(TxnRequest(success=puts), TxnResponse)
 
 
 def test_one_level_at_a_time_with_search_and_further_pages(page, node, client):

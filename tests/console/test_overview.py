@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 
 import msgspec
 import pytest
 from playwright.sync_api import expect
 
 from tests.console.browser import press, url_of
+from tests.console.clients import zetcdctl
+from tests.datadriven.health_scenarios import SCENARIOS, handle
 from tests.datadriven.health_text import NOW, described, view_of
 from tests.datadriven.runner import run
-from tests.datadriven.test_health import SCENARIOS, handle
 from zetcd.health import assess
 from zetcd.health.overview import ArchiveStatus, MemberDetails, Overview, ProcessInfo
 from zetcd.health.verdict import Standby
@@ -157,17 +156,6 @@ def test_an_archive_is_listed_once_with_all_of_its_members(page, node):
     archives = page.locator("section:has(> h2:text-is('Archive')) dl")
     expect(archives).to_have_count(2)
     expect(archives.first.locator("dd")).to_contain_text(["x and y", "3 s", "x. Check that"])
-
-
-def zetcdctl(*arguments):
-    command = [
-        sys.executable,
-        "-m",
-        "zetcd.commands.zetcdctl.main",
-        "--command-timeout=60s",
-        *arguments,
-    ]
-    return subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
 
 @pytest.mark.parametrize("scheme", ["tcp", "http"])

@@ -9,8 +9,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.console.browser import press, url_of
-from tests.console.test_keys import put_all
-from tests.console.test_overview import zetcdctl
+from tests.console.clients import put_all, zetcdctl
 
 pytestmark = pytest.mark.timeout(600)
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from tests.integration.checkpointing import open_wal
 from tests.integration.cluster import Node
 from tests.integration.stores import store_to_open
-from tests.integration.test_restart_paths import open_wal
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.record import HEADER_BYTES
 from zetcd.messages.storage import StorageAppend

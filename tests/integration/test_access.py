@@ -15,13 +15,13 @@ from urllib.request import urlopen
 
 import pytest
 
-from tests.integration import test_setup
+from tests.integration import sites
 from tests.integration.cluster import wait_until
 from zetcd.core.archive.summary import last_proof
 from zetcd.errors import AuthFailed, ExitCode, UserEmpty
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
-site = test_setup.site
+site = sites.site
 ZETCD = (sys.executable, "-m", "zetcd")
 ZETCDCTL = (sys.executable, "-m", "zetcd.commands.zetcdctl.main")
 

@@ -8,13 +8,12 @@ import signal
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from tests.integration.audit_log import line_with, lines_of
 from tests.integration.cluster import Cluster, Node, wait_until
-from tests.integration.etcd_api.test_http import HttpClient, b64
-from tests.logs import json_lines
+from tests.integration.etcd_api.http_client import HttpClient, b64
 from zetcd.client import Client, put
 from zetcd.errors import AuthFailed, PermissionDenied
 from zetcd.messages.auth import PermissionType
@@ -25,21 +24,6 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 PASSWORD = "correct-horse-battery"
 VALUE = b"value-that-nobody-may-see"
 TIMEOUT_SECONDS = 30
-Line = dict[str, Any]
-
-
-def lines_of(log: Path) -> list[Line]:
-    return json_lines(log) if log.exists() else []
-
-
-def line_with(log: Path, **wanted: object) -> Line:
-    """Wait for an audit log line with the given fields, and return the latest match."""
-
-    def found() -> list[Line]:
-        return [each for each in lines_of(log) if wanted.items() <= each.items()]
-
-    wait_until(lambda: bool(found()), f"a line with {wanted}")
-    return found()[-1]
 
 
 def lost_lines(node: Node) -> int:

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.backups import archiving, backup, keys_of, restored
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, client_of, wait_until
-from tests.integration.test_backup import archiving, backup, keys_of, restored
 from tests.ports import free_ports
-from tests.unit.backup.test_continuity import keys_in
+from tests.unit.backup.members import keys_in
 from zetcd.client import Client
 from zetcd.health.verdict import Severity
 from zetcd.runtime.files.archive_hold import read_summary

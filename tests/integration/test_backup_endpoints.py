@@ -16,10 +16,10 @@ from typing import NamedTuple
 import pytest
 
 from tests.certificates import Authority
+from tests.integration.backups import archiving, backup, keys_of
 from tests.integration.cluster import PATIENCE_SECONDS, Node, wait_until
-from tests.integration.test_backup import archiving, backup, keys_of
 from tests.ports import free_ports
-from tests.unit.commands.backup.test_commands import run
+from tests.unit.commands.backup.command_line import run
 from zetcd.client import Client
 from zetcd.commands.backup.commands import backup_group
 from zetcd.runtime.files.archive_hold import read_summary

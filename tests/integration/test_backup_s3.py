@@ -19,10 +19,9 @@ import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
 from tests.ports import free_ports, is_free
+from tests.unit.backup.archives import DAY, MONDAY, at, days_of, history_hash, ignored
 from tests.unit.backup.history import CLUSTER, History
-from tests.unit.backup.test_maintenance import DAY, MONDAY, days_of
-from tests.unit.backup.test_restore import at, history_hash, ignored
-from tests.unit.commands.backup.test_commands import run
+from tests.unit.commands.backup.command_line import run
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.points import RestoreTarget
 from zetcd.backup.prune import prune

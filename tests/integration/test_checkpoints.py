@@ -9,8 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.cluster import Cluster, wait_until
-from tests.integration.test_restart_paths import (
+from tests.integration.checkpointing import (
     checkpoints,
     damage_checkpoint,
     events,
@@ -20,6 +19,7 @@ from tests.integration.test_restart_paths import (
     settled_content,
     wait_checkpoints,
 )
+from tests.integration.cluster import Cluster, wait_until
 from zetcd.client import Client
 
 pytestmark = pytest.mark.integration

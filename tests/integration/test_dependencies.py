@@ -13,7 +13,7 @@ import pytest
 
 from tests.environment import build_variables
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster
-from tests.integration.etcd_api.test_http import HttpClient
+from tests.integration.etcd_api.http_client import HttpClient
 from zetcd.client import AsyncClient, Client
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]

@@ -11,16 +11,16 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.cluster import Cluster, Node, client_of, wait_until
-from tests.integration.stores import store_to_open
-from tests.integration.tampering import change_entry, change_value, discard_store
-from tests.integration.test_restart_paths import (
+from tests.integration.checkpointing import (
     events,
     frequent,
     put_many,
     settled_content,
     write_until_checkpoints,
 )
+from tests.integration.cluster import Cluster, Node, client_of, wait_until
+from tests.integration.stores import store_to_open
+from tests.integration.tampering import change_entry, change_value, discard_store
 from zetcd.client import Client
 from zetcd.core.apply.running_digest import RunningDigest, load_digest
 from zetcd.core.mvcc.state import load_state

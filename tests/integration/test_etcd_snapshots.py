@@ -6,7 +6,6 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,10 +16,10 @@ import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
-from tests.integration.test_membership import join, new_node
+from tests.integration.joining import join, new_node
+from tests.integration.snapshot_files import auth_buckets, make_member, output_of, zetcdutl
 from tests.ports import free_ports
 from zetcd.client import Client
-from zetcd.core.etcd_snapshot.bolt import BoltReader
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
 
@@ -32,22 +31,6 @@ def programs() -> dict[str, Path]:
         return {name: build_program(name) for name in ("etcd", "etcdutl", "etcdctl")}
     except BuildUnavailable as error:
         pytest.skip(str(error))
-
-
-def output_of(*command: str | Path) -> str:
-    done = subprocess.run(
-        [str(each) for each in command],
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=PATIENCE_SECONDS,
-    )
-    assert done.returncode == 0, done.stderr
-    return done.stdout
-
-
-def zetcdutl(*arguments: str | Path) -> str:
-    return output_of(sys.executable, "-m", "zetcd.commands.zetcdutl.main", *arguments)
 
 
 class Etcd:
@@ -106,15 +89,6 @@ def everything(programs: dict[str, Path], port: int, revision: int = 0) -> list[
 
 def etcdctl(programs: dict[str, Path], port: int, *arguments: str | Path) -> str:
     return output_of(programs["etcdctl"], "--endpoints", f"127.0.0.1:{port}", *arguments)
-
-
-def make_member(node: Node, *source: str | Path) -> None:
-    """Create the data directory for a new single-member cluster from ``source``."""
-    zetcdutl(
-        *source, "--data-dir", node.data_dir, "--name", node.name,
-        "--initial-cluster", f"{node.name}={node.peer_url}",
-        "--initial-advertise-peer-urls", node.peer_url,
-    )  # fmt: skip
 
 
 def fill(node: Node) -> int:
@@ -247,13 +221,6 @@ def has_answers(programs: dict[str, Path], port: int, expected: list[str]) -> bo
     return [each for each in found if "cn:" not in each] == [
         each for each in expected if "cn:" not in each
     ]
-
-
-def auth_buckets(file: Path) -> dict[bytes, list[tuple[bytes, bytes]]]:
-    """Return the snapshot's buckets for users, roles and authentication status."""
-    content = file.read_bytes()
-    reader = BoltReader(lambda size, offset: content[offset : offset + size], len(content))
-    return {name: list(reader.bucket(name)) for name in (b"auth", b"authRoles", b"authUsers")}
 
 
 def test_users_roles_and_passwords_there_and_back_again(

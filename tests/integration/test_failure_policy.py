@@ -18,6 +18,7 @@ import zmq
 
 from tests.integration.cluster import Cluster, Node, assert_same_history, client_of, wait_until
 from tests.integration.load import Writer
+from tests.integration.signals import stopped
 from tests.integration.stores import store_to_open
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
@@ -43,19 +44,6 @@ def impatient(tmp_path: Path) -> Iterator[Cluster]:
     extra = "[supervisor]\nsilent-seconds-max = 2.0\nwal-silent-seconds-max = 60.0\n"
     with Cluster(tmp_path, extra=extra) as cluster:
         yield cluster
-
-
-@contextlib.contextmanager
-def stopped(pid: int) -> Iterator[None]:
-    """Suspend a process with SIGSTOP for the duration of the block. It may be killed in the meantime."""
-    process = psutil.Process(pid)
-    process.suspend()
-    try:
-        wait_until(lambda: process.status() == psutil.STATUS_STOPPED, f"{pid} stands still")
-        yield
-    finally:
-        with contextlib.suppress(psutil.NoSuchProcess):
-            process.resume()
 
 
 def put_again_and_again(endpoints: list[str], key: bytes, acknowledged: list[int]) -> None:

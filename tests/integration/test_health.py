@@ -7,13 +7,12 @@ import shutil
 import signal
 import subprocess
 import sys
-import urllib.error
-import urllib.request
 
 import pytest
 
-from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
-from tests.integration.test_zetcdctl import Control
+from tests.integration.cluster import Cluster, client_of, wait_until
+from tests.integration.monitoring import eventually, get, web
+from tests.integration.zetcdctl import Control
 from tests.ports import free_ports
 from tests.wording import mentions
 from zetcd import __version__
@@ -30,19 +29,6 @@ def cluster(tmp_path):
         yield running
 
 
-def web(node):
-    return f"http://127.0.0.1:{node.client_port}"
-
-
-def get(node, path):
-    try:
-        with urllib.request.urlopen(web(node) + path, timeout=PATIENCE_SECONDS) as answer:
-            return answer.status, answer.read().decode()
-    except urllib.error.HTTPError as error:
-        with error:
-            return error.code, error.read().decode()
-
-
 def zetcd_status(node, *flags):
     command = [sys.executable, "-m", "zetcd", "status", str(node.config_path), *flags]
     return subprocess.run(command, capture_output=True, check=False, text=True, timeout=60)
@@ -54,13 +40,6 @@ def utl(*arguments):
         [sys.executable, "-c", program, *map(str, arguments)], capture_output=True, check=False
     )
     assert done.returncode == 0, done
-
-
-def eventually(run, holds):
-    """Retry until a result meets the condition, since a member may briefly seem absent on a busy machine."""
-    results = []
-    wait_until(lambda: results.append(run()) or holds(results[-1]), "the verdict")
-    return results[-1]
 
 
 def states(node):

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
-from tests.integration.test_lost_disks import is_recovering, keys, put
-from tests.integration.test_membership import new_node, write_joining_config
+from tests.integration.joining import new_node, write_joining_config
+from tests.integration.lost_disks import is_recovering, keys, put
 from tests.unit.core.etcd_snapshot.stores import exported, sample
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run

@@ -10,9 +10,9 @@ import pytest
 
 from tests.certificates import Authority
 from tests.environment import build_variables
+from tests.integration.audit_log import line_with
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node
 from tests.integration.etcd_api.stubs import EtcdClient
-from tests.integration.test_audit import line_with
 from tests.peer_security import peer_security
 from tests.ports import free_ports
 from zetcd.client import Client

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import Cluster, Node, assert_same_history, client_of, wait_until
-from tests.integration.test_membership import write_joining_config
+from tests.integration.joining import write_joining_config
+from tests.integration.lost_disks import is_recovering, keys, put
 from tests.ports import free_ports
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
@@ -19,25 +20,11 @@ from zetcd.errors import ZetcdError
 pytestmark = pytest.mark.integration
 
 
-def put(node: Node, key: bytes) -> None:
-    with Client(node.endpoint, timeout=20.0) as client:
-        client.put(key, b"acknowledged")
-
-
-def keys(node: Node) -> set[bytes]:
-    with Client(node.endpoint, timeout=20.0) as client:
-        return {each.key for each in client.get(b"a", range_end=b"z").kvs}
-
-
 def lose_disk(node: Node, state: str) -> None:
     """Delete a stopped node's data directory and set its ``initial-cluster-state`` to ``state``."""
     shutil.rmtree(node.data_dir)
     config = node.config_path.read_text()
     node.config_path.write_text(config + f'initial-cluster-state = "{state}"\n')
-
-
-def is_recovering(node: Node) -> bool:
-    return dict(node.actor("raft-0").facts).get("log") == "new"
 
 
 @pytest.mark.parametrize("state", ["new", "existing"])

@@ -7,10 +7,10 @@ from contextlib import closing
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
+from tests.integration.etcd_api.http_client import HttpClient, b64
 from tests.integration.etcd_api.stubs import EtcdClient
-from tests.integration.etcd_api.test_http import HttpClient, b64
-from tests.integration.test_etcd_snapshots import zetcdutl
-from tests.integration.test_zetcdctl import Control
+from tests.integration.snapshot_files import zetcdutl
+from tests.integration.zetcdctl import Control
 from zetcd.client import Client
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 

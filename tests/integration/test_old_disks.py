@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import Cluster, Node, wait_until
-from tests.integration.test_lost_disks import is_recovering, keys, put
+from tests.integration.lost_disks import is_recovering, keys, put
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run
 from zetcd.errors import ZetcdError

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.certificates import Authority, Issued, client_context
+from tests.integration.checkpointing import events, frequent, grow_until_released
 from tests.integration.cluster import (
     PATIENCE_SECONDS,
     Cluster,
@@ -20,7 +21,6 @@ from tests.integration.cluster import (
     wait_until,
 )
 from tests.integration.load import Writer
-from tests.integration.test_restart_paths import events, frequent, grow_until_released
 from tests.peer_security import member_certificate, peer_security, replace_certificate
 from tests.ports import free_ports
 from zetcd.client import Client

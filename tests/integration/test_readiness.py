@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.integration.cluster import Cluster, Node, wait_until
-from tests.integration.test_membership import new_node, write_joining_config
-from tests.integration.test_zetcdctl import Control
+from tests.integration.joining import new_node, write_joining_config
+from tests.integration.monitoring import metrics
+from tests.integration.zetcdctl import Control
 from zetcd.client import Client
 from zetcd.errors import NotSupportedForLearner
 
@@ -35,11 +35,6 @@ def start_joining(cluster: Cluster, node: Node, *, is_learner: bool) -> int:
     node.start()
     wait_until(lambda: '"event": "ready"' in node.log(), f"{node.name} says that it is ready")
     return added.member.id
-
-
-def metrics(node: Node) -> str:
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.client_port}/metrics") as answer:
-        return str(answer.read(), "utf-8")
 
 
 def test_a_learner_that_is_ready_knows_its_place_and_can_be_promoted(one: Cluster) -> None:

@@ -15,9 +15,7 @@ import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
 from tests.environment import build_variables
-from tests.integration.cluster import Cluster, Node, assert_refuses_reads, wait_until
-from tests.integration.stores import store_home
-from tests.integration.test_restart_paths import (
+from tests.integration.checkpointing import (
     content,
     events,
     fact,
@@ -27,6 +25,8 @@ from tests.integration.test_restart_paths import (
     put_many,
     settled_content,
 )
+from tests.integration.cluster import Cluster, Node, assert_refuses_reads, wait_until
+from tests.integration.stores import store_home
 from tests.logs import json_lines
 from zetcd.client import Client
 from zetcd.errors import ExitCode

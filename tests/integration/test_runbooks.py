@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.checkpointing import last_opened
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, client_of, wait_until
-from tests.integration.test_restart_paths import last_opened
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run
 from zetcd.errors import ExitCode

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration import test_setup
+from tests.integration import sites
 from tests.integration.cluster import wait_until
 from tests.manual.blocks import page_chapters
 from zetcd.errors import ZetcdError
 
 pytestmark = [pytest.mark.integration, pytest.mark.cutovers, pytest.mark.timeout(600)]
-site = test_setup.site
+site = sites.site
 CHAPTERS = page_chapters("standby.md")
 
 
@@ -27,10 +27,10 @@ def line(title, beginning):
 
 def test_credentials_work_in_the_standby_after_a_promotion(site):
     def start(name, command):
-        site.processes[name] = subprocess.Popen([*test_setup.ZETCD, *command.split()])
+        site.processes[name] = subprocess.Popen([*sites.ZETCD, *command.split()])
 
     def run(command):
-        subprocess.run([*test_setup.ZETCD, *command.split()], check=True)
+        subprocess.run([*sites.ZETCD, *command.split()], check=True)
 
     def has_arrived():
         with suppress(ZetcdError), site.client("b", "shop/client") as shop:

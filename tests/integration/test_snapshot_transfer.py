@@ -12,9 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
-from tests.integration.load import Watcher, Writer
-from tests.integration.test_restart_paths import (
+from tests.integration.checkpointing import (
     events,
     fact,
     frequent,
@@ -22,6 +20,8 @@ from tests.integration.test_restart_paths import (
     put_many,
     write_until_checkpoints,
 )
+from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
+from tests.integration.load import Watcher, Writer
 from tests.logs import whole_lines
 from zetcd.client import Client
 

@@ -13,7 +13,7 @@ import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
 from tests.integration.cluster import Cluster, Node, assert_refuses_reads, wait_until
-from tests.integration.test_failure_policy import stopped
+from tests.integration.signals import stopped
 from zetcd.client import Client
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
 

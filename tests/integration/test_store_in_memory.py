@@ -15,10 +15,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.checkpointing import fact, frequent
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.integration.devices import DeviceCluster, member_device, require_devices
 from tests.integration.stores import store_home
-from tests.integration.test_restart_paths import fact, frequent
 from tests.moving_store import moving_store
 from tests.robustness.faults.mounts import Tmpfs, mount_missing
 from zetcd.actors.apply.store_return import WAIT_SECONDS_MIN

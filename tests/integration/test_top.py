@@ -12,8 +12,8 @@ from contextlib import ExitStack
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of
-from tests.integration.test_health import eventually, web
-from tests.integration.test_zetcdctl import Control
+from tests.integration.monitoring import eventually, web
+from tests.integration.zetcdctl import Control
 from zetcd.client import Client
 from zetcd.messages.limits import (
     Limit,

@@ -14,6 +14,7 @@ import pytest
 from tests.kubernetes.release import CHART, LIMITED, Release
 from tests.kubernetes.rig.network import address_of
 from tests.kubernetes.rig.waiting import until
+from tests.kubernetes.steps import shared_claim, survive
 from tests.ports import free_port
 from tests.wording import mentions
 
@@ -23,16 +24,6 @@ pytestmark = pytest.mark.kubernetes
 @pytest.fixture
 def main(namespace, image):
     return Release(namespace, image)
-
-
-def survive(release, client, event, action):
-    """Run an action and wait for the cluster to recover."""
-    began = time.time()
-    action()
-    release.await_members()
-    client.await_writes()
-    seconds, pause = time.time() - began, client.longest_pause(began)
-    print(f"{event}: all ready after {seconds:.0f} s, longest pause {pause:.1f} s")
 
 
 def seconds_until_ready(pods):
@@ -195,19 +186,6 @@ def test_each_lost_quorum_continues_from_the_survivors_snapshot(
         for each in clients:
             each.check()
         main.install()
-
-
-def shared_claim(namespace, volume=None):
-    spec = {
-        "storageClassName": "shared",
-        "accessModes": ["ReadWriteMany"],
-        "resources": {"requests": {"storage": "1Gi"}},
-        "volumeName": volume,
-    }
-    metadata = {"name": "backups"}
-    namespace.apply(
-        {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
-    )
 
 
 def test_a_deleted_namespace_comes_back_twice_from_the_encrypted_archive(

@@ -7,25 +7,10 @@ import pytest
 
 from tests.kubernetes.release import LIMITED, Release
 from tests.kubernetes.rig.waiting import SECONDS
-from tests.kubernetes.test_chart import shared_claim, survive
+from tests.kubernetes.steps import limit_memory, shared_claim, survive
 from zetcd import __version__
 
 pytestmark = pytest.mark.kubernetes
-
-
-def limit_memory(namespace, release):
-    """Set a memory quota that exactly fits three pods of the release.
-
-    Before 0.4.0, the archiver container has no memory limit of its own.
-    """
-    archiver_mib = 1024
-    if release == "0.3.0":
-        archiver_mib = 256
-        spec = {"limits": [{"type": "Container", "default": {"memory": f"{archiver_mib}Mi"}}]}
-        head = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "defaults"}}
-        namespace.apply(head | {"spec": spec})
-    hard = f"--hard=limits.memory={3 * (1024 + archiver_mib)}Mi"
-    namespace.kubectl("create", "quota", "limits", hard)
 
 
 @pytest.mark.parametrize("release", ["0.3.0", "0.4.0", "0.5.0", "0.6.0"])

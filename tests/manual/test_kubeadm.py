@@ -18,8 +18,8 @@ import yaml
 
 from tests.certificates import Authority
 from tests.integration.etcd_api.stubs import EtcdClient
+from tests.integration.launcher.kubeadm import ControlPlaneNode
 from tests.integration.launcher.members import READY, Member
-from tests.integration.launcher.test_kubeadm import ControlPlaneNode
 from tests.manual.blocks import DOCS, Block, chapters
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 

@@ -12,7 +12,7 @@ import pytest
 
 from tests.manual.machines import deliver
 from tests.manual.procedures import bucket
-from tests.manual.test_setup import site  # noqa: F401 - a fixture
+from tests.manual.setup_guide import site  # noqa: F401 - a fixture
 from tests.waiting import wait_until
 from zetcd.core.archive.hold import HOLD_NAME
 from zetcd.runtime.files.archive_hold import read_hold

@@ -11,51 +11,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from tests.unit.gateway.etcd.stage import EtcdStage
-from zetcd.config.sections import GatewayConfig
+from tests.property.browse_model import KEYS, TEXTS, answer, model_child, stored
 from zetcd.core.auth.ranges import Ranges
-from zetcd.core.mvcc.budget import Meter
-from zetcd.core.mvcc.view import View
 from zetcd.gateway.reads.children import list_children
 from zetcd.gateway.reads.records import list_changes
-from zetcd.gateway.reads.turn import ReadIteration
 from zetcd.messages.browse import ChildrenRequest, HistoryRequest
-from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
+from zetcd.messages.kv import CompactionRequest
 from zetcd.messages.limits import Budget
 
-#: The long part produces keys that the index stores by hash.
-PARTS = st.sampled_from([b"a", b"b", b"/", b"/", b"\xff", b"\0", b"L" * 470])
-TEXTS = st.lists(PARTS, max_size=2).map(b"".join)
-KEYS = st.lists(PARTS, min_size=1, max_size=5).map(b"".join)
 #: Each change is a key and the size of its new value, or None to delete the key.
 CHANGES = st.lists(st.tuples(KEYS, st.none() | st.integers(0, 9)), max_size=40)
-
-
-def stored(changes):
-    """Apply the changes, and return the store and a model that maps keys to value sizes at each revision."""
-    stage, states = EtcdStage(), {1: {}}
-    for key, size in changes:
-        state = dict(states[max(states)])
-        stage.store([DeleteRangeRequest(key) if size is None else PutRequest(key, bytes(size))])
-        if size is not None:
-            states[max(states) + 1] = state | {key: size}
-        elif state.pop(key, None) is not None:
-            states[max(states) + 1] = state
-    return stage, states
-
-
-def answer(stage, read, request, budget, *more):
-    turn = ReadIteration(GatewayConfig())
-    with stage.backend.read() as turn.transaction:
-        turn.view = View(turn.transaction)
-        *_, last = read(turn, request, Meter(budget), *more)
-    return last.response
-
-
-def model_child(key, prefix, separator):
-    rest = key[len(prefix) :] if prefix or not separator else key.lstrip(separator)
-    _, found, tail = rest.partition(separator) if separator else (b"", b"", b"")
-    return (key[: len(key) - len(tail)], True) if found else (key, False)
 
 
 @given(

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from tests.property.test_browse import KEYS, TEXTS, answer, model_child, stored
+from tests.property.browse_model import KEYS, TEXTS, answer, model_child, stored
 from zetcd.api.sizes import LargestChildren
 from zetcd.core.auth.ranges import Ranges
 from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX

@@ -19,6 +19,7 @@ from tests.robustness.checkers.ownership import check_ownership
 from tests.robustness.checkers.same_history import check_hashes
 from tests.robustness.checkers.watch_guarantees import check_is_complete, check_options, check_watch
 from tests.robustness.history import Operation, Outcome, WatchHistory, WatchRecord
+from tests.robustness.sample_operations import A, B, done, header, kv, written
 from zetcd.client import get, mod_revision, put
 from zetcd.client.txn import Conditions
 from zetcd.errors import (
@@ -46,7 +47,6 @@ from zetcd.messages.kv import (
     PutResponse,
     RangeRequest,
     RangeResponse,
-    ResponseHeader,
     TxnRequest,
     TxnResponse,
 )
@@ -64,24 +64,6 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 
-A, B = b"r/a", b"r/b"
-
-
-def header(revision: int) -> ResponseHeader:
-    return ResponseHeader(revision, 1)
-
-
-def done(
-    request: Message,
-    response: Message,
-    at: float,
-    *,
-    client: int = 1,
-    member: str = "node0",
-    took: float = 0.5,
-) -> Operation:
-    return Operation(client, request, at, member, at + took, Outcome.OK, response)
-
 
 def lost(request: Message, at: float, outcome: Outcome = Outcome.UNKNOWN) -> Operation:
     return Operation(9, request, at, "", at + 0.5, outcome)
@@ -89,16 +71,6 @@ def lost(request: Message, at: float, outcome: Outcome = Outcome.UNKNOWN) -> Ope
 
 def refused(request: Message, error: type[Exception], at: float) -> Operation:
     return dataclasses.replace(lost(request, at, Outcome.REFUSED), error=error())
-
-
-def kv(key: bytes, value: bytes, revision: int, lease: int = 0) -> KeyValue:
-    """Build a KeyValue for a newly created key, or for key A, which is written at revisions 2 to 4."""
-    created = 2 if key == A else revision
-    return KeyValue(key, created, revision, revision - created + 1, value, lease)
-
-
-def written(key: bytes, value: bytes, revision: int, lease: int = 0) -> Event:
-    return Event(EventType.PUT, kv(key, value, revision, lease))
 
 
 def deleted(key: bytes, revision: int) -> Event:

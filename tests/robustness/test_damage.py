@@ -14,7 +14,7 @@ from tests.robustness.checkers.damaged_reads import incomplete_reads
 from tests.robustness.checkers.streamed_lists import check_lists
 from tests.robustness.damage import run_seeds
 from tests.robustness.round import Verdict
-from tests.robustness.test_checkers import A, done, header, kv, written
+from tests.robustness.sample_operations import A, done, header, kv, written
 from zetcd.messages.kv import RangeRequest, RangeResponse
 
 

@@ -16,8 +16,8 @@ from typing import TypeVar
 
 from bench.systems.network import Line, Network
 from tests.compatibility import released
+from tests.integration.checkpointing import fact, frequent
 from tests.integration.cluster import Cluster, Node
-from tests.integration.test_restart_paths import fact, frequent
 from tests.ports import free_ports
 from tests.surroundings.description import Surroundings
 from tests.surroundings.site import Site, SiteNode

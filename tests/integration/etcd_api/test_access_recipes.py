@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from bench.systems.apiserver import ALONE, Connection, Refusal, signing_key
-from tests.integration import test_setup
+from tests.integration import sites
 from tests.integration.cluster import wait_until
 from tests.integration.etcd_api.patroni import LEADS, NEEDS_PATRONI, patroni_in
 from tests.manual.blocks import DOCS, chapters
@@ -27,7 +27,7 @@ pytestmark = [
     pytest.mark.built,
     pytest.mark.timeout(900),
 ]
-site = test_setup.site
+site = sites.site
 PAGE = (DOCS / "access.md").read_text()
 APISERVER = Path(os.environ.get("APISERVER", DOCS.parent / "build/apiserver/bin/kube-apiserver"))
 

@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 
 from tests.compatibility import released
-from tests.compatibility.test_earlier_member import upgrade
+from tests.compatibility.restarts import upgrade
 from tests.differential.servers import started_etcd
+from tests.integration.checkpointing import events, fact, frequent, newest_checkpoint
 from tests.integration.cluster import PATIENCE_SECONDS, Node, wait_until
 from tests.integration.etcd_api.auth_cases import (
     BAD_LOGIN,
@@ -45,10 +46,9 @@ from tests.integration.etcd_api.auth_ways import (
     Who,
 )
 from tests.integration.etcd_api.go_programs import program
+from tests.integration.joining import new_node
+from tests.integration.snapshot_files import auth_buckets, make_member
 from tests.integration.tampering import discard_store
-from tests.integration.test_etcd_snapshots import auth_buckets, make_member
-from tests.integration.test_membership import new_node
-from tests.integration.test_restart_paths import events, fact, frequent, newest_checkpoint
 from zetcd.client import Client
 from zetcd.errors import AuthOldRevision, NotCapable
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb

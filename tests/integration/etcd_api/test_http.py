@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import contextlib
 import hashlib
 import http.client
 import json
@@ -16,57 +15,13 @@ import grpc
 import pytest
 
 from tests.integration.cluster import Cluster, wait_until
+from tests.integration.etcd_api.http_client import HttpClient, b64
+from tests.integration.etcd_api.kv_calls import get, put
 from tests.integration.etcd_api.stubs import EtcdClient
-from tests.integration.etcd_api.test_kv import get, put
 from tests.ports import free_ports
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
-
-JsonObject = dict[str, Any]
-
-
-def b64(data: bytes) -> str:
-    return base64.b64encode(data).decode()
-
-
-class HttpClient:
-    """An HTTP client with a persistent connection to one member."""
-
-    def __init__(self, port: int) -> None:
-        self.port = port
-        self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
-
-    def close(self) -> None:
-        self.connection.close()
-
-    def get(self, target: str) -> tuple[int, str, bytes]:
-        self.connection.request("GET", target)
-        with self.connection.getresponse() as response:
-            return response.status, response.headers["Content-Type"], response.read()
-
-    def post(self, path: str, body: object, token: str = "") -> tuple[int, JsonObject]:
-        headers = {"Authorization": token} if token else {}
-        self.connection.request("POST", path, json.dumps(body), headers)
-        with self.connection.getresponse() as response:
-            found = json.loads(response.read())
-        assert isinstance(found, dict)
-        return response.status, found
-
-    def good(self, path: str, body: object) -> JsonObject:
-        status, found = self.post(path, body)
-        assert status == 200, found
-        return found
-
-    @contextlib.contextmanager
-    def lines(self, path: str, *messages: object) -> Iterator[Iterator[JsonObject]]:
-        """Open a stream and yield an iterator over its JSON lines."""
-        body = "\n".join(map(json.dumps, messages))
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=30)
-        connection.request("POST", path, body)
-        with contextlib.closing(connection), connection.getresponse() as response:
-            assert response.status == 200
-            yield (json.loads(line) for line in iter(response.readline, b""))
 
 
 @pytest.fixture

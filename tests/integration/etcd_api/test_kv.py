@@ -7,20 +7,11 @@ import pytest
 from google.protobuf.message import Message
 
 from tests.integration.cluster import Cluster
+from tests.integration.etcd_api.kv_calls import get, put
 from tests.integration.etcd_api.stubs import EtcdClient, refusal
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
-
-
-def put(client: EtcdClient, key: bytes, value: bytes = b"", **more: int) -> pb.PutResponse:
-    request = pb.PutRequest(key=key, value=value, **more)  # type: ignore[arg-type]
-    return client.call("KV.Put", request, pb.PutResponse)
-
-
-def get(client: EtcdClient, key: bytes, range_end: bytes = b"", **more: int) -> pb.RangeResponse:
-    request = pb.RangeRequest(key=key, range_end=range_end, **more)  # type: ignore[arg-type]
-    return client.call("KV.Range", request, pb.RangeResponse)
 
 
 def refused(client: EtcdClient, name: str, request: Message) -> tuple[grpc.StatusCode, str]:

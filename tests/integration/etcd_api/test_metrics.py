@@ -8,9 +8,9 @@ from collections.abc import Callable
 import pytest
 
 from tests.integration.cluster import Cluster, wait_until
+from tests.integration.etcd_api.http_client import HttpClient, b64
+from tests.integration.etcd_api.kv_calls import get, put
 from tests.integration.etcd_api.stubs import EtcdClient
-from tests.integration.etcd_api.test_http import HttpClient, b64
-from tests.integration.etcd_api.test_kv import get, put
 from zetcd.backup.prove import METRICS as OF_ARCHIVES
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.telemetry.metrics import DEFINITIONS

@@ -7,8 +7,8 @@ import pytest
 
 from tests.integration.cluster import Cluster, assert_refuses_reads, wait_until
 from tests.integration.etcd_api.patroni import LEADS, NEEDS_PATRONI, running_patroni
+from tests.integration.signals import stopped
 from tests.integration.stores import store_home
-from tests.integration.test_failure_policy import stopped
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 

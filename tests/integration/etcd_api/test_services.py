@@ -12,8 +12,8 @@ import pytest
 from google.protobuf.message import Message
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster
+from tests.integration.etcd_api.kv_calls import get, put
 from tests.integration.etcd_api.stubs import METHODS, EtcdClient, refusal
-from tests.integration.etcd_api.test_kv import get, put
 from zetcd.gateway.etcd.proto import health_pb2, v3election_pb2, v3lock_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 

@@ -9,8 +9,8 @@ import grpc
 import pytest
 
 from tests.integration.cluster import Cluster
+from tests.integration.etcd_api.kv_calls import put
 from tests.integration.etcd_api.stubs import EtcdClient, Metadata, refusal
-from tests.integration.etcd_api.test_kv import put
 from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from tests.integration.cluster import Cluster
+from tests.integration.etcd_api.http_client import b64
+from tests.integration.etcd_api.kv_calls import put
 from tests.integration.etcd_api.stubs import EtcdClient
-from tests.integration.etcd_api.test_http import b64
-from tests.integration.etcd_api.test_kv import put
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]

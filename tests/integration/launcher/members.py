@@ -113,3 +113,9 @@ def cluster_arguments(
         for each in range(size)
     ]
     return arguments, clients
+
+
+def start_again(directory: Path, arguments: Sequence[str]) -> Member:
+    """Restart a member with an empty log file."""
+    (directory / "log").unlink()
+    return Member(directory, arguments)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import signal
-from collections.abc import Iterator
 from pathlib import Path
 
 import grpc
@@ -12,17 +11,11 @@ import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
 from tests.integration.etcd_api.stubs import EtcdClient
+from tests.integration.launcher.calls import client_of
 from tests.integration.launcher.members import READY, Member, cluster_arguments
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
-
-
-@contextlib.contextmanager
-def client_of(url: str) -> Iterator[EtcdClient]:
-    client = EtcdClient(url.partition("://")[2])
-    yield client
-    client.close()
 
 
 def status(url: str) -> pb.StatusResponse | None:

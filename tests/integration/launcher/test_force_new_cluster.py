@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import signal
-from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS
-from tests.integration.launcher.members import READY, Member, cluster_arguments
-from tests.integration.launcher.test_cluster import client_of
+from tests.integration.launcher.calls import client_of, everything, names, put
+from tests.integration.launcher.members import READY, Member, cluster_arguments, start_again
 from tests.wording import mentions
-from zetcd.gateway.etcd.proto import kv_pb2 as kv
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.offline.lone_member import BUMP_REVISION
 
@@ -26,36 +24,12 @@ IGNORED = (
 )
 
 
-def put(url: str, key: bytes, lease: int = 0) -> int:
-    with client_of(url) as client:
-        answer = client.call("KV.Put", pb.PutRequest(key=key, lease=lease), pb.PutResponse)
-        return int(answer.header.revision)
-
-
-def everything(url: str) -> list[kv.KeyValue]:
-    with client_of(url) as client:
-        request = pb.RangeRequest(key=b"a", range_end=b"z")
-        return list(client.call("KV.Range", request, pb.RangeResponse).kvs)
-
-
 def watch_from(url: str, revision: int) -> pb.WatchResponse:
     """Return the first watch response after the "created" response."""
     request = pb.WatchRequest(create_request={"key": b"since", "start_revision": revision})
     with client_of(url) as client:
         stream = client.stream("Watch.Watch", iter([request]), pb.WatchResponse)
         return next(each for each in stream if not each.created)
-
-
-def names(url: str) -> list[str]:
-    with client_of(url) as client:
-        found = client.call("Cluster.MemberList", pb.MemberListRequest(), pb.MemberListResponse)
-        return sorted(each.name for each in found.members)
-
-
-def start_again(directory: Path, arguments: Sequence[str]) -> Member:
-    """Restart a member with an empty log file."""
-    (directory / "log").unlink()
-    return Member(directory, arguments)
 
 
 def test_a_survivor_goes_on_alone_and_takes_in_new_members(tmp_path: Path) -> None:

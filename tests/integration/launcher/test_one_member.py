@@ -10,9 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.launcher.members import READY, Member, cluster_arguments
-from tests.integration.launcher.test_cluster import client_of
-from tests.integration.launcher.test_force_new_cluster import everything, names, put, start_again
+from tests.integration.launcher.calls import client_of, everything, names, put
+from tests.integration.launcher.members import READY, Member, cluster_arguments, start_again
 from zetcd.commands.zetcdctl.main import run as zetcdctl
 from zetcd.commands.zetcdutl.main import run as zetcdutl
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb

@@ -13,7 +13,7 @@ import pytest
 from protocol.conformance.__main__ import PYTHON
 from protocol.conformance.matrix import built, clients_here
 from tests.integration.cluster import Cluster
-from tests.integration.test_setup import Site
+from tests.integration.sites import Site
 
 
 @pytest.fixture(scope="module")

@@ -7,7 +7,7 @@ import types
 
 import pytest
 
-from tests.integration.python_client.test_interruptions import interrupted_at
+from tests.integration.python_client.interruptions import interrupted_at
 from tests.waiting import PATIENCE_SECONDS
 from zetcd.client import (
     AsyncClient,

@@ -1,32 +1,15 @@
 """Checks that no event is lost and no call hangs if a signal handler raises inside the client's loop."""
 
-import contextlib
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from tests.integration.python_client.interruptions import interrupted_at
 from zetcd.client import Client
 from zetcd.errors import UnknownOutcome
 
 pytestmark = pytest.mark.integration
-
-
-@contextlib.contextmanager
-def interrupted_at(function):
-    """Simulate a signal by raising `KeyboardInterrupt` when this thread enters the given function."""
-
-    def interrupt(frame, event, _):
-        if event == "call" and frame.f_code.co_name == function:
-            raise KeyboardInterrupt
-
-    sys.setprofile(interrupt)
-    try:
-        with pytest.raises(KeyboardInterrupt):
-            yield
-    finally:
-        sys.setprofile(None)
 
 
 def test_a_watch_skips_no_event(client, endpoints):

@@ -11,9 +11,9 @@ from dataclasses import replace
 import pytest
 
 from tests.integration.cluster import Cluster, wait_until
+from tests.integration.standby.commands import cut_over
+from tests.integration.standby.queries import logs_in, wait_finding
 from tests.integration.standby.scene import PASSWORD, Etcd, Standby, Zetcd
-from tests.integration.standby.test_cutover import cut_over
-from tests.integration.standby.test_following import logs_in, wait_finding
 from zetcd.client import Client
 from zetcd.config import Config
 from zetcd.errors import UserEmpty

@@ -7,14 +7,11 @@ import shutil
 import pytest
 
 from tests.integration.cluster import wait_until
+from tests.integration.monitoring import metrics
+from tests.integration.standby.queries import leases_of, logs_in, state_of, wait_finding
 from tests.integration.standby.scene import Etcd, Standby
-from tests.integration.test_readiness import metrics
-from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run as zetcdutl
-from zetcd.errors import ZetcdError
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.messages.standby import StandbyQuery
-from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.standby.source import SourceClient, SourceError
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
@@ -25,40 +22,12 @@ def call(etcd, method, kind, *requests):
         return source.calls(method, requests, kind, 20)
 
 
-def state_of(node):
-    member = MemberSocket(node.config)
-    try:
-        return member.request(StandbyQuery(wants_leases=True), 20)
-    finally:
-        member.close()
-
-
-def leases_of(node):
-    return {each.id: each.granted_ttl for each in state_of(node).leases}
-
-
 def assert_equal(standby):
     standby.wait_caught_up()
     with standby.client() as client:
         own = client.get(b"/", range_end=b"0", serializable=True)
     assert own.kvs
     assert own.kvs == standby.origin.client.get(b"/", range_end=b"0").kvs
-
-
-def wait_finding(standby, code):
-    def is_found():
-        status = standby.nodes[0].status()
-        return status is not None and code in [each.code for each in status.verdict.findings]
-
-    wait_until(is_found, f"the verdict has {code}")
-
-
-def logs_in(node, user, password):
-    try:
-        with Client(node.endpoint, user=user, password=password) as client:
-            return bool(client.get(b"/a", serializable=True).kvs)
-    except ZetcdError:
-        return False
 
 
 def takes(etcd, puts):

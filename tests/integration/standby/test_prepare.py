@@ -13,8 +13,8 @@ import pytest
 
 from tests.certificates import Authority
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from tests.integration.standby.commands import typed
 from tests.integration.standby.scene import PASSING, Process, etcd_program
-from tests.integration.standby.test_cutover import typed
 from tests.ports import free_base_port
 from zetcd.client.web import TlsOptions
 from zetcd.config import load_config

@@ -15,8 +15,8 @@ import pytest
 from bench.systems.network import Line, Network, in_own_process, network_missing
 from tests.certificates import Authority
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
+from tests.integration.standby.commands import STANDBY, expect, typed
 from tests.integration.standby.scene import PASSWORD, Process, Standby, Zetcd
-from tests.integration.standby.test_cutover import STANDBY, expect, typed
 from zetcd.client import Client
 from zetcd.client.web import TlsOptions
 from zetcd.core.standby import FORCED_REVISIONS

@@ -13,9 +13,9 @@ import pytest
 
 from tests.compatibility.released import environment_of, is_in_history
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
+from tests.integration.standby.commands import expect
+from tests.integration.standby.queries import leases_of, state_of
 from tests.integration.standby.scene import PASSWORD, Etcd, Standby, Zetcd
-from tests.integration.standby.test_cutover import expect
-from tests.integration.standby.test_following import leases_of, state_of
 from zetcd.client import Client
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.errors import ZetcdError

@@ -8,8 +8,7 @@ import time
 import psutil
 import pytest
 
-from tests.kubernetes.operator.test_members import started
-from tests.kubernetes.operator.test_restores import BACKUP
+from tests.kubernetes.operator.steps import BACKUP, started
 from tests.kubernetes.rig.waiting import until
 from zetcd import __version__
 

@@ -5,8 +5,7 @@ import re
 import pytest
 
 from tests.kubernetes.operator.managed import NEXT_VERSION
-from tests.kubernetes.operator.test_members import started
-from tests.kubernetes.operator.test_restores import BACKUP, archive_claim, restored
+from tests.kubernetes.operator.steps import BACKUP, archive_claim, restored, started
 
 pytestmark = pytest.mark.kubernetes
 

@@ -4,8 +4,7 @@ import json
 
 import pytest
 
-from tests.kubernetes.operator.test_members import started
-from tests.kubernetes.operator.test_restores import BACKUP, archive_claim, restored, value
+from tests.kubernetes.operator.steps import BACKUP, archive_claim, restored, started, value
 from tests.kubernetes.rig.waiting import until
 
 pytestmark = pytest.mark.kubernetes

@@ -5,18 +5,11 @@ from datetime import datetime
 import pytest
 
 from tests.kubernetes.operator.managed import NEXT_VERSION, install_chart
+from tests.kubernetes.operator.steps import started
 from tests.kubernetes.operator.witness import is_ending, mark
 from tests.kubernetes.rig.waiting import until
 
 pytestmark = pytest.mark.kubernetes
-
-
-def started(main, writer, **spec):
-    main.create(**spec)
-    main.await_ready()
-    client = writer([*main.endpoints, main.service], main.tls())
-    client.await_writes()
-    return client
 
 
 def seconds_until_served(pod):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.kubernetes.operator.test_members import started
+from tests.kubernetes.operator.steps import started
 from tests.kubernetes.rig.waiting import until
 
 pytestmark = pytest.mark.kubernetes

@@ -5,8 +5,7 @@ import sys
 import pytest
 
 from tests.certificates import Authority
-from tests.kubernetes.operator.test_members import started
-from tests.kubernetes.operator.test_restores import BACKUP, archive_claim, restored
+from tests.kubernetes.operator.steps import BACKUP, archive_claim, restored, started
 from tests.kubernetes.rig.network import address_of
 from tests.kubernetes.rig.waiting import until
 from tests.ports import free_port

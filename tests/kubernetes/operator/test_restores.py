@@ -6,33 +6,10 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.kubernetes.operator.test_members import started
+from tests.kubernetes.operator.steps import BACKUP, archive_claim, restored, started, value
 from tests.kubernetes.rig.waiting import until
 
 pytestmark = pytest.mark.kubernetes
-
-BACKUP = {"claim": "archive", "to": "prod", "every": "4s"}
-
-
-def archive_claim(**fields):
-    spec = {"accessModes": ["ReadWriteMany"], "storageClassName": "shared"}
-    spec |= {"resources": {"requests": {"storage": "1Gi"}}} | fields
-    return {
-        "apiVersion": "v1",
-        "kind": "PersistentVolumeClaim",
-        "metadata": {"name": "archive"},
-        "spec": spec,
-    }
-
-
-def restored(main, order):
-    with main.witness.pods_may_stop():
-        order()
-        return main.await_ready()
-
-
-def value(main, key):
-    return main.zetcdctl("get", key, "--print-value-only").strip()
 
 
 @pytest.mark.usefixtures("operator")

@@ -7,11 +7,11 @@ import pytest
 
 from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.kubernetes.operator.managed import WAITS, install_definitions
-from tests.kubernetes.operator.test_restores import BACKUP, archive_claim, restored
+from tests.kubernetes.operator.steps import BACKUP, archive_claim, restored
 from tests.kubernetes.release import LIMITED, Release
 from tests.kubernetes.rig.programs import PROJECT
 from tests.kubernetes.rig.waiting import SECONDS
-from tests.kubernetes.test_upgrades import limit_memory
+from tests.kubernetes.steps import limit_memory
 from zetcd import __version__
 
 pytestmark = pytest.mark.kubernetes

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.unit.backup.archives import ignored
 from tests.unit.backup.history import CLUSTER
-from tests.unit.backup.test_restore import ignored
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify

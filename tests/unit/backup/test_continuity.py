@@ -14,18 +14,20 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from tests.unit.backup.history import CLUSTER, History
-from tests.unit.backup.test_failures import Troubled
-from tests.unit.backup.test_restore import (
+from tests.unit.backup.archives import (
     SECOND,
+    Troubled,
     archive,
     archive_of,
     at,
+    config_of,
+    flip,
     history_hash,
     ignored,
 )
-from tests.unit.backup.test_run import config_of, flip
-from tests.unit.commands.backup.test_commands import run
+from tests.unit.backup.history import CLUSTER, History
+from tests.unit.backup.members import FIRST, LATER, folders, keys_in, member
+from tests.unit.commands.backup.command_line import run
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.continuity import MemberNotReady
 from zetcd.backup.maintenance import ArchiveMaintenance
@@ -40,26 +42,6 @@ from zetcd.messages.kv import PutRequest
 from zetcd.messages.raft import HistoryOrigin
 from zetcd.runtime.files.archive_hold import read_hold, read_summary
 from zetcd.runtime.lmdb.checkpoint import describe_tables
-
-FIRST, LATER = "00000000000000c1", "00000000000000c1-000000000000000b"
-
-
-def member(directory: Path, key: bytes, count: int, history_id: int) -> History:
-    made = History(directory)
-    made.name_history(history_id)
-    for number in range(count):
-        made.execute(PutRequest(key + b"%d" % number, b"x"))
-    return made
-
-
-def keys_in(place: Path, *cluster: str) -> set[str]:
-    done = run("get", place, "--json", *cluster)
-    assert done.exit_code == 0, done.output
-    return {json.loads(each)["key"] for each in done.stdout.splitlines()}
-
-
-def folders(place: Path) -> list[str]:
-    return sorted(each.name for each in place.iterdir())
 
 
 @pytest.mark.parametrize("first_id", [0, 0xA], ids=["archive of 0.2.0", "with a history"])

@@ -2,26 +2,25 @@
 
 from __future__ import annotations
 
-import errno
 import os
 import random
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import closing
-from itertools import chain
 from pathlib import Path
 
 import pytest
 
-from tests.unit.backup.history import CLUSTER, History
-from tests.unit.backup.test_restore import (
+from tests.unit.backup.archives import (
     SECOND,
+    Troubled,
     archive,
     archive_of,
     at,
     history_hash,
     ignored,
 )
+from tests.unit.backup.history import CLUSTER, History
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.points import RestoreTarget, find
@@ -49,29 +48,6 @@ def history(tmp_path: Path) -> Iterator[History]:
     made = History(tmp_path / "member")
     yield made
     made.close()
-
-
-class Troubled(DirectoryStore):
-    """A directory store that simulates intermittent disk failures."""
-
-    def __init__(self, root: Path) -> None:
-        super().__init__(root)
-        self.troubles: list[str] = []
-
-    def put(self, name: str, parts: Iterable[bytes]) -> bool:
-        match self.troubles.pop() if self.troubles else "":
-            case "full":
-                full = (_ for _ in [0] if self._fail())
-                return super().put(name, chain(parts, full))
-            case "forgets":
-                return bool(b"".join(parts))
-            case "cuts":
-                return super().put(name, [b"".join(parts)[:-5]])
-            case _:
-                return super().put(name, parts)
-
-    def _fail(self) -> bool:
-        raise OSError(errno.ENOSPC, "No space left on device")
 
 
 @pytest.mark.parametrize("trouble", ["full", "forgets", "cuts"])

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.backup.archives import SECOND, archive, archive_of, ignored
 from tests.unit.backup.history import History
-from tests.unit.backup.test_restore import SECOND, archive, archive_of, ignored
 from zetcd.backup.inspect import Change, KeyRange, changes, keys_at
 from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.repository import StoredArchive

@@ -8,11 +8,9 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
+from tests.unit.backup.archives import archive, archive_of, ignored, join
 from tests.unit.backup.history import CLUSTER, History
-from tests.unit.backup.test_restore import archive, archive_of, ignored
-from zetcd.backup.join import SegmentMerger
 from zetcd.backup.points import RestoreTarget, find
-from zetcd.backup.repository import StoredArchive
 from zetcd.backup.verify import verify
 
 
@@ -21,13 +19,6 @@ def history(tmp_path: Path) -> Iterator[History]:
     made = History(tmp_path / "member")
     yield made
     made.close()
-
-
-def join(stored: StoredArchive, looks: int) -> None:
-    for _ in range(looks):
-        joiner = SegmentMerger(stored, kept=4)
-        while joiner.step():
-            pass
 
 
 def test_who_reads_goes_on_with_the_joined_segments(tmp_path: Path, history: History) -> None:

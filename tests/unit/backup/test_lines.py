@@ -17,65 +17,15 @@ from pathlib import Path
 import pytest
 
 from tests.unit.backup.history import CLUSTER
-from tests.unit.backup.test_continuity import FIRST, folders, keys_in, member
-from tests.unit.commands.backup.test_commands import run
-from zetcd.backup.archiver import Archiver, LogReplaced
-from zetcd.backup.catalog import exact_name
+from tests.unit.backup.members import FIRST, Copy, folders, keys_in, own_keys
+from tests.unit.commands.backup.command_line import run
 from zetcd.backup.continuity import ArchiveAhead, MemberNotReady
 from zetcd.backup.failure import public_text
-from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.run import ArchiverLoop
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.commands.backup.options import ArchiveSource
-from zetcd.messages.kv import PutRequest
 from zetcd.runtime.files.archive_hold import read_summary
-
-
-class Copy:
-    """A member and its archiver. Every copy starts with the same three keys."""
-
-    def __init__(self, directory: Path, stored: StoredArchive, history: int = 0xA) -> None:
-        self.log, self.stored = member(directory, b"shared", 3, history), stored
-        self.history = f"{history:016x}"
-        self.archiver: Archiver | None = None
-        self.lag_seconds_max: float | None = 0.0
-        self.key_count = 3
-
-    def seen(self) -> MemberObservation:
-        return self.log.seen()._replace(history=self.history, lag_seconds_max=self.lag_seconds_max)
-
-    def open(self) -> Archiver:
-        return Archiver(self.log.paths, self.stored, self.seen, seconds_max=0.0)
-
-    def write(self, prefix: bytes, keys: int) -> Copy:
-        for _ in range(keys):
-            self.log.execute(PutRequest(b"%s%d" % (prefix, self.key_count), b"x"))
-            self.key_count += 1
-        return self
-
-    def archive(self) -> Copy:
-        try:
-            self.archiver = self.archiver or self.open()
-            self.archiver.step(1.0)
-            self.archiver.check_archive()
-        except LogReplaced:
-            return self.stop().archive()
-        self.name = exact_name(self.archiver.archive)
-        return self
-
-    def stop(self) -> Copy:
-        if self.archiver is not None:
-            self.archiver.close()
-        self.archiver = None
-        return self
-
-    @property
-    def is_disputed(self) -> bool:
-        return read_summary(self.log.paths.wal_dir).is_disputed
-
-    def close(self) -> None:
-        self.stop().log.close()
 
 
 @pytest.fixture(params=["plain", "encrypted"])
@@ -100,12 +50,6 @@ def copy(tmp_path: Path, stored: StoredArchive):
     numbers = count()
     with ExitStack() as stack:
         yield lambda: stack.enter_context(closing(Copy(tmp_path / str(next(numbers)), stored)))
-
-
-def own_keys(each: Copy, place: Path) -> set[str]:
-    keys = keys_in(place, "--cluster", each.name)
-    assert len(keys) == each.key_count
-    return keys
 
 
 @pytest.mark.parametrize("later", [0, 2, 5, 9])

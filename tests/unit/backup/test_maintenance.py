@@ -12,10 +12,19 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.backup.history import CLUSTER, History
-from tests.unit.backup.test_restore import archive_of, at, history_hash, ignored
-from tests.unit.backup.test_run import flip
-from tests.unit.commands.backup.test_commands import run
+from tests.unit.backup.archives import (
+    DAY,
+    MONDAY,
+    archive_of,
+    at,
+    days_of,
+    flip,
+    history_hash,
+    ignored,
+    in_folder,
+)
+from tests.unit.backup.history import History
+from tests.unit.commands.backup.command_line import run
 from tests.wording import mentions
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.listing import list_archive
@@ -24,43 +33,19 @@ from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.prove import LiveCluster, prove
 from zetcd.backup.prune import prune
-from zetcd.backup.repository import ArchiveKeys, StoredArchive
+from zetcd.backup.repository import ArchiveKeys
 from zetcd.backup.run import _maintain_once
-from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.core.archive.retention import Retention
 from zetcd.errors import CorruptArchive, ExitCode
-from zetcd.messages.kv import PutRequest
 from zetcd.offline.check.replay import hash_of
 from zetcd.runtime.files.archive_hold import read_summary, requested_checkpoint
-
-DAY = 86_400
-#: 1970-01-05, a Monday.
-MONDAY = 4 * DAY
-
-
-def days_of(history: History, stored: StoredArchive, days: int) -> dict[int, int]:
-    """Archive some changes and a base backup at noon each day, and return the revision at each timestamp."""
-    revisions = {}
-    with closing(Archiver(history.paths, stored, history.seen, seconds_max=0.0)) as archiver:
-        for second in range(MONDAY + DAY // 2, MONDAY + days * DAY, DAY):
-            history.execute(PutRequest(b"k", b"%d" % second))
-            archiver.step(second, second * 1000)
-            history.checkpoint()
-            stored.put_base(history.checkpoints, history.checkpoints.names()[-1])
-            revisions[second] = history.revision
-    return revisions
 
 
 def sealing(tmp_path: Path, name: str) -> ArchiveKeys:
     age_keys = pytest.importorskip("zetcd.backup.stores.age_keys", reason="no zetcd[backup]")
     public = age_keys.write_identity(tmp_path / name)
     return ArchiveKeys(age_keys.encryptor_for([public]), recipients=(public,))
-
-
-def in_folder(tmp_path: Path, keys: ArchiveKeys) -> StoredArchive:
-    (tmp_path / "archive").mkdir(exist_ok=True)
-    return StoredArchive(DirectoryStore(tmp_path / "archive"), CLUSTER, keys)
 
 
 def settle(

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.backup.archives import days_of, in_folder
 from tests.unit.backup.history import CLUSTER
-from tests.unit.backup.test_maintenance import days_of, in_folder
-from tests.unit.operator.test_objects import OWNER, as_the_kubelet_runs_it, stored
+from tests.unit.operator.sample_objects import OWNER, as_the_kubelet_runs_it, stored
 from zetcd.backup.repository import ArchiveKeys
 from zetcd.operator import manifests
 from zetcd.operator.actions import CreateCheck

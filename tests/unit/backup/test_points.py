@@ -8,10 +8,9 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
+from tests.unit.backup.archives import archive, archive_of, at, config_of
 from tests.unit.backup.history import History
-from tests.unit.backup.test_restore import archive, archive_of, at
-from tests.unit.backup.test_run import config_of
-from tests.unit.commands.backup.test_commands import run
+from tests.unit.commands.backup.command_line import run
 from tests.wording import mentions
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.mark import is_archived, put_mark

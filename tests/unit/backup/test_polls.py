@@ -7,7 +7,7 @@ from threading import Event
 
 import pytest
 
-from tests.unit.backup.test_restore import archive_of
+from tests.unit.backup.archives import archive_of
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.points import RestoreTarget, find

@@ -10,9 +10,9 @@ from pathlib import Path
 import click
 import pytest
 
+from tests.unit.backup.archives import archive as archive_without_member
+from tests.unit.backup.archives import archive_of, ignored
 from tests.unit.backup.history import History
-from tests.unit.backup.test_restore import archive as archive_without_member
-from tests.unit.backup.test_restore import archive_of, ignored
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.prove import METRICS, LiveCluster, Proof, prove, write_metrics

@@ -9,49 +9,19 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.backup.archives import SECOND, archive, archive_of, at, history_hash, ignored
 from tests.unit.backup.history import CLUSTER, History
 from tests.wording import mentions
-from zetcd.backup.archiver import Archiver
-from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay
-from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import replay_to_point, restore
-from zetcd.backup.stores.directory import DirectoryStore
+from zetcd.backup.restore import restore
 from zetcd.backup.verify import verify
-from zetcd.common.scalars import Index
 from zetcd.config.loading import bootstrap_config_from_table
 from zetcd.core.apply.tables import load_conf_state, load_leases, load_members
 from zetcd.core.archive.times import parse_time
 from zetcd.errors import ArchiveMismatch, CorruptArchive, DataDirMismatch, NotArchived
 from zetcd.messages.kv import PutRequest, RevisionBumpRequest
 from zetcd.messages.lease import LeaseGrantRequest
-from zetcd.offline.check.replay import hash_of
-from zetcd.runtime.lmdb.backend import LmdbBackend
-
-SECOND = 1000
-
-
-def history_hash(history: LmdbBackend, revision: int) -> tuple[int, ...]:
-    """Return a fingerprint of all changes up to a revision, ignoring any later changes."""
-    return hash_of(history, revision)[:3]
-
-
-def ignored(_: Index) -> None:
-    """Ignore a progress update."""
-
-
-def archive_of(directory: Path) -> StoredArchive:
-    directory.mkdir(exist_ok=True)
-    return StoredArchive(DirectoryStore(directory), CLUSTER)
-
-
-def archive(history: History, to: StoredArchive, *seconds: int) -> None:
-    """Archive the current log, polling it at each of the given times."""
-    following = Archiver(history.paths, to, MemberObservation, seconds_max=0.0)
-    with closing(following):
-        for each in seconds or (1,):
-            following.step(float(each), each * SECOND)
 
 
 @pytest.fixture
@@ -59,11 +29,6 @@ def history(tmp_path: Path) -> Iterator[History]:
     made = History(tmp_path / "member")
     yield made
     made.close()
-
-
-def at(stored: StoredArchive, directory: Path, target: RestoreTarget) -> ArchiveReplay:
-    directory.mkdir()
-    return replay_to_point(stored, find(stored, target), directory, ignored)
 
 
 @pytest.mark.parametrize("seed", range(3))

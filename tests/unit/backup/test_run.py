@@ -14,8 +14,8 @@ from threading import Event
 import pytest
 from structlog.testing import capture_logs
 
+from tests.unit.backup.archives import archive, archive_of, config_of, flip
 from tests.unit.backup.history import CLUSTER, History
-from tests.unit.backup.test_restore import archive, archive_of
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.base_schedule import BaseUpload
 from zetcd.backup.member_state import MemberObservation
@@ -25,14 +25,9 @@ from zetcd.backup.run import POLL_SECONDS, ArchiverLoop, open_archiver, waiting_
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.commands.backup.options import exit_on_error
-from zetcd.config import Config, config_from_table
 from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.errors import ArchiveMismatch, DataDirMismatch
 from zetcd.runtime.files.archive_hold import read_summary
-
-
-def config_of(directory: Path) -> Config:
-    return config_from_table({"data-dir": str(directory)})
 
 
 def test_a_log_and_a_place_that_come_later_are_waited_for(tmp_path: Path) -> None:
@@ -205,9 +200,3 @@ def test_sigterm_leaves_no_temporary_store(tmp_path: Path) -> None:
     with pytest.raises(SystemExit, match="143"), exit_on_error():
         verify(stored, tmp_path, terminate)
     assert not list(tmp_path.glob("zetcd-*"))
-
-
-def flip(path: Path) -> None:
-    content = bytearray(path.read_bytes())
-    content[len(content) // 2] ^= 1
-    path.write_bytes(content)

@@ -9,10 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.backup.archives import archive, at, history_hash, ignored, join
 from tests.unit.backup.history import CLUSTER, History
-from tests.unit.backup.test_join import join
-from tests.unit.backup.test_restore import archive, at, history_hash, ignored
-from tests.unit.commands.backup.test_commands import run
+from tests.unit.commands.backup.command_line import run
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.points import RestoreTarget

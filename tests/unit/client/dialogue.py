@@ -13,6 +13,7 @@ from zetcd.client.session import ClientSession
 from zetcd.errors import ZetcdError
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
+    FENCE,
     HEADER_BYTES,
     ErrorBody,
     FrameType,
@@ -109,3 +110,7 @@ def watch_events(
 
 def watch_created(sequence: int = 1, revision: int = 10) -> WatchResponse:
     return WatchResponse(ResponseHeader(revision, 2), sequence, 0, created=True)
+
+
+def connect(dialogue, secret):
+    dialogue.connect(welcome(features=(FENCE,), fence_secret=secret))

@@ -7,20 +7,15 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.client.dialogue import Dialogue
-from tests.unit.client.scripted_server import welcome
+from tests.unit.client.dialogue import Dialogue, connect
 from zetcd.client import ResponseLost
 from zetcd.errors import NotConnected, RetryClass, Timeout, UnknownOutcome
-from zetcd.messages.client import FENCE, FrameType
+from zetcd.messages.client import FrameType
 from zetcd.messages.fence import FenceRequest, FenceResponse
 from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest, ResponseHeader
 from zetcd.messages.lease import LeaseKeepAliveRequest
 
 HEADER = ResponseHeader(40, 2)
-
-
-def connect(dialogue, secret):
-    dialogue.connect(welcome(features=(FENCE,), fence_secret=secret))
 
 
 def requests(dialogue):

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from tests.unit.client.dialogue import ENDPOINTS, Dialogue
+from tests.unit.client.dialogue import ENDPOINTS, Dialogue, connect
 from tests.unit.client.scripted_server import welcome
-from tests.unit.client.test_fence import connect
 from zetcd.errors import NotSupportedForLearner
 from zetcd.messages.auth import AuthenticateRequest
 from zetcd.messages.client import FrameType

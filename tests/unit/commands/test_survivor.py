@@ -8,7 +8,7 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of
+from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of
 from zetcd.commands.survivor import survivor_command
 from zetcd.errors import ExitCode
 from zetcd.messages.recovery import Recoverable

@@ -16,6 +16,7 @@ from zetcd.gateway.native.gateway import GatewayReady, NativeGateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
+    FENCE,
     HEADER_BYTES,
     ClientHello,
     ErrorBody,
@@ -29,6 +30,7 @@ from zetcd.messages.client import (
 )
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import UnionDecoder, decoder_of, encode
+from zetcd.messages.kv import PutRequest
 from zetcd.messages.node import (
     ActorRole,
     ApplyReached,
@@ -38,6 +40,7 @@ from zetcd.messages.node import (
     LeaderRequest,
     LeaderResponse,
     MemberTable,
+    MemberVersion,
     Origin,
     PasswordHash,
     Propose,
@@ -53,6 +56,8 @@ from zetcd.messages.node import (
 )
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.messages.watch import WatchResponse
+
+ASKING = ClientHello(features=(FENCE,))
 
 NODE = 0x1234
 TERM = 5
@@ -295,6 +300,19 @@ def decoded(frame: bytes) -> tuple[FrameHeader, object]:
     body = frame[HEADER_BYTES:]
     decode = _BODIES.get(FrameType(header.type))
     return header, decode(body) if decode is not None else body
+
+
+def members_of(*log_versions):
+    versions = tuple(MemberVersion(NODE + at, each, "") for at, each in enumerate(log_versions))
+    return MemberTable(MEMBERS, log_version=min(log_versions), versions=versions)
+
+
+def almost_full() -> Stage:
+    """Return a stage whose store is too close to its quota to accept another value."""
+    stage = Stage(replace(options_of(), quota_bytes=20_000))
+    stage.hello()
+    stage.do(PutRequest(b"a", bytes(19_500)))
+    return stage
 
 
 __all__ = [

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
-from tests.unit.gateway.auth.test_authorizer import ENABLE, GRANT, SCENE, GuardedStage
+from tests.unit.gateway.browsing import guarded, pages
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import ALICE, BOB, Stage
 from zetcd.errors import (
@@ -33,23 +31,7 @@ from zetcd.messages.browse import (
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.messages.limits import BudgetLimitSetRequest, Limit, LimitSetRequest
-from zetcd.messages.node import AuthChanged, OverviewQuery, OverviewResult
-
-LEASES = [LeaseGrantRequest(60, number) for number in (7, 8, 9)]
-PUTS = [
-    PutRequest(b"a/1", lease=7),
-    PutRequest(b"a/2"),
-    PutRequest(b"ab"),
-    PutRequest(b"c/1", lease=7),
-    PutRequest(b"c/2", lease=8),
-]
-
-
-def guarded(*changes):
-    """Return a stage whose user can read the keys with prefix "a"."""
-    stage = GuardedStage(*SCENE, GRANT, ENABLE, *LEASES, *PUTS, *changes)
-    stage.step_node(AuthChanged(2))
-    return stage
+from zetcd.messages.node import OverviewQuery, OverviewResult
 
 
 def test_a_user_sees_only_the_names_and_leases_of_keys_that_it_may_read():
@@ -121,16 +103,6 @@ def test_an_audit_line_names_the_prefix_or_the_key():
 )
 def test_a_wrong_request_is_refused(request_, error):
     assert guarded(CompactionRequest(4)).do(request_).number == error.number
-
-
-def pages(stage, call, request):
-    while True:
-        page = stage.ask(f"/v3/zetcd/{call}", request)
-        assert len(json.dumps(page, separators=(",", ":"))) < 50_000
-        yield page
-        if "next" not in page:
-            return
-        request = request | {"start": page["next"]}
 
 
 def test_large_prefixes_are_counted_to_a_hundred_and_pages_of_deleted_keys_end_early():

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.gateway.auth.test_authorizer import ENABLE, SCENE, GuardedStage
-from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, NODE, Stage
+from tests.unit.gateway.auth.guarded_stage import ENABLE, SCENE, GuardedStage
+from tests.unit.gateway.stage import ALICE, ASKING, BOB, NODE, Stage, members_of
 from zetcd.core.apply import Applier, ApplierOptions
 from zetcd.core.lease import Lessor
 from zetcd.errors import (
@@ -17,20 +17,13 @@ from zetcd.errors import (
     RetryClass,
     UserEmpty,
 )
-from zetcd.messages.client import FENCE, ClientHello, FrameType, pack_frame
+from zetcd.messages.client import FENCE, FrameType, pack_frame
 from zetcd.messages.fence import FenceRequest, FenceResponse
 from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest
 from zetcd.messages.limits import Limit, LimitSetRequest
-from zetcd.messages.node import MemberTable, MemberVersion
 from zetcd.messages.standby import RoleChanged, StandbyRecord
 
-ASKING = ClientHello(features=(FENCE,))
 PUT = PutRequest(b"a", b"old")
-
-
-def members_of(*log_versions):
-    versions = tuple(MemberVersion(NODE + at, each, "") for at, each in enumerate(log_versions))
-    return MemberTable(MEMBERS, log_version=min(log_versions), versions=versions)
 
 
 @pytest.fixture

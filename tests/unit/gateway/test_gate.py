@@ -10,11 +10,20 @@ from dataclasses import replace
 import pytest
 
 from tests.doubles.backend import MemoryBackend
-from tests.unit.gateway.auth.test_authorizer import ENABLE, GRANT, SCENE, GuardedStage
+from tests.unit.gateway.auth.guarded_stage import ENABLE, GRANT, SCENE, GuardedStage
 from tests.unit.gateway.etcd.stage import EtcdStage
-from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, NODE, TERM, Stage, options_of
-from tests.unit.gateway.test_fencing import ASKING, members_of
-from tests.unit.gateway.test_quota import almost_full
+from tests.unit.gateway.stage import (
+    ALICE,
+    ASKING,
+    BOB,
+    MEMBERS,
+    NODE,
+    TERM,
+    Stage,
+    almost_full,
+    members_of,
+    options_of,
+)
 from tests.unit.gateway.transport.http.browser import request_of
 from zetcd.core.apply import Applier, ApplierOptions
 from zetcd.core.apply.tables import Identity, initialise

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from tests.unit.gateway.stage import MEMBERS, NODE, Stage, options_of
+from tests.unit.gateway.stage import MEMBERS, NODE, Stage, almost_full, options_of
 from zetcd.core.apply import Identity, initialise
 from zetcd.core.mvcc.backend import Table
 from zetcd.errors import NoSpace
@@ -90,14 +90,6 @@ def test_free_pages_are_room_though_they_are_counted_only_when_it_matters(tmp_pa
     stage.turn()
     assert len(stage.proposals()) == 1
     backend.close()
-
-
-def almost_full() -> Stage:
-    """Return a stage whose store is too close to its quota to accept another value."""
-    stage = Stage(replace(options_of(), quota_bytes=20_000))
-    stage.hello()
-    stage.do(PutRequest(b"a", bytes(19_500)))
-    return stage
 
 
 def make_room(stage: Stage, revision: int) -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from tests.unit.gateway.browsing import guarded, pages
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import BOB
-from tests.unit.gateway.test_browse import guarded, pages
 from zetcd.api.sizes import LargestChildren
 from zetcd.config.sections import GatewayConfig
 from zetcd.core.mvcc.budget import Meter

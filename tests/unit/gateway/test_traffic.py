@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.gateway.auth.test_authorizer import ENABLE, GRANT, SCENE, GuardedStage
+from tests.unit.gateway.auth.guarded_stage import ENABLE, GRANT, SCENE, GuardedStage
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import ALICE, BOB, NODE, TERM, Stage
 from tests.unit.gateway.watches.stage import GrpcStage, NativeStage, create

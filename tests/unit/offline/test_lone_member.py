@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 
@@ -11,56 +10,18 @@ import pytest
 
 from tests.doubles.backend import MemoryBackend
 from tests.unit.offline.check.member_files import CLUSTER_ID, MEMBER_ID, MemberFiles, entry
+from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of, members_of, refusal, whole
 from tests.wording import mentions
 from zetcd.commands.zetcdutl.main import run
 from zetcd.core.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.core.lease import Lessor
-from zetcd.core.raft.lone_member import conf_after
-from zetcd.core.raft.membership import bootstrap_entries
 from zetcd.errors import DataDirMismatch, ExitCode, ForceRefused, NothingToRestore, WalCorruption
 from zetcd.messages.cluster import Member
 from zetcd.messages.kv import PutRequest
-from zetcd.messages.raft import ConfState, LogEntry, LogIdentity
+from zetcd.messages.raft import ConfState, LogIdentity
 from zetcd.offline.check import CheckOptions, CheckResult, check_member
-from zetcd.offline.check.log_check import LogContent, read_log
 from zetcd.offline.lone_member import BUMP_REVISION, ForcedCluster, force_single_member
-from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.runtime_directory import DataDirectory
-
-#: Nothing listens on port 1.
-MEMBERS = (
-    Member(MEMBER_ID, "a", ("http://127.0.0.1:1",)),
-    Member(0xB2, "b", ("http://127.0.0.1:1",)),
-    Member(0xC3, "c", ("http://127.0.0.1:1",)),
-)
-
-
-def log_of(*members: Member) -> list[LogEntry]:
-    """Return a log with the bootstrap entries followed by some writes."""
-    founders = bootstrap_entries(members)
-    puts = [entry(index, PutRequest(b"%d" % index, b"v")) for index in range(len(founders) + 1, 20)]
-    return [*founders, *puts]
-
-
-def files_of(directory: Path, log: Sequence[LogEntry], commit: int = 10) -> MemberFiles:
-    files = MemberFiles(directory)
-    files.write_log(log, commit=commit, life=LogIdentity(1))
-    return files
-
-
-def whole(files: MemberFiles) -> LogContent:
-    content = read_log(OSFileSystem(), str(files.paths.wal_dir))
-    assert content is not None
-    return content
-
-
-def members_of(files: MemberFiles) -> ConfState:
-    """Assert that the entire log is committed, and return the membership as of its last entry."""
-    with closing(whole(files)) as content:
-        mark, last = content.index.snapshot, content.index.last_index
-        assert content.index.hard_state.commit == last
-        added = [each for batch in content.entries(mark.index + 1, last + 1) for each in batch]
-        return conf_after(mark.conf_state, added)
 
 
 @pytest.mark.parametrize("applied", [0, 5, 19])
@@ -128,15 +89,6 @@ def test_what_only_the_store_has_is_kept(tmp_path: Path) -> None:
     # The checkpoint contains all of the data, so the store could now be discarded.
     report = check_member(files.paths, CheckOptions(prefers_oldest=True))
     assert report.verdict is CheckResult.OK, report
-
-
-def refusal(files: MemberFiles, kind: type[Exception]) -> str:
-    """Assert that the operation fails without modifying the log, and return the error message."""
-    before = [each.read_bytes() for each in files.segments()]
-    with pytest.raises(kind) as caught:
-        force_single_member(files.paths)
-    assert [each.read_bytes() for each in files.segments()] == before
-    return str(caught.value)
 
 
 def test_nothing_to_go_on_from(tmp_path: Path) -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from tests.doubles.backend import MemoryBackend
 from tests.unit.offline.check.member_files import MEMBER_ID, MemberFiles, entry
-from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of
+from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of
 from tests.wording import mentions
 from zetcd.commands.zetcdutl.main import run
 from zetcd.core.apply import Applier, ApplierOptions, Identity, initialise

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import shutil
 
-from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of
-from tests.unit.offline.test_survey import surveyed
+from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of, surveyed
 from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.overwritten import roll_back_to_copy
 from zetcd.offline.rejoin import move_data_aside

@@ -9,12 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.doubles.backend import MemoryBackend
 from tests.unit.offline.check.member_files import MAP_BYTES, MemberFiles, history
+from tests.unit.offline.stopped_member import exported_revision
 from tests.wording import mentions
-from zetcd.commands.zetcdutl.files import open_snapshot
 from zetcd.commands.zetcdutl.main import run
-from zetcd.core.etcd_snapshot import Import, ImportOptions
 from zetcd.core.mvcc.state import load_state
 from zetcd.errors import ExitCode
 from zetcd.messages.raft import LogEntry, LogIdentity
@@ -34,24 +32,6 @@ def revision_after(entries: Sequence[LogEntry], directory: Path) -> int:
         revision = load_state(transaction).current_revision
     backend.close()
     return revision
-
-
-def exported_revision(files: MemberFiles, *flags: str) -> int:
-    """Export a member and return the exported revision.
-
-    The export must not modify the data directory or leave temporary files behind.
-    """
-    before = files.contents()
-    file = files.paths.data_dir.parent / "out" / "saved.db"
-    file.parent.mkdir()
-    assert run(["export", str(file), f"--data-dir={files.paths.data_dir}", *flags]) == ExitCode.OK
-    assert [each.name for each in file.parent.iterdir()] == ["saved.db"]
-    assert files.contents() == before
-    with open_snapshot(file, verifies=True, needs_digest=True) as reader:
-        importing = Import(reader, MemoryBackend(), ImportOptions())
-        while (state := importing.step()) is None:
-            pass
-    return state.current_revision
 
 
 @pytest.mark.parametrize(

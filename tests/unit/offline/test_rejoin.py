@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.unit.offline.check.member_files import MEMBER_ID
-from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of, members_of
+from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of, members_of
 from zetcd.commands.recover import recover_command
 from zetcd.commands.survivor import survivor_command
 from zetcd.core.apply.tables import load_members

@@ -6,13 +6,18 @@ Exporting the member or forcing a new cluster must recover all of that data.
 from __future__ import annotations
 
 import random
-from contextlib import closing
 
 import pytest
 
 from tests.unit.offline.check.member_files import MEMBER_ID, MemberFiles, entry, part_of
-from tests.unit.offline.test_lone_member import MEMBERS, files_of, members_of, refusal
-from tests.unit.offline.test_rebuild import exported_revision
+from tests.unit.offline.stopped_member import (
+    MEMBERS,
+    exported_revision,
+    files_of,
+    members_of,
+    refusal,
+    surveyed,
+)
 from zetcd.commands.zetcdutl.main import run
 from zetcd.config import config_from_table
 from zetcd.core.raft.membership import bootstrap_entries
@@ -25,7 +30,6 @@ from zetcd.offline.check import CheckResult, check_member
 from zetcd.offline.check.log_check import no_progress
 from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.stopped import defragment
-from zetcd.offline.survey import Survey
 from zetcd.runtime.files.damaged_files import set_aside, set_log_aside
 from zetcd.runtime.files.durable import OSFileSystem
 
@@ -55,11 +59,6 @@ def put_aside(files, path):
     set_aside(
         OSFileSystem(), str(path.parent), [path.name], f"{files.paths.data_dir}/damaged/store-1"
     )
-
-
-def surveyed(files):
-    with closing(Survey(files.paths)) as survey:
-        return survey.recovery.recoverable
 
 
 def assert_forced_up_to(files, index):

@@ -7,7 +7,7 @@ from tests.simulation.operator import faults, gitops
 from tests.simulation.operator.gitops import Manifest
 from tests.simulation.operator.model import BAD_IMAGE
 from tests.simulation.operator.run import SPEC, Run, check_reached
-from tests.unit.operator.test_rules import DAY, actions_until, actions_within, lose_quorum, ready
+from tests.unit.operator.runs import DAY, actions_until, actions_within, lose_quorum, ready
 from tests.wording import mentions
 from zetcd.operator import actions as a
 from zetcd.operator.spec import Point, Restore, Source, Tls

@@ -5,7 +5,6 @@ import ssl
 import subprocess
 import time
 import tomllib
-from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -14,6 +13,14 @@ import yaml
 from msgspec.structs import replace
 
 from tests.simulation.operator.run import SPEC, Run
+from tests.unit.operator.sample_objects import (
+    CLAIM,
+    NAMES,
+    OWNER,
+    as_the_kubelet_runs_it,
+    handshake,
+    stored,
+)
 from tests.wording import mentions
 from zetcd.config import parse_config
 from zetcd.operator import manifests
@@ -21,7 +28,7 @@ from zetcd.operator.actions import CreateJob, CreatePod, WriteBundle
 from zetcd.operator.effects import facts, pki
 from zetcd.operator.effects.members import read_metrics
 from zetcd.operator.member_config import config_of, problems_of
-from zetcd.operator.names import DATA_PATH, VOLUME_PATH, Names
+from zetcd.operator.names import DATA_PATH, VOLUME_PATH
 from zetcd.operator.spec import (
     Auth,
     Backup,
@@ -37,9 +44,6 @@ from zetcd.operator.spec import (
 from zetcd.operator.world import Archive, Claim, MemberReport
 
 CRD = Path(__file__).parents[3] / "charts/zetcd-crds/templates/etcdclusters.yaml"
-NAMES = Names("main", "prod")
-OWNER = manifests.Owner(NAMES, "uid", "registry/zetcd")
-CLAIM = Claim(name="main-0-volume-1", member="main-0", incarnation="z1")
 TEMPLATE = template_of(SPEC)
 HOSTILE = "a\"b'\n$(HOME) `id` $$ \\ ; \U0001f600"
 NOW = 1_700_000_000
@@ -151,11 +155,6 @@ def test_a_member_has_a_memory_volume_unless_the_spec_mounts_its_own():
         assert ({"name": name, "emptyDir": {"medium": "Memory"}} in pod["volumes"]) != bool(mounts)
 
 
-def as_the_kubelet_runs_it(container):
-    assert not any("$(" in each.replace("$$", "") for each in container["command"])
-    return [each.replace("$$", "$") for each in container["command"]]
-
-
 def test_text_from_the_spec_stays_one_argument_of_the_sidecar():
     template = replace(TEMPLATE, backup=Backup(f"s3://{HOSTILE}"))
     (sidecar,) = manifests.member_pod(OWNER, CreatePod(CLAIM, template, ()))["spec"][
@@ -230,11 +229,6 @@ def test_labels_and_annotations_of_the_spec_do_not_replace_the_operator_s():
     assert pod["metadata"]["labels"]["team"] == pod["metadata"]["annotations"]["team"] == "a"
 
 
-def stored(manifest, **status):
-    metadata = manifest["metadata"] | {"uid": "u", "creationTimestamp": "2023-11-14T22:13:20Z"}
-    return manifest | {"metadata": metadata, "status": status}
-
-
 def test_the_size_of_a_claim_is_that_of_its_volume():
     source = manifests.claim(OWNER, replace(CLAIM, size=48 << 30))
     claim = facts.claim_of(stored(source, capacity={"storage": "8Gi"}))
@@ -288,25 +282,6 @@ def test_metrics_give_the_archive_and_the_certificates_in_use():
     )
     wanted = MemberReport(archive=Archive(lag=3, gaps=1), leaf_expires=5, authority_expires=1.8e9)
     assert read_metrics(MemberReport(), text) == wanted
-
-
-def handshake(tmp_path, server, client, host):
-    """Perform an in-memory TLS handshake. Each side is a (certificate, key, trusted CAs) tuple."""
-    contexts = [ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)]
-    for context, (certificate, key, trusted) in zip(contexts, (server, client), strict=True):
-        (tmp_path / "pair").write_bytes(certificate + key)
-        context.load_cert_chain(tmp_path / "pair")
-        context.load_verify_locations(cadata=trusted.decode())
-        context.verify_mode, context.verify_flags = ssl.CERT_REQUIRED, ssl.VERIFY_X509_STRICT
-    there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
-    ends = [
-        contexts[1].wrap_bio(back, there, server_hostname=host),
-        contexts[0].wrap_bio(there, back, server_side=True),
-    ]
-    for end in ends * 3:
-        with suppress(ssl.SSLWantReadError):
-            end.do_handshake()
-    return dict(each[0] for each in ends[1].getpeercert()["subject"])["commonName"]
 
 
 def test_certificates_work_across_a_change_of_authority_and_a_client_is_no_member(tmp_path):

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.simulation.operator.run import SPEC, Run
-from tests.unit.operator.test_objects import CLAIM, NAMES, OWNER, handshake, stored
+from tests.unit.operator.sample_objects import CLAIM, NAMES, OWNER, handshake, stored
 from zetcd.config import parse_config
 from zetcd.operator import manifests
 from zetcd.operator.actions import Adopt, CreateJob, CreatePod, OwnClaim, WriteBundle

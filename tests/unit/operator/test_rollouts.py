@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from tests.simulation.operator import faults
 from tests.simulation.operator.run import SPEC, Run, check_reached
-from tests.unit.operator.test_rules import DAY, actions_until, actions_within, ready
+from tests.unit.operator.runs import DAY, actions_until, actions_within, ready
 from zetcd.health.verdict import Finding, Severity
 from zetcd.operator import actions as a
 from zetcd.operator.decide import decide

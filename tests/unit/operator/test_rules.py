@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from tests.simulation.operator import faults
 from tests.simulation.operator.model import BAD_CONFIG, BAD_IMAGE, BAD_MARK
 from tests.simulation.operator.run import SPEC, Run, check_reached
+from tests.unit.operator.runs import DAY, GIB, actions_until, actions_within, lose_quorum, ready
 from tests.wording import mentions
 from zetcd.health import MemberState
 from zetcd.messages.cluster import AlarmMember, AlarmType
@@ -20,34 +21,10 @@ from zetcd.operator.decide import decide
 from zetcd.operator.spec import Encryption, Point, Restore, SecretName, Source, Storage, Tls
 from zetcd.operator.world import Archive
 
-GIB, DAY = 1 << 30, 86_400
-
-
-def ready(nodes=9, **spec):
-    run = Run(replace(SPEC, **spec), nodes)
-    run.settle()
-    run.passes(60, 30)
-    run.lines.clear()
-    return run
-
 
 @pytest.fixture
 def run():
     return ready()
-
-
-def actions_until(run, state="Ready", kind=a.Action):
-    """Run the operator until it settles in ``state``, and return its actions of the given type."""
-    run.performed.clear()
-    run.model.tick(1)
-    run.settle(state)
-    return [each for each in run.performed if isinstance(each, kind)]
-
-
-def actions_within(run, seconds, kind=a.Action):
-    run.performed.clear()
-    run.passes(seconds, max(seconds / 30, 2))
-    return [each for each in run.performed if isinstance(each, kind)]
 
 
 def names(run):
@@ -417,12 +394,6 @@ def test_a_restore_waits_for_a_pod_that_may_still_run(run):
     run.edit(restore=Restore("oops"))
     assert actions_within(run, 3600, a.CreatePod) == []
     assert run.status["next"].endswith("kubectl -n prod delete pod main-1 main-2 --force")
-
-
-def lose_quorum(run):
-    faults.lose_volume(run, "main-1")
-    faults.lose_volume(run, "main-2")
-    return actions_until(run, "QuorumLost")
 
 
 def test_a_lost_quorum_touches_nothing_and_names_what_each_way_loses(run):

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 import zmq
 
+from tests.unit.runtime.client_frames import receive
 from tests.waiting import wait_until
 from zetcd.messages.client import FrameType, pack_frame
 from zetcd.runtime.client_socket import ClientFrame, SendResult, ZmqClientSocket
@@ -46,17 +47,6 @@ def server(clients: Clients) -> Iterator[ZmqClientSocket]:
     server = ZmqClientSocket(clients.context, urls, frame_bytes_max=FRAME_BYTES_MAX)
     yield server
     server.close()
-
-
-def receive(server: ZmqClientSocket, count: int = 1) -> list[ClientFrame]:
-    received: list[ClientFrame] = []
-
-    def has_enough() -> bool:
-        received.extend(server.receive(100))
-        return len(received) >= count
-
-    wait_until(has_enough)
-    return received
 
 
 def test_a_frame_comes_with_an_id_that_leads_back(

@@ -11,7 +11,7 @@ import pytest
 import structlog.testing
 import zmq
 
-from tests.unit.runtime.test_client_socket import receive
+from tests.unit.runtime.client_frames import receive
 from tests.waiting import wait_until
 from zetcd.common.keys.curve import KeyOwner, KeyPair, read_pair, write_keys
 from zetcd.errors import ConfigError

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.setup.test_files import host, init, state, verifies, zetcd  # noqa: F401 - fixtures
+from tests.unit.setup.hosts import state, verifies, zetcd
 from zetcd.backup.continuity import MemberNotReady
 from zetcd.backup.lines import choose
 from zetcd.backup.recoverable import mounted_archive, why_unrestorable
@@ -27,8 +27,6 @@ from zetcd.setup import recovery, units
 from zetcd.setup.credentials import renew_certificates
 from zetcd.setup.member_config import member_address_of, with_shared
 from zetcd.setup.secret import DAY_SECONDS, own_secret
-
-# ruff: noqa: F811 - the imported fixtures
 
 
 def problem(host, folder, recipient=""):

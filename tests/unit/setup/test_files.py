@@ -10,53 +10,25 @@ import time
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
 from cryptography import x509
 
 from tests.ports import free_base_port
-from zetcd.commands.main import main
+from tests.unit.setup.hosts import state, verifies, zetcd
 from zetcd.commands.zetcdctl.cli import Cli, Flags
 from zetcd.commands.zetcdctl.member_profile import member_profile
 from zetcd.common.keys import authority
-from zetcd.config import load_config
 from zetcd.setup import units
 from zetcd.setup.credentials import environment_text, renew_certificates, write_credentials
 from zetcd.setup.host import Host
 from zetcd.setup.report import SetupError
 from zetcd.setup.rotate import at_stage
-from zetcd.setup.secret import DAY_SECONDS, Stage, new_secret, read_secret
+from zetcd.setup.secret import DAY_SECONDS, Stage, new_secret
 
 DEPLOY = Path(__file__).parents[3] / "deploy"
 
 
-def zetcd(*arguments):
-    return CliRunner().invoke(main, list(map(str, arguments)), catch_exceptions=False)
-
-
 def files(directory):
     return {each: each.read_bytes() for each in directory.iterdir() if each.is_file()}
-
-
-def verifies(directory, ca, certificate, *options):
-    command = ["openssl", "verify", "-x509_strict", "-CAfile", ca, *options, certificate]
-    return subprocess.run(command, cwd=directory, capture_output=True, check=False).returncode == 0
-
-
-@pytest.fixture
-def init(tmp_path):
-    (tmp_path / "archive").mkdir()
-    place = ("--dir", tmp_path / "a", "--address", "127.0.0.1", "--port", free_base_port(4))
-    return lambda *more: zetcd("init", "--archive", tmp_path / "archive", *place, *more)
-
-
-@pytest.fixture
-def host(init, tmp_path):
-    assert init().exit_code == 0
-    return Host.of(tmp_path / "a")
-
-
-def state(host):
-    return read_secret(host.secret_file), load_config(host.config_file)
 
 
 def test_a_dry_run_names_each_file_and_no_run_prints_a_secret(init, tmp_path):

@@ -7,14 +7,9 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.messages.cluster import Member
-from zetcd.messages.standby import Outcome, Phase, StandbyRecord, StandbyStatus
+from tests.unit.standby.statuses import status
+from zetcd.messages.standby import Outcome, StandbyRecord
 from zetcd.standby.cutover import Attempt, CutoverStep, SourceState, begin, settle
-
-
-def status(outcome=Outcome.DONE, **record):
-    held = StandbyRecord(**{"is_standby": True, "attempt": 1, "phase": Phase.HELD} | record)
-    return StandbyStatus(outcome, "why", held, 9, 0, 1, 1, 1, (Member(1, "a"), Member(2, "b")))
 
 
 def test_an_attempt_names_the_member_that_does_not_confirm():

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from tests.unit.standby.test_cutover import status
+from tests.unit.standby.statuses import status
 from zetcd.config import Config
 from zetcd.messages.standby import Phase
 from zetcd.runtime.standby_socket import MemberSocket

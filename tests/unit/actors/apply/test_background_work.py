@@ -4,8 +4,8 @@ from contextlib import closing
 
 import pytest
 
+from tests.unit.actors.apply_harness import Alone
 from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster
-from tests.unit.actors.test_apply_actor import Alone
 from zetcd.actors.actor import APPLY
 from zetcd.core.mvcc.backend import Table
 from zetcd.messages.codec import encode

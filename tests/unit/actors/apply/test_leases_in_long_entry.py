@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from tests.doubles.mailbox import MemoryMailbox
+from tests.unit.actors.apply_harness import Alone
 from tests.unit.actors.memory_cluster import MemoryCluster, decode_batch
-from tests.unit.actors.test_apply_actor import Alone
-from tests.unit.core.apply.test_lease_queries import LEADER, ORIGIN, answers_of, query
+from tests.unit.core.apply.lease_queries import LEADER, ORIGIN, answers_of, query
 from zetcd.actors.actor import APPLY, WATCH
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import DeleteRangeRequest, EventType, PutRequest, PutTTLRequest

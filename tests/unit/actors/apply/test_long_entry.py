@@ -7,8 +7,8 @@ import pytest
 import structlog
 
 from tests.doubles.mailbox import MemoryMailbox
+from tests.unit.actors.apply_harness import Alone
 from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster
-from tests.unit.actors.test_apply_actor import Alone
 from zetcd.actors.actor import APPLY, RAFT
 from zetcd.actors.apply.entry_mark import EntryMark
 from zetcd.core.mvcc.slices import SLICE_KEYS

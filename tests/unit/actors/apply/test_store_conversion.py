@@ -8,10 +8,9 @@ import lmdb
 import pytest
 
 from tests.doubles.backend import MemoryBackend
-from tests.unit.actors.apply.test_store_encryption import opened
+from tests.unit.actors.apply.stores import opened
 from tests.unit.core.mvcc.small_store import SmallStore
-from tests.unit.runtime.lmdb.test_defragmentation import contents
-from tests.unit.runtime.lmdb.test_encoded_table import using
+from tests.unit.runtime.lmdb.stores import contents, using
 from zetcd.actors.apply.store_conversion import SMALL_BYTES_MAX, StoreConversion
 from zetcd.backup.base_backup import convert_for_downgrade
 from zetcd.core.apply.tables import (

@@ -2,39 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
+from tests.unit.actors.apply.stores import opened
 from zetcd.actors.apply.store_encryption import SLICE_RECORDS, StoreEncryption, missing_for_rebuild
 from zetcd.common.keys.encryption import LOG, EncryptionKeys
-from zetcd.core.apply.tables import Identity, adopt, initialise, load_encryption_keys
+from zetcd.core.apply.tables import Identity, adopt, load_encryption_keys
 from zetcd.core.mvcc.state import StoreState, load_state, save_state
 from zetcd.core.mvcc.store import StoreWriter
 from zetcd.errors import MissingEncryptionKey
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.offline.check.replay import hash_of
-from zetcd.runtime.lmdb import trust as lmdb_trust
-from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 
 OLD, NEW = b"o" * 32, b"n" * 32
-MAP_BYTES = 1 << 26
-
-
-@contextmanager
-def opened(directory: Path, keys: EncryptionKeys | None) -> Iterator[DefragmentableStore]:
-    directory.mkdir(exist_ok=True)
-    lmdb_trust.open_directory(directory, lmdb_trust.trust_token(directory))
-    backend = LmdbBackend(directory, map_bytes=MAP_BYTES, keys=keys)
-    store = DefragmentableStore(backend, directory, MAP_BYTES)
-    initialise(store, Identity(1, 2), ())
-    yield store
-    store.close()
-    lmdb_trust.mark_clean(directory)
 
 
 def put(store: DefragmentableStore, count: int) -> None:

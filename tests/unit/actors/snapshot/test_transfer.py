@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from tests.doubles.clock import ManualClock
 from tests.doubles.files import MemoryFileSystem
-from tests.unit.runtime.files.test_checkpoints import DIRECTORY, FakeStore
+from tests.unit.runtime.files.fake_store import DIRECTORY, FakeStore
 from zetcd.actors.snapshot.transfer import SnapshotTransfer
 from zetcd.config import Config, parse_config
 from zetcd.core.checkpoint.checkpoint_format import CheckpointInfo, CheckpointName

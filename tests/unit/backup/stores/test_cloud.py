@@ -11,9 +11,9 @@ import pytest
 from structlog.testing import capture_logs
 
 from tests.s3_server import FAULTS, S3Server
+from tests.unit.backup.archives import at, history_hash, ignored
 from tests.unit.backup.history import CLUSTER, History
 from tests.unit.backup.stores.conftest import SECRET
-from tests.unit.backup.test_restore import at, history_hash, ignored
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.catalog import archives_in
 from zetcd.backup.member_state import MemberObservation

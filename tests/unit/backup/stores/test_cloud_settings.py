@@ -18,7 +18,7 @@ from structlog.testing import capture_logs
 from tests.certificates import Authority
 from tests.s3_server import Answer, S3Server, s3_server
 from tests.unit.backup.history import History
-from tests.unit.commands.backup.test_commands import run
+from tests.unit.commands.backup.command_line import run
 from zetcd.backup.stores.cloud_settings import check_credentials, longer_timeout
 from zetcd.backup.stores.opening import open_store
 from zetcd.errors import ExitCode, InvalidArgument

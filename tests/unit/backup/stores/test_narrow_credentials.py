@@ -12,9 +12,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from tests.unit.backup.history import CLUSTER
-from tests.unit.backup.test_continuity import FIRST, LATER, keys_in
-from tests.unit.backup.test_lines import Copy, own_keys
-from tests.unit.commands.backup.test_commands import run
+from tests.unit.backup.members import FIRST, LATER, Copy, keys_in, own_keys
+from tests.unit.commands.backup.command_line import run
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.opening import open_store
 from zetcd.errors import ArchiveMismatch

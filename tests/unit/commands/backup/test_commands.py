@@ -11,9 +11,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
+from tests.unit.backup.archives import archive as base_archive
+from tests.unit.backup.archives import archive_of
 from tests.unit.backup.history import CLUSTER, History
-from tests.unit.backup.test_restore import archive as base_archive
-from tests.unit.backup.test_restore import archive_of
+from tests.unit.commands.backup.command_line import run
 from zetcd.backup.member_state import MemberObservation, observation_of
 from zetcd.commands.main import main
 from zetcd.commands.zetcdutl.files import open_snapshot
@@ -26,10 +27,6 @@ from zetcd.messages.state import (
 from zetcd.supervision.node_status import NodeStatus
 
 UNIT = Path(__file__).parents[4] / "deploy" / "zetcd-archive.service"
-
-
-def run(*arguments: str | Path) -> Result:
-    return CliRunner().invoke(main, ["backup", *map(str, arguments)])
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of, members_of
+from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of, members_of
 from zetcd.commands.etcd.new_cluster import force_new_cluster, remove_marker
 from zetcd.config.loading import config_from_table
 from zetcd.errors import DataDirMismatch, InvalidArgument

@@ -7,9 +7,9 @@ from contextlib import closing
 
 import pytest
 
+from tests.unit.core.apply.lease_queries import LEADER, ORIGIN, answers_of, query
 from tests.unit.core.apply.machine import Machine
-from tests.unit.core.apply.test_lease_queries import LEADER, ORIGIN, answers_of, query
-from tests.unit.core.apply.test_users_and_roles import NOW, set_up
+from tests.unit.core.apply.sample_users import NOW, set_up
 from tests.unit.core.auth.cast import by
 from zetcd.core.apply.backlog import RANGES_MAX, Backlog
 from zetcd.core.apply.lease_queries import LeaseQueries

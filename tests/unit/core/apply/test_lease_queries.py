@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from tests.unit.core.apply.lease_queries import LEADER, ORIGIN, answers_of, query
 from tests.unit.core.apply.machine import Machine
 from zetcd.core.apply import lease_queries
 from zetcd.core.apply.lease_queries import LeaseQueries
 from zetcd.errors import BadFrame, LeaderChanged, NotLeader, RequestTooManyRequests
-from zetcd.messages.codec import decoder_of, encode
+from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import PutRequest, ResponseHeader
 from zetcd.messages.lease import (
     LeaseCheckpoint,
@@ -19,11 +20,7 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 )
-from zetcd.messages.node import ActorRole, LeaderInfo, LeaderQuery, LeaderResponse, Origin, Role
-
-ORIGIN = Origin(3, ActorRole.GATEWAY, 0, 1)
-LEADER = LeaderInfo(1, 1, Role.LEADER)
-_BODY = decoder_of(tuple[LeaseKeepAliveResponse | LeaseTimeToLiveResponse, ...])
+from zetcd.messages.node import LeaderInfo, LeaderQuery, LeaderResponse, Role
 
 
 @pytest.fixture
@@ -37,18 +34,6 @@ def machine() -> Machine:
 @pytest.fixture
 def queries(machine: Machine) -> LeaseQueries:
     return LeaseQueries(machine.applier, machine.backend)
-
-
-def query(
-    *questions: LeaseKeepAliveRequest | LeaseTimeToLiveRequest, read_index: int = 0, term: int = 1
-) -> LeaderQuery:
-    return LeaderQuery(ORIGIN, 5, encode(questions), read_index, term)
-
-
-def answers_of(
-    answers: tuple[LeaderResponse, ...],
-) -> list[LeaseKeepAliveResponse | LeaseTimeToLiveResponse]:
-    return [response for answer in answers for response in _BODY.decode(answer.body)]
 
 
 def test_questions_are_answered_in_order(queries: LeaseQueries) -> None:

@@ -7,9 +7,9 @@ import random
 import pytest
 
 from tests.unit.core.apply.machine import MEMBERS, Machine
+from tests.unit.core.apply.standby_machine import cluster, do
 from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.apply.standby import keys_page
-from zetcd.core.apply.tables import make_standby
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.view import View
 from zetcd.core.standby import FORCED_REVISIONS
@@ -48,21 +48,6 @@ from zetcd.messages.standby import (
 SOURCE = 7
 LEASES = (1, 2, 3)
 KEYS = (b"a", b"b", b"c", b"d", b"long" * 300)
-
-
-def do(machine, request):
-    [answer] = machine.ask(request, is_internal=True)
-    return answer
-
-
-def cluster(*, is_standby=True):
-    machine = Machine()
-    if is_standby:
-        with machine.backend.write() as transaction:
-            make_standby(transaction)
-        machine.restart()
-    do(machine, ClusterVersionRequest(4))
-    return machine
 
 
 def put(key, revision, lease=0):

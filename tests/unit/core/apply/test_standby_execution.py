@@ -5,7 +5,7 @@ See `test_standby` for replay requests and the other role changes.
 
 from __future__ import annotations
 
-from tests.unit.core.apply.test_standby import cluster, do
+from tests.unit.core.apply.standby_machine import cluster, do
 from tests.unit.core.etcd_snapshot.stores import exported, imported
 from zetcd.core.apply.tables import load_leases
 from zetcd.messages.lease import LeaseGrantRequest

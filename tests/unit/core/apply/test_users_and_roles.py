@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.unit.core.apply.machine import NODE_ID, Machine
-from tests.unit.core.auth.cast import BOTH, ROLES, USERS, by
+from tests.unit.core.apply.sample_users import NOW, set_up
+from tests.unit.core.auth.cast import BOTH, by
 from zetcd.core.apply import Applier, ApplierOptions, Identity, adopt
 from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.apply.lease_queries import LeaseQueries
@@ -29,7 +30,6 @@ from zetcd.messages.auth import (
     AuthEnableRequest,
     Caller,
     Permission,
-    RoleAddRequest,
     RoleGrantPermissionRequest,
     RoleRevokePermissionRequest,
     UserAddRequest,
@@ -68,29 +68,8 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
 
 _ANSWERS = decoder_of(tuple[LeaseKeepAliveResponse | LeaseTimeToLiveResponse | ErrorBody, ...])
-#: An auth revision that is later than any change that these tests make.
-NOW = 1_000
 MAP_BYTES = 1 << 24
 LIMIT = Limit(prefix=b"/w/", keys=5)
-
-
-def set_up() -> list[Proposal]:
-    """Return requests that create the test users and roles, three leases and some keys, and then enable auth."""
-    requests: list[Proposal] = [
-        LeaseGrantRequest(60, 1),
-        LeaseGrantRequest(60, 2),
-        LeaseGrantRequest(60, 3),
-        PutRequest(b"bar", lease=1),
-        PutRequest(b"foo", lease=2),
-        PutRequest(b"/w/1"),
-    ]
-    for role in ROLES:
-        requests.append(RoleAddRequest(role.name))
-        requests += [RoleGrantPermissionRequest(role.name, each) for each in role.permissions]
-    for user in USERS:
-        requests.append(UserAddRequest(user.name, password_hash=b"hash"))
-        requests += [UserGrantRoleRequest(user.name, role) for role in user.roles]
-    return [*requests, AuthEnableRequest(b"key")]
 
 
 @pytest.fixture

@@ -65,3 +65,12 @@ class SmallStore:
     def state(self) -> StoreState:
         with self.backend.read() as transaction:
             return load_state(transaction)
+
+
+def filled(keys):
+    store = SmallStore()
+    with store.writer() as writer:
+        for key in keys:
+            writer.execute_put(PutRequest(key, b"v"))
+        writer.end()
+    return store

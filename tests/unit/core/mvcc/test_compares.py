@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.core.mvcc.test_slices import filled
+from tests.unit.core.mvcc.small_store import filled
 from zetcd.core.mvcc.budget import Meter
 from zetcd.core.mvcc.compares import Compares
 from zetcd.core.mvcc.slices import Slicer

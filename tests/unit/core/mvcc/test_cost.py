@@ -5,7 +5,7 @@ These costs determine how log entries are applied, so changing them requires a n
 
 import pytest
 
-from tests.unit.core.mvcc.test_slices import filled
+from tests.unit.core.mvcc.small_store import filled
 from zetcd.core.mvcc.budget import Meter
 from zetcd.core.mvcc.cost import check_cost
 from zetcd.core.mvcc.slices import Slicer

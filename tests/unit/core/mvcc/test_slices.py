@@ -4,22 +4,13 @@ from random import Random
 
 import pytest
 
-from tests.unit.core.mvcc.small_store import SmallStore
+from tests.unit.core.mvcc.small_store import filled
 from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX
 from zetcd.core.mvcc.slices import STEP_KEYS_MAX, Slicer, count_live, live_slices
 from zetcd.core.mvcc.store import LISTED_EVENTS_MAX
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
 
 HEAD = b"m" * PLAIN_BYTES_MAX
-
-
-def filled(keys):
-    store = SmallStore()
-    with store.writer() as writer:
-        for key in keys:
-            writer.execute_put(PutRequest(key, b"v"))
-        writer.end()
-    return store
 
 
 @pytest.mark.parametrize("revision", [None, 2])

@@ -6,7 +6,7 @@ import pytest
 from msgspec import structs
 
 from tests.unit.core.raft.nodes import entry, follower_of, of_type, persist, start_of
-from tests.unit.core.raft.test_old_logs import ID, hear, member
+from tests.unit.core.raft.stamped_nodes import ID, hear, member
 from zetcd.messages.raft import (
     Append,
     ConfState,

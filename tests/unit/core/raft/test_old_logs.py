@@ -7,6 +7,7 @@ from dataclasses import replace
 from msgspec import structs
 
 from tests.unit.core.raft.nodes import NORMAL, entry, node_of, of_type, persist, start_of
+from tests.unit.core.raft.stamped_nodes import ID, STORED, hear, member
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.messages.raft import (
     Append,
@@ -20,33 +21,13 @@ from zetcd.messages.raft import (
     HistoryState,
     KnownLogs,
     LogIdentity,
-    PeerMessage,
     PreVote,
     Vote,
     VoteResp,
 )
 
-ID = 700
-STORED = HistoryState(History(ID), counts_since=1)
 ONE_SUPERSEDED = KnownLogs(admitted=((1, 4),))
 THREE_SUPERSEDED = KnownLogs(admitted=((3, 2),))
-
-
-def member(
-    stored: HistoryState = STORED,
-    life: LogIdentity = LogIdentity(11),  # noqa: B008 - frozen
-    **options: int,
-) -> RawNode:
-    """Return member 1 of a three-member cluster, with three committed entries from term 4."""
-    start = replace(start_of(4, 4, 4, commit=3, applied=3), log_identity=life, history=stored)
-    node = node_of(start, history_id=101, **options)
-    persist(node)
-    return node
-
-
-def hear(node: RawNode, message: PeerMessage, counts_since: int = 1) -> list[PeerMessage]:
-    node.step(structs.replace(message, stamp=ID, counts_since=counts_since))
-    return persist(node)
 
 
 def leader(known: KnownLogs = KnownLogs()) -> RawNode:  # noqa: B008 - frozen

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.gateway.auth.test_authorizer import ENABLE, SCENE, GuardedStage
-from tests.unit.gateway.auth.test_limits import watch
+from tests.unit.gateway.auth.guarded_stage import ENABLE, SCENE, GuardedStage
+from tests.unit.gateway.auth.limited_requests import watch
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import options_of
 from tests.unit.gateway.transport.http.browser import request_of

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.property.test_codec import message_of
+from tests.property.message_strategies import message_of
 from zetcd.gateway.audit.lines import describe_request, has_written, is_read, is_vital, text_of
 from zetcd.messages.auth import (
     AuthEnableRequest,

@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
-from tests.unit.gateway.stage import ALICE, BOB, NODE, TERM, Stage, options_of
+from tests.unit.gateway.auth.guarded_stage import (
+    ENABLE,
+    GRANT,
+    KEY,
+    SCENE,
+    GuardedStage,
+)
+from tests.unit.gateway.stage import ALICE, BOB, TERM
 from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.apply.batch_execution import caller_at
-from zetcd.core.auth.tokens import make_token
 from zetcd.errors import (
     InvalidAuthToken,
     PermissionDenied,
     Unhealthy,
     UserEmpty,
-    ZetcdError,
 )
-from zetcd.gateway.audit.audit import Audit
-from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.messages.auth import (
     AuthDisableRequest,
     AuthEnableRequest,
@@ -29,7 +30,6 @@ from zetcd.messages.auth import (
     RoleAddRequest,
     RoleGetRequest,
     RoleGetResponse,
-    RoleGrantPermissionRequest,
     RoleListRequest,
     RoleListResponse,
     RoleRevokePermissionRequest,
@@ -52,77 +52,15 @@ from zetcd.messages.kv import (
 )
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseLeasesRequest
 from zetcd.messages.node import (
-    ActorRole,
-    AuthChanged,
     ChangeMember,
     LeaderInfo,
-    Origin,
     PasswordHashed,
-    Proposal,
     ProposalBatch,
-    Propose,
     Role,
     WatchDelivery,
     WatchForward,
 )
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
-
-KEY = bytes(range(32))
-WALL = 1_700_000_000
-#: The initial time on the stage's clock.
-STARTED_AT = 100.0
-#: In every scenario, the first user has full access and the second has access to the keys from a to b.
-SCENE: tuple[Proposal, ...] = (
-    UserAddRequest("root", password_hash=b"h"),
-    UserGrantRoleRequest("root", "root"),
-    UserAddRequest("al", password_hash=b"h"),
-    RoleAddRequest("ra"),
-    UserGrantRoleRequest("al", "ra"),
-)
-GRANT = RoleGrantPermissionRequest("ra", Permission(PermissionType.READWRITE, b"a", b"b"))
-ENABLE = AuthEnableRequest(KEY)
-
-
-class GuardedStage(Stage):
-    """A gateway on which session ALICE is logged in as user al and session BOB is anonymous."""
-
-    def __init__(self, *changes: Proposal, hears: bool = True, audit: Audit | None = None) -> None:
-        """Apply the auth ``changes``, and notify the gateway of them if ``hears`` is true."""
-        tokens = SimpleTokens(300, lambda: WALL, lambda: bytes(8))
-        options = replace(
-            options_of(),
-            tokens=tokens,
-            audit=audit,
-            wall_seconds=lambda: int(WALL + self.now - STARTED_AT),
-        )
-        super().__init__(options)
-        self.change(*changes)
-        if hears:
-            self.step_node(AuthChanged(1))
-        revision = self.applier.permissions.revision
-        self.token = make_token(KEY, "al", issued_at=WALL, auth_revision=revision, nonce=bytes(8))
-        self.hello(ALICE, ClientHello(token=self.token))
-        self.hello(BOB)
-        self.sent.clear()
-
-    def change(self, *requests: Proposal) -> None:
-        """Commit and apply changes that did not come from this gateway's clients."""
-        origin = Origin(NODE + 1, ActorRole.GATEWAY, 0, 1)
-        if requests:
-            self.commit(Propose(0, encode(ProposalBatch(origin, 1, requests, is_internal=True))))
-
-    def refusal(self, message: object, routing_id: bytes = ALICE) -> type[ZetcdError]:
-        number = self.error_of(message, routing_id)
-        return next(
-            each
-            for each in (UserEmpty, PermissionDenied, InvalidAuthToken)
-            if each.number == number
-        )
-
-    def error_of(self, message: object, routing_id: bytes) -> int:
-        request_id = self.request(message, routing_id)  # type: ignore[arg-type]
-        self.settle()
-        return self.error(request_id, routing_id).number
 
 
 def test_a_user_does_what_he_may_and_nobody_does_nothing() -> None:

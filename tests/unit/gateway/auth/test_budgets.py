@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.gateway.auth.test_authorizer import ENABLE, GRANT, KEY, SCENE, WALL, GuardedStage
+from tests.unit.gateway.auth.guarded_stage import ENABLE, GRANT, KEY, SCENE, WALL, GuardedStage
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, Stage, client_id, options_of
 from tests.unit.gateway.transport.http.browser import request_of

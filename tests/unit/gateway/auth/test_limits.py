@@ -6,7 +6,8 @@ import re
 
 import pytest
 
-from tests.unit.gateway.auth.test_authorizer import ENABLE, GRANT, SCENE, GuardedStage
+from tests.unit.gateway.auth.guarded_stage import ENABLE, GRANT, SCENE, GuardedStage
+from tests.unit.gateway.auth.limited_requests import LARGE, limit, refusal, watch
 from tests.unit.gateway.stage import ALICE, BOB, Stage
 from tests.wording import mentions
 from zetcd.errors import (
@@ -58,15 +59,12 @@ from zetcd.messages.limits import (
     LimitListRequest,
     LimitListResponse,
     LimitSetRequest,
-    LimitSetResponse,
     LimitUse,
 )
-from zetcd.messages.node import AuthChanged, MemberTable, Proposal
+from zetcd.messages.node import MemberTable, Proposal
 from zetcd.messages.watch import WatchCreateRequest
 
 SLOW = Limit(prefix=b"/a/", requests=2)
-#: This request counts as 3,000 bytes.
-LARGE = PutRequest(b"/a/1", bytes(2740))
 
 
 @pytest.fixture
@@ -75,19 +73,6 @@ def stage() -> Stage:
     stage.hello(ALICE)
     stage.hello(BOB)
     return stage
-
-
-def limit(stage: Stage, *limits: Limit) -> None:
-    """Set limits through client requests, then notify the gateway as the apply actor would."""
-    for each in limits:
-        assert isinstance(stage.do(LimitSetRequest(each)), LimitSetResponse)
-    stage.step_node(AuthChanged(2))
-
-
-def refusal(stage: Stage, request: Message, routing_id: bytes = ALICE) -> ErrorBody | None:
-    """Send a request and return its error, or None if it succeeds."""
-    answer = stage.do(request, routing_id)
-    return answer if isinstance(answer, ErrorBody) else None
 
 
 def test_a_refusal_names_the_limit_and_when_to_try_again(stage: Stage) -> None:
@@ -342,15 +327,6 @@ def test_small_refused_requests_leave_room_for_those_of_others(stage: Stage) -> 
     last = stage.request(PutRequest(b"/a/1"), BOB)
     stage.turn()
     assert stage.error(last, BOB).number == RateLimited.number
-
-
-def watch(stage: Stage, stream_id: int, key: bytes, routing_id: bytes = ALICE) -> None:
-    """Request a watch and, if the gateway forwards the request, simulate the watch actor's confirmation."""
-    stage.frame(
-        routing_id,
-        pack_frame(FrameType.WATCH, stream_id, encode(WatchCreateRequest(stream_id, key))),
-    )
-    stage.settle()
 
 
 def refused_streams(stage: Stage, routing_id: bytes = ALICE) -> list[tuple[int, str]]:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.gateway.auth.test_identity import Stage, state
+from tests.unit.gateway.auth.identity_stage import Stage, state
 from zetcd.errors import (
     AuthFailed,
     AuthNotEnabled,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.gateway.auth.test_authorizer import ENABLE, GRANT, SCENE, GuardedStage
-from tests.unit.gateway.auth.test_limits import LARGE, limit, refusal
+from tests.unit.gateway.auth.guarded_stage import ENABLE, GRANT, SCENE, GuardedStage
+from tests.unit.gateway.auth.limited_requests import LARGE, limit, refusal
 from tests.unit.gateway.stage import ALICE, Stage
 from zetcd.errors import NoLeader, RateLimited
 from zetcd.gateway.auth.limit_accounts import REFUSAL_SECONDS

@@ -6,7 +6,7 @@ from dataclasses import replace
 from random import Random
 from typing import NamedTuple
 
-from tests.unit.gateway.auth.test_authorizer import KEY, WALL
+from tests.unit.gateway.auth.guarded_stage import KEY, WALL
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import Stage, client_id, options_of
 from tests.unit.gateway.transport.grpc.peer import data, message

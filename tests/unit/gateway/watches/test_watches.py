@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.doubles.backend import MemoryBackend
-from tests.unit.gateway.auth.test_authorizer import ENABLE, GRANT, SCENE
+from tests.unit.gateway.auth.guarded_stage import ENABLE, GRANT, SCENE
 from tests.unit.gateway.stage import MEMBERS, NODE, TERM
 from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
 from tests.unit.gateway.watches.stage import PROGRESS, GrpcStage, NativeStage, cancel, create

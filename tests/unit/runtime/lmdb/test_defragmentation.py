@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 
 from tests.doubles.backend import MemoryBackend
 from tests.unit.core.mvcc.small_store import SmallStore
+from tests.unit.runtime.lmdb.stores import contents
 from zetcd.core.mvcc.backend import MULTI_VALUE_TABLES, Table, WriteTransaction
 from zetcd.core.mvcc.revision import ENTRY_BYTES
 from zetcd.errors import NotCapable
@@ -38,20 +39,6 @@ def store(tmp_path: Path) -> Iterator[DefragmentableStore]:
     store = opened(tmp_path / "db")
     yield store
     store.close()
-
-
-def contents(store: DefragmentableStore | MemoryBackend) -> dict[Table, list[object]]:
-    with store.read() as transaction:
-        return {
-            table: [
-                (
-                    key,
-                    transaction.table(table).values(key) if table in MULTI_VALUE_TABLES else value,
-                )
-                for key, value in transaction.table(table).scan(b"", None)
-            ]
-            for table in Table
-        }
 
 
 def finish(store: DefragmentableStore) -> str:

@@ -7,21 +7,14 @@ from pathlib import Path
 import lmdb
 import pytest
 
-from zetcd.common.keys.encryption import EncryptionKeys
+from tests.unit.runtime.lmdb.stores import using
 from zetcd.core.apply.tables import Identity, initialise, save_encryption_keys
 from zetcd.core.mvcc.backend import Table
 from zetcd.errors import MissingEncryptionKey
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.failures import is_damage
 
-KEY = b"k" * 32
 VALUES = {bytes([number]): b"secret %d" % number for number in range(10)}
-
-
-def using(key: bytes = KEY) -> EncryptionKeys:
-    keys = EncryptionKeys([key], "/disk")
-    keys.use(keys.ids[0])
-    return keys
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ import pytest
 from tests.doubles.backend import MemoryBackend
 from tests.unit.core.mvcc.small_store import SmallStore
 from tests.unit.core.repair.scrub.stores import filled, found_in
-from tests.unit.runtime.lmdb.test_encoded_table import using
+from tests.unit.runtime.lmdb.stores import using
 from zetcd.core.apply.tables import (
     CHECKSUMS_KEY,
     IDENTITY_KEY,

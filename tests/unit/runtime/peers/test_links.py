@@ -9,16 +9,12 @@ import pytest
 import zmq
 
 from tests import waiting
-from tests.ports import free_port
+from tests.unit.runtime.peers.addresses import free_url
 from zetcd.errors import PortInUse
 from zetcd.runtime.peers.links import KIND_CONTROL, KIND_RAFT, PeerFrame, ZmqPeerLinks
 
 CLUSTER = 0xC1
 FRAME_BYTES_MAX = 1 << 16
-
-
-def free_url() -> str:
-    return f"tcp://127.0.0.1:{free_port()}"
 
 
 class Network:

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 import zmq
 
-from tests.unit.runtime.peers.test_links import free_url
+from tests.unit.runtime.peers.addresses import free_url
 from tests.waiting import PATIENCE_SECONDS
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode

@@ -5,7 +5,7 @@ import signal
 import subprocess
 import sys
 
-from tests.unit.test_supervisor import wait_until
+from tests.waiting import wait_until
 from zetcd.runtime.processes.activity import activity_of
 
 

@@ -1,0 +1,22 @@
+"""Fixtures that set up a host with ``zetcd init``."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.ports import free_base_port
+from tests.unit.setup.hosts import zetcd
+from zetcd.setup.host import Host
+
+
+@pytest.fixture
+def init(tmp_path):
+    (tmp_path / "archive").mkdir()
+    place = ("--dir", tmp_path / "a", "--address", "127.0.0.1", "--port", free_base_port(4))
+    return lambda *more: zetcd("init", "--archive", tmp_path / "archive", *place, *more)
+
+
+@pytest.fixture
+def host(init, tmp_path):
+    assert init().exit_code == 0
+    return Host.of(tmp_path / "a")
