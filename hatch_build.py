@@ -14,6 +14,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import runpy
 import shlex
 import shutil
 import sys
@@ -27,6 +28,7 @@ from typing import Any, Final
 
 from grpc_tools import protoc
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+from hatchling.metadata.plugin.interface import MetadataHookInterface
 
 #: The directory of the etcd API's .proto files, relative to the repository root.
 PROTO_FOLDER: Final = Path("zetcd/gateway/etcd/proto")
@@ -42,6 +44,20 @@ _OPTIMISATION: Final = "1"
 #: wrap, omit debug information, disable the assertions in Python's headers (but not ours), and allow direct calls
 #: within a library.
 _C_FLAGS: Final = "-fwrapv -g0 -DNDEBUG -fvisibility=hidden"
+
+
+class Description(MetadataHookInterface):
+    """Adapts the README for a package index."""
+
+    def update(self, metadata: dict[str, Any]) -> None:
+        """Set the description, unless a source package already provides it."""
+        root = Path(self.root)
+        script = root / "tools/release/description.py"
+        if "readme" not in metadata and script.exists():
+            describe = runpy.run_path(str(script))["describe"]
+            metadata["readme"] = describe(root, "README.md", metadata["version"])
+        # The image is built without the tools.
+        metadata.setdefault("readme", "README.md")
 
 
 class CustomBuildHook(BuildHookInterface[Any]):

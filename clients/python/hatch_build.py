@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+import runpy
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -15,13 +16,16 @@ from hatchling.metadata.plugin.interface import MetadataHookInterface
 FOLDER = "_zetcd_client"
 
 
-class Version(MetadataHookInterface):
-    """Sets the client's version to match the server's."""
+class Metadata(MetadataHookInterface):
+    """Sets the client's version to match the server's, and adapts the README for a package index."""
 
     def update(self, metadata: dict[str, Any]) -> None:
-        """Read the version from the zetcd package."""
-        text = (source_root(self.root) / "zetcd/__init__.py").read_text(encoding="utf-8")
+        """Set both fields. Hatchling skips this hook in a source package, which already provides them."""
+        root = source_root(self.root)
+        text = (root / "zetcd/__init__.py").read_text(encoding="utf-8")
         metadata["version"] = re.findall(r'^__version__ = "(.+)"', text, re.MULTILINE)[0]
+        describe = runpy.run_path(str(root / "tools/release/description.py"))["describe"]
+        metadata["readme"] = describe(root, "clients/python/README.md", metadata["version"])
 
 
 class Modules(BuildHookInterface[Any]):
