@@ -110,6 +110,8 @@ def _section(name: str) -> str:
         described = _MESSAGES[name]
         lead = f"Tag {described['tag']}. " if described["tag"] else "Untagged. "
         table = _table("# | field | type | default | meaning", _fields(described))
+        if not described["fields"]:
+            table = "This message has no fields."
     else:
         described, lead = SCHEMA["enums"][name], ""
         meanings = described.get("meanings", {})
@@ -121,8 +123,6 @@ def _section(name: str) -> str:
 
 
 def _fields(message: dict[str, Any]) -> Rows:
-    if message["tag"]:
-        yield 0, "*tag*", "int", "required", message["tag"]
     for number, field in enumerate(message["fields"], 1 if message["tag"] else 0):
         default = json.dumps(field["default"]) if "default" in field else "required"
         default = {"null": "nil", '""': "empty", "[]": "empty"}.get(default, default)

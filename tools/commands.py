@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -33,26 +34,36 @@ Every command accepts the [global options](#global-options).
 """
 #: This command takes etcd's flags, which are documented on a separate page.
 _WITHOUT_OPTIONS: Final = "zetcd etcd"
+#: An option that has the same help in at least this many commands is described only once.
+_COMMON_MIN: Final = 6
+
+#: An option's flags and its help.
+Option = tuple[str, str]
 
 
 def text() -> str:
     """Return the page for `zetcd` and `zetcdutl`."""
-    return _page(_HEAD, [*_contexts(main, "zetcd"), *_contexts(root, "zetcdutl")])
+    found = [*_contexts(main, "zetcd"), *_contexts(root, "zetcdutl")]
+    counts = Counter(option for each in found for option in _options(each))
+    common = sorted(option for option, count in counts.items() if count >= _COMMON_MIN)
+    note = "A command accepts only those common options that its section lists."
+    return f"{_page(_HEAD, found, common)}\n## Common options\n\n{note}\n\n{_table(common)}\n"
 
 
 def zetcdctl_text() -> str:
     """Return the page for `zetcdctl`."""
-    shared = _options(click.Context(zetcdctl, None, "zetcdctl"))
-    page = _page(_ZETCDCTL_HEAD, list(_contexts(zetcdctl, "zetcdctl")))
+    shared = _table(_options(click.Context(zetcdctl, None, "zetcdctl")))
+    page = _page(_ZETCDCTL_HEAD, list(_contexts(zetcdctl, "zetcdctl")), [])
     return f"{page}\n## Global options\n\n{shared}\n"
 
 
-def _page(head: str, found: list[click.Context]) -> str:
+def _page(head: str, found: list[click.Context], common: list[Option]) -> str:
     overview = ["| Command | Description |", "| --- | --- |"]
     for each in found:
         path, summary = each.command_path, _help(each.command).partition("\n\n")[0]
         overview.append(f"| [`{path}`](#{path.replace(' ', '-')}) | {_cell(summary)} |")
-    return "\n\n".join([head.rstrip(), "\n".join(overview), *map(_chapter, found)]) + "\n"
+    chapters = (_chapter(each, common) for each in found)
+    return "\n\n".join([head.rstrip(), "\n".join(overview), *chapters]) + "\n"
 
 
 def _contexts(
@@ -69,22 +80,28 @@ def _contexts(
             yield from _contexts(child, each, context)
 
 
-def _chapter(context: click.Context) -> str:
+def _chapter(context: click.Context, common: list[Option]) -> str:
     command, path = context.command, context.command_path
     usage = " ".join([path, *command.collect_usage_pieces(context)]).rstrip()
     blocks = [f"## {path}", f"```\n{usage}\n```", _help(command)]
-    if path != _WITHOUT_OPTIONS:
-        blocks.append(_options(context))
+    options = _options(context) if path != _WITHOUT_OPTIONS else []
+    blocks.append(_table([each for each in options if each not in common]))
+    if named := [f"`{each[0]}`" for each in options if each in common]:
+        blocks.append(f"[Common options](#common-options): {', '.join(named)}.")
     return "\n\n".join(filter(None, blocks))
 
 
-def _options(context: click.Context) -> str:
-    """Return a table of a command's options, except the global options of zetcdctl's subcommands."""
+def _options(context: click.Context) -> list[Option]:
+    """Return a command's options, except the global options of zetcdctl's subcommands."""
     is_subcommand = context.command_path.startswith("zetcdctl ")
     shared = {each.name for each in zetcdctl.params} if is_subcommand else set()
     options = (each for each in context.command.params if isinstance(each, click.Option))
     records = (each.get_help_record(context) for each in options if each.name not in shared)
-    rows = [f"| `{_cell(flags)}` | {_cell(meaning)} |" for flags, meaning in filter(None, records)]
+    return list(filter(None, records))
+
+
+def _table(options: list[Option]) -> str:
+    rows = [f"| `{_cell(flags)}` | {_cell(meaning)} |" for flags, meaning in options]
     return "\n".join(["| Option | Meaning |", "| --- | --- |", *rows]) if rows else ""
 
 
